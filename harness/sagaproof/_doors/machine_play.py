@@ -23,6 +23,10 @@ _KINDS_MAX: Final = 5
 _PLAYS_MAX: Final = 2
 """How many times the examples that were asked for are played in all, for the sake of further findings."""
 
+_LEFT_OUT: Final = frozenset({Phase.shrink, Phase.target})
+"""Shrinking is ours. Hill climbing adds small numbers to what was drawn, which changes the last step at most:
+it spends up to half of the examples on one script, and may go round in circles for ever."""
+
 
 def played(machine: type[Player], session: Session, how: settings, promoted_max: int) -> None:
     """Let Hypothesis play, then explore up to so many scripts that were new, and raise all that is found."""
@@ -43,7 +47,7 @@ def _played(machine: type[Player], session: Session, how: settings) -> list[Foun
     Shrinking is ours, since a fault has to be bound anew for each smaller script; Hypothesis would stop at
     the first finding then, so what is found is passed over when it plays again.
     """
-    phases = [phase for phase in how.phases if phase is not Phase.shrink]
+    phases = [phase for phase in how.phases if phase not in _LEFT_OUT]
     if is_saved_only():
         phases = [Phase.reuse]
     errors: list[Found] = []
