@@ -120,7 +120,7 @@ async def read_before(core: Core, tool: Tool, args: dict[str, Any]) -> tuple[Any
     if tool.before is None:
         return None, None
     attempt = partial(core.setup.port.call, tool.before, copied(args))
-    read = await Trial(attempt, tool.retry, core.judge(tool), core.setup.clock).run(core.setup.port)
+    read = await core.run(Trial(attempt, tool.retry, core.judge(tool), core.setup.clock), "before", tool.name)
     if read.error is not None:
         return None, refused(
             f"{tool.name} was not called: what it will change cannot be read: {described(read.error)}"

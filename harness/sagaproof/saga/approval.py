@@ -72,7 +72,7 @@ async def _send(core: Core, index: int, question: Question) -> bool:
     key = key_of(core.state.id, question.desk_key)
     attempt = partial(core.send, setup.desk.open, Case.from_json(question.package), key)
     trial = Trial(attempt, setup.desk_retry, core.unless_stopped(_judge), setup.clock)
-    await trial.run(setup.port)
+    await core.run(trial, "desk")
     if trial.error is not None:
         _LOG.error("the question %s could not be sent: %s", key, described(trial.error))
         return False

@@ -39,7 +39,7 @@ async def carry_out(core: Core, flight: Flight) -> Result:
 
 
 async def _read(core: Core, flight: Flight) -> Result:
-    trial = await _trial(core, flight).run(core.setup.port)
+    trial = await core.run(_trial(core, flight), "call", flight.tool.name)
     if trial.error is not None:
         return Result(Outcome.FAILED, error=described(trial.error))
     return Result(Outcome.OK, trial.answer)
@@ -62,7 +62,7 @@ async def _settle(core: Core, flight: Flight, step: StepState) -> None:
 async def _find_out(core: Core, flight: Flight, step: StepState, trial: Trial) -> None:
     if flight.is_resumed and not _may_send_again(core, flight, step):
         return await resolve(core, step, fence=True, error=step.error or "its answer was lost")
-    await trial.run(core.setup.port)
+    await core.run(trial, "call", step.tool)
     if trial.error is None:
         return await applied(core, step, trial.answer)
     error = described(trial.error)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any, Literal, Self
 
@@ -150,11 +150,12 @@ def build_case(
     notes: Iterable[str] = (),
     number: int = 1,
     decisions: Iterable[str] = (),
-    missed: Iterable[str] = (),
+    missed: Sequence[Mapping[str, Any]] = (),
 ) -> Case:
     """The case of these steps, in the order of their calls, with what is to be done next.
 
-    `pivot` is the call id of the first irreversible call that was not refused for good.
+    `pivot` is the call id of the first irreversible call that was not refused for good. `missed` are the
+    calls that were refused past it, each with its `call_id`, `tool` and `args`.
     """
     told = tuple(steps)
     passed = next((step for step in told if step.call_id == pivot), None)
@@ -165,10 +166,10 @@ def build_case(
         gave_up=gave_up,
         pivot=pivot,
         steps=told,
-        todo=todo(told, passed, gave_up=gave_up),
+        todo=todo(told, passed, missed, gave_up=gave_up),
         undo_failures=tuple(undo_failures),
         notes=tuple(notes),
         number=number,
         decisions=tuple(decisions),
-        missed=tuple(missed),
+        missed=tuple(f"{call['tool']} ({call['call_id']})" for call in missed),
     )

@@ -9,7 +9,7 @@ from typing import Any, Literal, TypeAlias
 from sagaproof.saga.line import on_one_line
 from sagaproof.saga.record import to_text
 
-__all__ = ["CaseStep", "StepOutcome", "UndoOutcome", "shortened"]
+__all__ = ["CaseStep", "StepOutcome", "UndoOutcome", "arguments_text", "shortened"]
 
 StepOutcome: TypeAlias = Literal["ok", "failed, not applied", "unknown", "partial"]
 
@@ -55,8 +55,7 @@ class CaseStep:
     @property
     def call(self) -> str:
         """The call as it would be written down: `issue_credit(customer="c_1", amount=250000)`."""
-        given = ", ".join(f"{name}={to_text(value)}" for name, value in self.args.items())
-        return f"{self.tool}({shortened(given)})"
+        return f"{self.tool}({shortened(arguments_text(self.args))})"
 
     @property
     def effect(self) -> str:
@@ -88,6 +87,11 @@ class CaseStep:
         key = f", with the undo key {self.undo_key}" if self.undo_key else ""
         before = "" if self.before is None else f"; before, it was {shortened(to_text(self.before))}"
         return f"{self.undo_name} for {self.effect}{key}{before}"
+
+
+def arguments_text(args: dict[str, Any]) -> str:
+    """Arguments as they would be written down: `customer="c_1", amount=250000`."""
+    return ", ".join(f"{name}={to_text(value)}" for name, value in args.items())
 
 
 def shortened(text: str, longest: int = 200) -> str:

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from typing import Any
 
-from sagaproof.saga.case_step import CaseStep
+from sagaproof.saga.case_step import CaseStep, arguments_text
 
 __all__ = ["todo"]
 
 
-def todo(steps: Sequence[CaseStep], pivot: CaseStep | None, *, gave_up: bool) -> tuple[str, ...]:
+def todo(
+    steps: Sequence[CaseStep], pivot: CaseStep | None, missed: Sequence[Mapping[str, Any]], *, gave_up: bool
+) -> tuple[str, ...]:
     """The lines in the order in which to work through them: the pivot, what is owed, then undos, last first.
 
     What has to be undone depends on whether the pivot was passed, so an unknown pivot comes before all else.
@@ -18,6 +21,7 @@ def todo(steps: Sequence[CaseStep], pivot: CaseStep | None, *, gave_up: bool) ->
     if pivot is not None and pivot.outcome == "unknown" and not pivot.handled:
         lines.append(_find_pivot(pivot, gave_up=gave_up))
     lines += [_owe(step) for step in steps if step.owed and step is not pivot]
+    lines += map(_miss, missed)
     left = [step for step in reversed(steps) if _is_left(step, pivot)]
     return (*lines, *(f"{step.call_id}: {_undo(step, pivot, gave_up=gave_up)}" for step in left))
 
@@ -42,6 +46,12 @@ def _owe(step: CaseStep) -> str:
     if step.outcome == "unknown" and step.cls != 2:
         return f"{step.call_id}: {_find_out(step)} If it did not happen, it is still to be done."
     return f"{step.call_id}: still to be done: {step.call} (key {step.key})."
+
+
+def _miss(call: Mapping[str, Any]) -> str:
+    """With all of its arguments: nothing else in the case has them, and who says 'go on' has it made."""
+    wanted = f"{call['tool']}({arguments_text(call['args'])})"
+    return f"{call['call_id']}: refused past the pivot and never sent. If it is wanted: {wanted}."
 
 
 def _undo(step: CaseStep, pivot: CaseStep | None, *, gave_up: bool) -> str:

@@ -18,11 +18,13 @@ from sagaproof.saga.desk import Desk
 from sagaproof.saga.journal import Journal, JournalError, Superseded
 from sagaproof.saga.lease import ATTEMPTS_MAX, LEASE_S, Lease, LeasedJournal
 from sagaproof.saga.port import Latch, Port
+from sagaproof.saga.rate_limit import RateLimits
 from sagaproof.saga.record import Kind, NotJson, Record
 from sagaproof.saga.retry import Retry
 from sagaproof.saga.state import SagaState, StepState
 from sagaproof.saga.step import Step
 from sagaproof.saga.tool import Tool
+from sagaproof.saga.trial import Trial
 
 __all__ = ["WITHIN", "Core", "Setup", "copied", "described"]
 
@@ -50,6 +52,7 @@ class Setup:
     leases: LeasedJournal | None = None
     lease_s: float = LEASE_S
     attempts_max: int = ATTEMPTS_MAX
+    rate_limits: RateLimits = field(default_factory=RateLimits)
 
 
 @dataclass(slots=True, weakref_slot=True, eq=False)
@@ -72,7 +75,6 @@ class Core:
     is_recovering: bool = False
     lease: Lease | None = None
     stopped: JournalError | None = None
-    again_at: dict[str, float] = field(default_factory=dict)
     _latches: list[Latch] = field(default_factory=list)
 
     def __post_init__(self) -> None:
@@ -150,6 +152,14 @@ class Core:
             if not isinstance(error, Exception):
                 self._let_go_after(error)
             raise
+
+    async def run(self, trial: Trial, *what: str) -> Trial:
+        """Make the attempts at `what`, no sooner than its service asked for when this saga last tried it."""
+        setup, asked = self.setup, (self.state.id, what)
+        await trial.run(setup.port, not_before=setup.rate_limits.until(asked))
+        if until := trial.again_at:
+            setup.rate_limits.note(asked, until, setup.clock())
+        return trial
 
     def _let_go_after(self, error: BaseException) -> None:
         """Let others of this process take the saga after an error that ends this runner, or may.

@@ -40,9 +40,8 @@ async def send_case(core: Core) -> bool:
         setup = core.setup
         number, case = state.case_number, Case.from_json(state.case)
         attempt = partial(core.send, setup.desk.open, case, key_of(state.id, _key(number)))
-        trial = await Trial(attempt, setup.desk_retry, core.unless_stopped(judge_desk), setup.clock).run(
-            setup.port
-        )
+        trial = Trial(attempt, setup.desk_retry, core.unless_stopped(judge_desk), setup.clock)
+        await core.run(trial, "desk")
         if trial.error is not None:
             _LOG.error("the case of saga %r could not be sent: %s", state.id, described(trial.error))
             return False

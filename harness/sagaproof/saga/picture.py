@@ -38,7 +38,7 @@ def case_of(core: Core, cause: str | None) -> Case:
         notes=[note.body["text"] for note in state.notes],
         number=state.case_number + 1,
         decisions=[decided.line for decided in state.decisions],
-        missed=[f"{note.body['tool']} ({note.body['call_id']})" for note in missed(state)],
+        missed=[note.body for note in missed(state)],
     )
 
 

@@ -60,7 +60,7 @@ class Trial:
 
         `not_before`: what was asked for when the same thing was tried last, as a time of the clock.
         """
-        wait = not_before - self._clock()
+        wait = not_before and not_before - self._clock()
         if 0 < wait <= self._retry.wait_max_s:
             await port.sleep(wait)
         if await self._once() and self._retry.attempts > 1:
