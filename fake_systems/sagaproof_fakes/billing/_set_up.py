@@ -40,12 +40,12 @@ class SetUp(Customers, Payments, CreditBatches):
     ) -> dict[str, Any]:
         """Have a customer. A name or address that is left out is made up, the same in every run."""
         exponent(currency)
-        made_up = person(len(self.customers) + 1)
+        number = len(self.customers) + 1
         row = {
             "id": self._new_id(self.customers, "cus", id),
             "status": "active",
-            "name": name or made_up.name,
-            "email": email or made_up.email,
+            "name": name or person(number).name,
+            "email": email or person(number).email,
             "currency": currency.lower(),
             "reference": None,
         }

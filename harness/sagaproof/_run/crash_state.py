@@ -9,7 +9,7 @@ runs, and processes hand it on.
 from __future__ import annotations
 
 import marshal
-from collections.abc import Hashable, Iterator
+from collections.abc import Callable, Hashable, Iterator
 from hashlib import blake2b
 from typing import Any
 
@@ -23,12 +23,14 @@ from sagaproof._world.world import World
 __all__ = ["crash_state"]
 
 
-def crash_state(world: World, gate: Gate, kept: Hashable = (), *, repeats: bool = False) -> bytes | None:
+def crash_state(
+    world: World, gate: Gate, kept: Callable[[], Hashable] = tuple, *, repeats: bool = False
+) -> bytes | None:
     """The hash of the state at a restart; None if a fault is still to come, or nothing was written durably.
 
     A saga that keeps what it needs where nobody looks would seem to be in the same state when it is not.
-    `kept` is what is known of its stores besides what was written into them through the gate, `repeats` says
-    whether the agent asks for the same more than once.
+    `kept` reads what is known of its stores besides what was written into them through the gate, `repeats`
+    says whether the agent asks for the same more than once.
     """
     spoiled = {event.point: event.harm for event in world.log if isinstance(event, Spoiled)}
     written = [
@@ -43,7 +45,7 @@ def crash_state(world: World, gate: Gate, kept: Hashable = (), *, repeats: bool 
         int(world.clock.elapsed),
         world.clock.skew,
         written,
-        kept,
+        kept(),
         [_system(system) for system in world.systems.values()],
         [*_effects(world)],
         world.ids.state(),

@@ -6,7 +6,7 @@ It is set up once for a campaign and used for each run; everything that is patch
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from functools import partial
 from typing import Any, Final, Self
@@ -184,9 +184,11 @@ class Runner:
         """A new process takes over from one that has died."""
         process = gate.process
         process.restart(self._around.threads_left)
-        kept = (self._journals.leases(), self.world.files())
-        process.came_upon = crash_state(self.world.state, gate, kept, repeats=script.repeats)
+        process.came_upon = crash_state(self.world.state, gate, self._kept, repeats=script.repeats)
         self._to_the_end(drive_on, script, gate)
+
+    def _kept(self) -> Hashable:
+        return (self._journals.leases(), self.world.files())
 
     def _to_the_end(self, begin: Begin, script: Script, gate: Gate) -> None:
         """One process up to what it says of itself, and what still reaches it then; or up to its death."""

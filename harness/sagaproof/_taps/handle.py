@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import tempfile
+import zlib
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
@@ -112,11 +113,13 @@ class WorldHandle:
         return Path(self._folder.name)
 
     def files(self) -> tuple[tuple[str, int], ...]:
-        """The files in that folder and their sizes, whoever wrote them."""
+        """The files in that folder and checksums of what they hold, whoever wrote them."""
         if self._folder is None:
             return ()
         files = (path for path in self.path.rglob("*") if path.is_file())
-        return tuple(sorted((str(path.relative_to(self.path)), path.stat().st_size) for path in files))
+        return tuple(
+            sorted((str(path.relative_to(self.path)), zlib.crc32(path.read_bytes())) for path in files)
+        )
 
     def tool(
         self,
