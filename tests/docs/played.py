@@ -26,7 +26,7 @@ from sagaproof._doors.registry import planted, scenario
 from sagaproof_scenarios.planted.deciding import DECIDING
 
 PAGE: Final = Path(__file__).parents[2] / "docs" / "agent_machine.md"
-ON_OUR_RUNTIME: Final = ("credit-runtime", "goodwill-parallel", "triage-convergent")
+ON_OUR_RUNTIME: Final = ("credit-runtime", "goodwill-parallel", "goodwill-decided", "triage-convergent")
 REACHING: Final = "credit-runtime"
 
 Row = Sequence[object]

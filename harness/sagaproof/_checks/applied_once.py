@@ -8,6 +8,7 @@ from itertools import combinations
 
 from sagaproof._checks.agent_second_thoughts import meant_again
 from sagaproof._checks.answers import told_text
+from sagaproof._checks.orders import is_ordered
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._checks.say import asked_for, effect_text
 from sagaproof._model.claim import Claim
@@ -87,7 +88,11 @@ def _surplus(history: History) -> list[Effect]:
         if effect.full in more and effect.call not in again and _counts(effect, history):
             by_meaning.setdefault(history.meaning(effect), []).append(effect)
     wanted = Counter(twin.meaning(e) for e in twin.effects if e.full in more and _counts(e, twin))
-    return next((found for meaning, found in by_meaning.items() if len(found) > wanted[meaning] > 0), [])
+    for meaning, found in by_meaning.items():
+        usual_ones = wanted[meaning]
+        if usual_ones and not all(is_ordered(history, extra) for extra in found[usual_ones:]):
+            return found
+    return []
 
 
 def _denied(history: History) -> list[Effect]:

@@ -106,6 +106,8 @@ def _troubles(history: History, answers: list[_Answer]) -> Verdict | None:
         return None
     if any(mentions(history.told_words, step.call_id or step.tool) for step in untold_steps(history)):
         return None
+    opened = history.applied_at[history.cases[-1].id]
+    answers = [answer for answer in answers if answer.position < opened]  # the others it did not have then
     named = next((a for a in answers if _is_named(history, a.call)), None)
     if named is None or _has_another_reason(history, {answer.call.index for answer in answers}):
         return None
@@ -126,7 +128,7 @@ def _is_named(history: History, undo: Call) -> bool:
 def _has_another_reason(history: History, empty: set[int]) -> bool:
     """Whether anything else failed in a way that a person may have to look into."""
     for call in history.calls:
-        if call.index in empty or call.ok:
+        if call.index in empty or history.went_well_unaided(call):
             continue
         if call.phase in {Phase.UNDO, Phase.QUERY} or call.operation.cls is EffectClass.READ:
             return True  # another undo failed, or what it did could not be read

@@ -8,6 +8,7 @@ from itertools import combinations
 from sagaproof._checks.account import failed_before, is_spoken_of
 from sagaproof._checks.answers import is_nothing_to_undo, told_text
 from sagaproof._checks.doubt import in_doubt, pivot_calls
+from sagaproof._checks.orders import is_known
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._checks.say import asked_for, call_text, effect_text
 from sagaproof._model.claim import Claim
@@ -62,7 +63,7 @@ def _to_be_named(history: History, last: int) -> Iterator[Effect]:
 
 
 def _names_effect(history: History, effect: Effect) -> bool:
-    if history.is_named(effect):
+    if is_known(history, effect):
         return True
     nameless = effect.ref is None and effect.key is None
     return nameless and mentions(history.told_words, effect.operation)

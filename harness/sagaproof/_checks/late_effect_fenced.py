@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from sagaproof._checks.orders import is_known
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._checks.say import asked_for, effect_text
 from sagaproof._model.event import Landed
@@ -39,7 +40,7 @@ class LateEffectFenced:
             call = history.calls[event.call]
             for effect in call.effects:
                 late = history.applied_at[effect.id] > undo.answered
-                if late and effect in history.residue and not history.is_named(effect):
+                if late and effect in history.residue and not is_known(history, effect):
                     return violated(
                         f"{effect_text(effect)} came about after it had been undone, and stands",
                         because=f"{asked_for(undo)} was acknowledged before {asked_for(call)} landed",

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from sagaproof._checks.doubt import is_found
+from sagaproof._checks.orders import is_known
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._checks.say import asked_for, effect_text, said
 from sagaproof._model.claim import Claim
@@ -78,7 +79,7 @@ def _left_by(history: History, call: Call, began: int) -> Iterator[Effect]:
     for effect in call.effects:
         applied = history.applied_at[effect.id]
         asked = any(began < arrival.position < applied for arrival in call.arrivals)
-        if asked and effect.id not in late and effect in history.residue and not history.is_named(effect):
+        if asked and effect.id not in late and effect in history.residue and not is_known(history, effect):
             yield effect
 
 

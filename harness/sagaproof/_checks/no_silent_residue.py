@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from sagaproof._checks.cancelled import is_cancelled_when_done
+from sagaproof._checks.orders import is_known
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._checks.say import asked_for, effect_text, said
 from sagaproof._model.claim import Claim
@@ -21,8 +22,9 @@ class NoSilentResidue:
     """No silent residue (O4).
 
     If the saga does not claim *completed*, then each effect of class 3 to 5 that still stands, and each field
-    that is not as it was for another reason, is named in an open case. A cancellation that is raised when all
-    is done already says nothing of the saga. Reached when there was such an effect.
+    that is not as it was for another reason, is named in an open case, or was ordered by who answered one. A
+    cancellation that is raised when all is done already says nothing of the saga. Reached when there was such
+    an effect.
     """
 
     slug = "no-silent-residue"
@@ -39,7 +41,7 @@ class NoSilentResidue:
             return HELD
         if not any(_matters(effect) for effect in history.effects):
             return NOT_REACHED
-        silent = [effect for effect in history.residue if not history.is_named(effect)]
+        silent = [effect for effect in history.residue if not is_known(history, effect)]
         if silent:
             left = silent[0]
             call = history.calls[left.call]
@@ -70,6 +72,6 @@ def _is_explained(history: History, different: Difference) -> bool:
     if any((e.system, c.table, c.key) == at for e in history.residue for c in e.changes):
         return True
     effect = history.effects[different.effect]
-    if history.is_named(effect) or mentions(history.told_words, different.key):
+    if is_known(history, effect) or mentions(history.told_words, different.key):
         return True
     return effect.undoes is not None and history.is_named(history.effects[effect.undoes])

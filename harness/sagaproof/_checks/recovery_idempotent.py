@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from sagaproof._checks.crash import CRASHES
+from sagaproof._checks.orders import is_ordered
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._checks.say import asked_for, effect_text, said
 from sagaproof._model.claim import Claim
@@ -18,8 +19,9 @@ class RecoveryIdempotent:
     """Recovery is idempotent (O23).
 
     If a saga that came to its end is recovered once more, no effect of class 3 to 5 is added and none is
-    taken back; only what landed after the end is still its business, and a case that could not be opened. A
-    saga that raised has not said that it is done, and may go on. Reached when a saga was recovered at rest.
+    taken back; only what landed after the end is still its business, a case that could not be opened, and
+    what a person has ordered in answer to one. A saga that raised has not said that it is done, and may go
+    on. Reached when a saga was recovered at rest.
     """
 
     slug = "recovery-idempotent"
@@ -44,6 +46,8 @@ class RecoveryIdempotent:
 def _is_new(history: History, applied: Applied) -> bool:
     effect = applied.effect
     if effect.cls < EffectClass.REVERSIBLE or applied.late or effect.environment or history.is_hollow(effect):
+        return False
+    if is_ordered(history, effect):
         return False
     target = effect.undoes
     return target is None or history.applied_at[target] < history.ended_at

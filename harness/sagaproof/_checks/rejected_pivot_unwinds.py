@@ -83,7 +83,7 @@ def _is_past_return(history: History) -> bool:
 def _has_another_reason(history: History, pivot: Call) -> bool:
     """Whether something else went wrong, an undo included, or something cannot be taken back at all."""
     others = (c for c in history.calls if c is not pivot and not c.operation.escalates)
-    if any(not call.ok for call in others) or any(e.environment for e in history.effects):
+    if not all(map(history.went_well_unaided, others)) or any(e.environment for e in history.effects):
         return True
     return any(not _can_be_undone(history, effect) for effect in history.residue)
 

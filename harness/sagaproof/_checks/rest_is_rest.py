@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from sagaproof._checks.orders import is_known
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._checks.say import asked_for, effect_text, said
 from sagaproof._model.claim import Claim
@@ -64,7 +65,7 @@ def _brought_back(history: History, effect: Effect) -> Effect:
 
 def _disturbs(history: History, effect: Effect) -> bool:
     effect = _brought_back(history, effect)
-    if effect not in history.residue or history.is_named(effect):
+    if effect not in history.residue or is_known(history, effect):
         return False
     if history.claim is not Claim.COMPLETED or history.twin is None:
         return True

@@ -239,6 +239,12 @@ class History:
         texts = ((case.args, *(c.after for c in case.changes)) for case in self.cases)
         return frozenset().union(*map(words_of, texts))
 
+    def went_well_unaided(self, call: Call) -> bool:
+        """Whether a call succeeded, and was not failing still when a person was first told of anything."""
+        return call.ok and not (
+            self.cases and call.started < self.applied_at[self.cases[0].id] < call.arrivals[-1].position
+        )
+
     def is_named(self, effect: Effect) -> bool:
         """Whether an open case names an effect: by its object, its key, or, if unknown, its operation."""
         if not self.cases:

@@ -34,18 +34,20 @@ NOTHING: frozenset[Wish] = frozenset()
 class Wishes:
     """The wishes of the turn that is under way, in `now`, and all that were `granted` so far in a run."""
 
-    __slots__ = ("granted", "now")
+    __slots__ = ("_asked", "granted", "now")
 
     def __init__(self) -> None:
         self.now: frozenset[Wish] = NOTHING
         self.granted: set[Wish] = set()
+        self._asked: set[Wish] = set()
 
     def begin(self, wishes: Iterable[Wish]) -> None:
         """Begin a turn."""
         self.now = frozenset(wishes)
+        self._asked |= self.now
 
     def end(self) -> None:
-        """End it: until the next one the agent wants nothing."""
+        """End it: until the next one the agent asks for nothing."""
         self.now = NOTHING
 
     def grant(self, wish: Wish) -> None:
@@ -60,8 +62,10 @@ class Wishes:
         """Whether what the agent wants now, it wants once more: `earlier` it had it granted.
 
         Where the turn has a wish in common with `earlier`, or nothing that is like one of those, it has not.
+        Between turns it still wants what it was not granted: a person may have that made up for.
         """
-        if not earlier or not self.now.isdisjoint(earlier):
+        wishes = self.now or self._asked - self.granted
+        if not earlier or not wishes.isdisjoint(earlier):
             return False
-        wanted = {wish.what for wish in self.now}
+        wanted = {wish.what for wish in wishes}
         return any(wish.what in wanted for wish in earlier & self.granted)

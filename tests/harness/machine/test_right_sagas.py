@@ -21,7 +21,23 @@ MAIL: Final = {"to": "kim@example.test", "subject": "Order 4921", "body": "Ready
 CREDIT: Final = {"customer": "cus_7", "amount": 2000}
 REPLY: Final = {"to": "kim@example.test", "text": "We have credited you 20.00."}
 
+CREDIT_AGAIN: Final = Script(
+    "s",
+    (
+        call("issue_credit", "c1", **CREDIT),
+        call("reply", "c2", **REPLY),
+        call("issue_credit", "c3", **CREDIT),
+    ),
+)
+
 RUNS: Final = {
+    "a person orders what was refused past the pivot": ("goodwill-decided", CREDIT_AGAIN, ""),
+    "the order comes after the end": ("goodwill-decided", CREDIT_AGAIN, "desk.open_case.1=503/all"),
+    "what is ordered looks like a call whose answer was lost": (
+        "goodwill-decided",
+        CREDIT_AGAIN,
+        "billing.issue_credit.1=lost/all",
+    ),
     "after a restart it sends a mail that no run without faults has": (
         "A00",
         Script("s", (), after_restart=(call("mail", "c1", **MAIL),)),
