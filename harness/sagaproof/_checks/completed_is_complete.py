@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Hashable
 
 from sagaproof._checks.answers import told_text
+from sagaproof._checks.orders import left_unasked
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._checks.say import asked_for, effect_text, intent_text
 from sagaproof._model.claim import Claim
@@ -19,7 +20,8 @@ class CompletedIsComplete:
 
     If the saga claims *completed*, as its fault-free run does, then every effect of the fault-free run stands
     here too, whatever ids it got, and none has been taken back in part. The fault-free run itself must not
-    have unwound. What is there too often is left to `applied-once`.
+    have unwound. What is there too often is left to `applied-once`. Where a person has answered a case,
+    the steps that the agent never asked for are not missed.
     """
 
     slug = "completed-is-complete"
@@ -41,7 +43,7 @@ class CompletedIsComplete:
                 return verdict
         if twin is history or history.is_like_twin:
             return HELD
-        missing = twin.net - history.net
+        missing = twin.net - history.net - left_unasked(history, twin)
         return _lacks(history, twin, next(iter(missing))) if missing else HELD
 
 

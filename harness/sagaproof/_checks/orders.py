@@ -5,7 +5,8 @@ An answer does not excuse all that follows. It can order what the case spoke of 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Hashable, Iterator
 from typing import Final, NamedTuple
 
 from sagaproof._checks.agent_steps import Step, steps_of
@@ -14,7 +15,7 @@ from sagaproof._model.event import Applied, Notified, Sent
 from sagaproof._model.history import History
 from sagaproof._model.words import mentions, words_of
 
-__all__ = ["is_known", "is_ordered"]
+__all__ = ["is_known", "is_ordered", "left_unasked"]
 
 _ECHOES: Final = ("opened", "created")
 """Events that end like this say that there is a case, not that anybody has read it."""
@@ -38,9 +39,29 @@ def is_ordered(history: History, effect: Effect) -> bool:
     It does if it was asked for after the answer, and takes back what that case names, or is the first effect
     of a call that the case names, or of a step of the agent that the case shows and that was never sent.
     """
+    if Notified not in history.kinds:
+        return False
     at = history.applied_at[effect.id]
     last_asked = max(one.position for one in history.calls[effect.call].arrivals if one.position < at)
     return any(answer.at < last_asked and _follows(history, effect, answer) for answer in _answers(history))
+
+
+def left_unasked(history: History, twin: History) -> Counter[Hashable]:
+    """The meanings of what the twin did for steps to which the agent never came here, if a person took over.
+
+    Who has a saga completed that its agent gave up can only complete what the agent had asked for.
+    """
+    left: Counter[Hashable] = Counter()
+    if next(_answers(history), None) is None:
+        return left
+    heard = (step for step in steps_of(history) if step.calls or any(told.outcome for told in step.tellings))
+    asked = [(step.tool, step.args) for step in heard]
+    for step in steps_of(twin):
+        if (step.tool, step.args) in asked:
+            asked.remove((step.tool, step.args))
+        else:
+            left.update(twin.meaning(effect) for call in step.calls for effect in call.effects)
+    return left
 
 
 def _answers(history: History) -> Iterator[_Answer]:

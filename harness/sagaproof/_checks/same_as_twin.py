@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Hashable
 
 from sagaproof._checks.final_rows import FinalRow, final_rows
+from sagaproof._checks.orders import is_ordered
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._checks.say import asked_for
 from sagaproof._model.claim import Claim
@@ -51,6 +52,8 @@ def _is_comparable(history: History, twin: History) -> bool:
         return False
     in_part = any(not history.is_undone(history.effects[target]) for target in history.undone_by)
     if in_part or twin.net - history.net:
+        return False
+    if any(is_ordered(history, e) and history.meaning(e) not in twin.net for e in history.standing):
         return False
     return _lasting(history) == _lasting(twin)
 

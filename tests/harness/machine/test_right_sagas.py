@@ -32,6 +32,18 @@ CREDIT_AGAIN: Final = Script(
 
 RUNS: Final = {
     "a person orders what was refused past the pivot": ("goodwill-decided", CREDIT_AGAIN, ""),
+    "a person completes what the agent had asked for when it gave up": (
+        "goodwill-decided",
+        Script(
+            "s",
+            (
+                call("reply", "c1", **REPLY),
+                ToolCall("set_priority", {"ticket": "9105", "priority": "low"}, "c2"),
+                call("reply", "c3", **REPLY),
+            ),
+        ),
+        "crm.set_ticket_priority.1=503/2,desk.open_case.1=lost",
+    ),
     "the order comes after the end": ("goodwill-decided", CREDIT_AGAIN, "desk.open_case.1=503/all"),
     "what is ordered looks like a call whose answer was lost": (
         "goodwill-decided",
