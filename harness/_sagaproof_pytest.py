@@ -2,13 +2,14 @@
 
 It imports nothing of sagaproof before a test or an option asks for it, so that a session without either pays
 next to nothing, and a coverage tool that starts after the plugins still sees all of the package.
+
+It asserts nothing, so PYTEST_DONT_REWRITE.
 """
 
 from __future__ import annotations
 
 import os
 import sys
-import tomllib
 from collections.abc import Generator, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -42,7 +43,7 @@ _OPTIONS = (
     ("--saga-crash", "HOW", str, "how processes die: simulated, or real (in a fork, by SIGKILL)"),
     ("--saga-shard", "N/OF", str, "count only a share of the plans: 3/10 is the third of ten"),
     ("--saga-workers", "N", int, "explore in N processes (default 1); what is found is the same"),
-    ("--saga-executor", "URL", str, "explore on the workers of a cluster, such as dask://HOST:PORT"),
+    ("--saga-executor", "URL", str, "explore on dask://HOST:PORT, or on the Executor of MODULE:FUNCTION"),
     ("--saga-report", "DIR", str, "write report.json and report.html of the explored tests into DIR"),
     ("--saga-junit", "FILE", str, "write a JUnit XML with a case for each check of each explored test"),
     ("--saga-markdown", "FILE", str, "write a summary for a pull request as Markdown"),
@@ -177,6 +178,8 @@ def _measures(config: pytest.Config, args: list[str]) -> bool:
     project = config.rootpath / "pyproject.toml"
     if "--saga-coverage" in args or not project.is_file():
         return "--saga-coverage" in args
+    import tomllib  # noqa: PLC0415  # takes longer than all the rest of this module
+
     settings: dict[str, Any] = tomllib.loads(project.read_text(encoding="utf-8")).get("tool", {})
     return bool(settings.get("sagaproof", {}).get("coverage"))
 

@@ -1,4 +1,4 @@
-"""Only a scheduler of Dask is an executor; whatever else is named is refused before anything is run."""
+"""What names neither a scheduler of Dask nor a function is refused before anything is run."""
 
 from __future__ import annotations
 

@@ -55,7 +55,8 @@ def cluster(tmp_path: Path) -> Iterator[Cluster]:
         with distributed.Client(scheduler_file=str(known), timeout=60, set_as_default=False) as client:
             client.wait_for_workers(2, timeout=60)
         address = json.loads(known.read_text(encoding="utf-8"))["address"]
-        yield Cluster(address.replace("tcp://", "dask://"), workers)
+        # Loopback, but spelt so that the leak guard takes it for another machine, as a real scheduler is.
+        yield Cluster(address.replace("tcp://127.0.0.1", "dask://127.1"), workers)
 
 
 def report(campaign: Campaign) -> str:

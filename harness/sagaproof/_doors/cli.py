@@ -130,7 +130,7 @@ def run_command(
     ] = None,
     workers: Annotated[int | None, typer.Option(metavar="N", help="Explore in N processes (1).")] = None,
     executor: Annotated[
-        str | None, typer.Option(metavar="URL", help="Explore on a cluster: dask://HOST:PORT.")
+        str | None, typer.Option(metavar="URL", help="Explore on dask://HOST:PORT, or MODULE:FUNCTION.")
     ] = None,
     report: _Report = None,
     junit: cli_gates.Junit = None,

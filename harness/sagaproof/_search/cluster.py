@@ -1,15 +1,39 @@
-"""The address of a cluster that runs the plans of a campaign. Only Dask is known."""
+"""What names the executor of a campaign: the address of a Dask cluster, or a function that makes one."""
 
 from __future__ import annotations
 
+import re
+from concurrent.futures import Executor
+from pkgutil import resolve_name
 from typing import Final
 from urllib.parse import urlsplit
 
 from sagaproof.errors import UsageError
 
-__all__ = ["scheduler_of"]
+__all__ = ["executor_of", "is_factory", "scheduler_of"]
 
 _SCHEME: Final = "dask"
+_FACTORY: Final = re.compile(r"[\w.]+:(?!\d)[\w.]+")
+
+
+def is_factory(name: str) -> bool:
+    """Whether a text has the form `MODULE:FUNCTION`."""
+    return _FACTORY.fullmatch(name) is not None
+
+
+def executor_of(factory: str) -> Executor:
+    """What `MODULE:FUNCTION` gives, anew at each call. Raises `UsageError` if that is no executor."""
+    advice = (
+        "Name a function without arguments that returns a concurrent.futures.Executor, and can be imported."
+    )
+    try:
+        made = resolve_name(factory)()
+    except Exception as error:  # whatever somebody else's module and function raise
+        what = f"the executor {factory} cannot be made: {type(error).__name__}: {error}"
+        raise UsageError(what, advice=advice) from error
+    if not isinstance(made, Executor):
+        raise UsageError(f"{factory} gave {made!r}, which is no executor", advice=advice)
+    return made
 
 
 def scheduler_of(url: str) -> str:
@@ -17,7 +41,9 @@ def scheduler_of(url: str) -> str:
     scheme, _, _ = url.partition("://")
     if scheme != _SCHEME:
         known = f"{url!r} names an executor that is not known" if "://" in url else f"{url!r} is no executor"
-        raise UsageError(known, advice=f"{_ADVICE} Only Dask is known; --saga-workers=N needs no cluster.")
+        raise UsageError(
+            known, advice=f"{_ADVICE} Any other goes by MODULE:FUNCTION; --saga-workers=N needs no cluster."
+        )
     parts = urlsplit(url)
     try:
         port = parts.port

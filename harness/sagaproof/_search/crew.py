@@ -6,6 +6,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Generator, Iterator, Sequence
 from concurrent.futures import BrokenExecutor, Future
+from contextlib import ExitStack, closing
 from itertools import islice
 from math import ceil
 from typing import Any, Final, Protocol, TypeAlias
@@ -16,6 +17,7 @@ from sagaproof._search.comparison import Pair
 from sagaproof._search.hands import Compared, Here
 from sagaproof._search.portion import Returned
 from sagaproof._search.shown import Errand
+from sagaproof._taps.leaks import unguarded
 from sagaproof.errors import WorkerDied
 
 __all__ = ["Batch", "Crew", "Lost", "Pool"]
@@ -58,21 +60,36 @@ class Crew:
     """Runs what is worth the way in workers of a pool, which `open_pool` makes when it is needed.
 
     The batch of a worker that died is run again, by itself, which `note` is told; one over which a second
-    worker dies ends the campaign. Without `here`, nothing is run in this process.
+    worker dies ends the campaign. Without `here`, nothing is run in this process. Nor is it while a
+    pool is open whose workers may be `far`, on other machines: the leak guard is off then, to let it out.
     """
 
-    def __init__(self, open_pool: Callable[[], Pool], here: Here | None, note: Callable[[str], None]) -> None:
+    def __init__(
+        self,
+        open_pool: Callable[[], Pool],
+        here: Here | None,
+        note: Callable[[str], None],
+        *,
+        far: bool = False,
+    ) -> None:
         self._open_pool = open_pool
         self._here = here
         self._note = note
         self._pool: Pool | None = None
         self._large = 0
+        self._far = far
+        self._opened = ExitStack()
 
     def close(self) -> None:
         """End the workers. They begin anew if there is more to do."""
-        if self._pool is not None:
-            self._pool.close()
-            self._pool = None
+        self._pool = None
+        self._opened.close()
+
+    def _open(self) -> Pool:
+        if self._far:
+            self._here = None
+            self._opened.enter_context(unguarded())
+        return self._opened.enter_context(closing(self._open_pool()))
 
     def run(self, script: Script, errands: Sequence[Errand]) -> Generator[Returned, None, None]:
         """Run plans, the first ones here to see how long a run takes."""
@@ -108,7 +125,7 @@ class Crew:
     def _in_order(self, work: str, script: Script, items: Batch) -> Iterator[tuple[Any, Any]]:
         """Each batch with what came of it; some are under way ahead of what is asked for."""
         if self._pool is None:
-            self._pool = self._open_pool()
+            self._pool = self._open()
         coming = iter(self._cut(items, self._pool.workers))
         ahead: deque[tuple[Batch, Future[Any]]] = deque()
         while True:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import multiprocessing
 import signal
 import warnings
@@ -85,6 +86,7 @@ _here: list[Worker] = []
 def _begin(worker: Worker) -> None:
     """A worker begins: Ctrl-C is for the process that it was forked from."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
+    gc.freeze()  # what came along is not garbage, and a collection would copy all of its pages
     _here[:] = [worker]
     worker.runner.begin_in_fork()
 

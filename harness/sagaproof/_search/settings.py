@@ -11,7 +11,7 @@ from sagaproof._model.fault import Fault
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.plan import ALL
 from sagaproof._run.runner import Limits
-from sagaproof._search.cluster import scheduler_of
+from sagaproof._search.cluster import is_factory, scheduler_of
 from sagaproof._search.shard import Shard
 from sagaproof.errors import UsageError, suggest
 
@@ -61,7 +61,7 @@ class Settings:
     anyway. `require_sometimes` names the sometimes properties without which a campaign is incomplete; True is
     all of them. `crash` is one of `CRASHES`. With `coverage` it is measured which lines of the undo code ran
     under which plans. With `shard` only a share of the plans is counted. `workers` are the processes that run
-    them, those of a cluster if `executor` names one: what is found is the same.
+    them, those of `executor` (`dask://HOST:PORT`, `MODULE:FUNCTION`) if it is set: what is found is the same.
     """
 
     faults: int = 2
@@ -93,7 +93,7 @@ class Settings:
             raise UsageError(
                 f"workers={self.workers}", advice="Use 1 (no others), or how many you have cores."
             )
-        if self.executor:
+        if self.executor and not is_factory(self.executor):
             scheduler_of(self.executor)
         if self.crash not in CRASHES:
             raise UsageError(f"crash={self.crash!r}", advice="Use 'simulated' or 'real'.")

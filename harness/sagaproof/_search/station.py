@@ -51,6 +51,8 @@ class Station:
     def close(self) -> int:
         """End it; returns how it ended."""
         assert self._process.stdin is not None
+        assert self._process.stdout is not None
+        self._process.stdout.close()
         try:
             self._process.stdin.close()
             return self._process.wait(timeout=1)

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING
 
 from sagaproof._model.history import History
 from sagaproof._run.runner import Runner
+from sagaproof._search.cluster import executor_of, is_factory
 from sagaproof._search.hands import Hands, Here, Worker
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
@@ -34,17 +36,20 @@ def hands_for(  # noqa: PLR0917  # what a campaign has, once
     from sagaproof._search.fork_pool import ForkPool  # noqa: PLC0415  # as above
 
     # Where a crash is real, no run may be made beside the threads of an executor.
+    near = None if settings.crash == "real" else here
+    if settings.executor:
+        return Crew(partial(_far, subject, settings), near, notes.append, far=True)
     worker = Worker(subject, settings, runner, baselines)
-    return Crew(
-        (lambda: _cluster(subject, settings))
-        if settings.executor
-        else lambda: ForkPool(settings.workers, worker),
-        None if settings.crash == "real" else here,
-        notes.append,
-    )
+    return Crew(partial(ForkPool, settings.workers, worker), near, notes.append)
 
 
-def _cluster(subject: Subject, settings: Settings) -> Pool:
-    from sagaproof._search.dask_pool import DaskPool  # noqa: PLC0415  # an extra
+def _far(subject: Subject, settings: Settings) -> Pool:
+    from sagaproof._search.executor_pool import ExecutorPool, pickled  # noqa: PLC0415  # an extra
 
-    return DaskPool(settings.executor, subject, replace(settings, workers=1, executor=""))
+    campaign = pickled(subject, replace(settings, workers=1, executor=""))
+    if is_factory(settings.executor):
+        workers = settings.workers if settings.workers > 1 else 0
+        return ExecutorPool(partial(executor_of, settings.executor), campaign, workers)
+    from sagaproof._search.dask_pool import DaskPool  # noqa: PLC0415  # another extra
+
+    return DaskPool(settings.executor, campaign)

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import socket
 import sys
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from fnmatch import fnmatchcase
 from functools import cache
 from types import MappingProxyType
@@ -19,7 +20,7 @@ from sagaproof._taps.audit_targets import WATCHED, is_loopback, normal
 from sagaproof._taps.site import caller_site
 from sagaproof.errors import LeakError, UsageError
 
-__all__ = ["Leak", "LeakGuard"]
+__all__ = ["Leak", "LeakGuard", "unguarded"]
 
 
 class Leak(NamedTuple):
@@ -121,6 +122,16 @@ class LeakGuard:
 
 
 _active: Final[list[LeakGuard]] = []
+
+
+@contextmanager
+def unguarded() -> Iterator[None]:
+    """Let this process connect to whom it likes: for a time in which no code of a saga runs in it."""
+    guards, _active[:] = [*_active], []
+    try:
+        yield
+    finally:
+        _active[:] = guards
 
 
 def _error(leak: Leak, advice: str) -> LeakError:
