@@ -419,7 +419,7 @@ def test_a_call_that_was_refused_past_the_pivot_is_made_when_a_person_says_so(bo
     case = saga.finish().case
     assert case is not None
     assert case.missed == ("a (call_2)",)
-    assert case.todo[0].startswith("call_2: refused past the pivot and never sent. If it is wanted: a(")
+    assert case.todo[0].startswith("call_2: refused and never sent (a could not be undone any more")
     assert said(decide(books, Decision.go_on())) == "completed"
     assert standing(books.world) == ["mail", "a"]
 

@@ -51,7 +51,9 @@ async def _settle(core: Core, flight: Flight, step: StepState) -> None:
     try:
         await _find_out(core, flight, step, trial)
     except CancelledError:
-        if step.outcome is None:
+        if not trial.count and not flight.is_resumed:
+            conclude(core, step, Outcome.FAILED, error="it was cancelled before it was sent")
+        elif step.outcome is None:
             error = (
                 "it was cancelled before it was answered" if trial.error is None else described(trial.error)
             )

@@ -155,7 +155,7 @@ def build_case(
     """The case of these steps, in the order of their calls, with what is to be done next.
 
     `pivot` is the call id of the first irreversible call that was not refused for good. `missed` are the
-    calls that were refused past it, each with its `call_id`, `tool` and `args`.
+    calls that were refused past it, each with its `call_id`, `tool`, `args` and the `text` of its refusal.
     """
     told = tuple(steps)
     passed = next((step for step in told if step.call_id == pivot), None)

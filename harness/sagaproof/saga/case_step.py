@@ -89,7 +89,7 @@ class CaseStep:
         return f"{self.undo_name} for {self.effect}{key}{before}"
 
 
-def arguments_text(args: dict[str, Any]) -> str:
+def arguments_text(args: Mapping[str, Any]) -> str:
     """Arguments as they would be written down: `customer="c_1", amount=250000`."""
     return ", ".join(f"{name}={to_text(value)}" for name, value in args.items())
 

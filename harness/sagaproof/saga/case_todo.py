@@ -20,7 +20,7 @@ def todo(
     lines = []
     if pivot is not None and pivot.outcome == "unknown" and not pivot.handled:
         lines.append(_find_pivot(pivot, gave_up=gave_up))
-    lines += [_owe(step) for step in steps if step.owed and step is not pivot]
+    lines += [_owe(step) + _overtaken(step, steps) for step in steps if step.owed and step is not pivot]
     lines += map(_miss, missed)
     left = [step for step in reversed(steps) if _is_left(step, pivot)]
     return (*lines, *(f"{step.call_id}: {_undo(step, pivot, gave_up=gave_up)}" for step in left))
@@ -48,10 +48,16 @@ def _owe(step: CaseStep) -> str:
     return f"{step.call_id}: still to be done: {step.call} (key {step.key})."
 
 
+def _overtaken(step: CaseStep, steps: Sequence[CaseStep]) -> str:
+    """A warning where the agent has since done otherwise with the same tool: it may have changed its mind."""
+    later = [one for one in steps[steps.index(step) + 1 :] if one.tool == step.tool and one.outcome == "ok"]
+    return f" Unless {later[-1].call_id}, done since, has taken its place: {later[-1].call}." if later else ""
+
+
 def _miss(call: Mapping[str, Any]) -> str:
     """With all of its arguments: nothing else in the case has them, and who says 'go on' has it made."""
     wanted = f"{call['tool']}({arguments_text(call['args'])})"
-    return f"{call['call_id']}: refused past the pivot and never sent. If it is wanted: {wanted}."
+    return f"{call['call_id']}: refused and never sent ({call['text']}). If it is wanted, once: {wanted}."
 
 
 def _undo(step: CaseStep, pivot: CaseStep | None, *, gave_up: bool) -> str:

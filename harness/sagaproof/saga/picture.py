@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from itertools import islice
+from typing import Any
 
 from sagaproof.saga.case import Case, UndoFailure, build_case
 from sagaproof.saga.case_step import CaseStep, StepOutcome, UndoOutcome
@@ -70,15 +71,30 @@ def owed(state: SagaState) -> Iterator[StepState]:
 
 
 def missed(state: SagaState) -> list[Note]:
-    """The calls that were refused past the pivot and never made after all, each once."""
+    """The calls that were refused past the pivot and never made after all.
+
+    To ask for the same again after a refusal is one wish: the first stands for it, and it is settled with any
+    of them. Once a person had it made, it is a step like any other.
+    """
+    refused = [
+        n for n in state.notes if n.body["pivot"] in state.irreversible and not _is_made_good(state, n)
+    ]
+    seen = [_wish(note) for note in refused if note.body["call_id"] in state.handled]
+    seen += [(step.tool, step.args) for step in state.steps.values() if step.again is not None]
     found: dict[str, Note] = {}
-    for note in state.notes:
-        call_id = note.body["call_id"]
-        if note.body["pivot"] in state.irreversible and call_id not in found and call_id not in state.handled:
-            later = islice(state.steps.values(), note.after, None)
-            if not any(went_well(step, note.body["tool"], note.body["args"]) for step in later):
-                found[call_id] = note
+    for note in refused:
+        if _wish(note) not in seen:
+            found.setdefault(note.body["call_id"], note)
+            seen.append(_wish(note))
     return list(found.values())
+
+
+def _wish(note: Note) -> tuple[str, dict[str, Any]]:
+    return note.body["tool"], note.body["args"]
+
+
+def _is_made_good(state: SagaState, note: Note) -> bool:
+    return any(went_well(step, *_wish(note)) for step in islice(state.steps.values(), note.after, None))
 
 
 def problems(state: SagaState) -> list[str]:

@@ -106,6 +106,7 @@ def _intent(state: SagaState, body: dict[str, Any]) -> None:
         before=body["before"],
         at=body["at"],
         decision=body.get("decision", 0),
+        again=body.get("again"),
     )
     state.steps[step.call_id] = state.unsettled[step.call_id] = step
     if state.unheard:  # who asks for more has heard of what came before, unless it says otherwise
@@ -115,8 +116,8 @@ def _intent(state: SagaState, body: dict[str, Any]) -> None:
         state.irreversible[step.call_id] = step
     if "approval" in body:
         state.questions[body["approval"]].is_used = True
-    if "again" in body and body["again"] in state.steps:
-        state.steps[body["again"]].is_replaced = True
+    if step.again in state.steps:
+        state.steps[step.again].is_replaced = True
 
 
 def _outcome(state: SagaState, body: dict[str, Any]) -> None:
@@ -193,8 +194,11 @@ def _decision(state: SagaState, body: dict[str, Any]) -> None:
 def _redirect(state: SagaState, decided: Decided) -> None:
     """What a decision means for the steps: what is given up is so no more, what was handled is done with."""
     state.handled |= decided.steps
-    for call_id in state.steps.keys() & decided.steps.keys():
-        state.steps[call_id].handled = decided.steps[call_id]
+    handled = dict(decided.steps)
+    for step in state.steps.values():
+        if step.again in handled and step.outcome is not Outcome.OK:
+            handled.setdefault(step.call_id, handled[step.again])  # one debt, however often it was tried
+        step.handled = handled.get(step.call_id, step.handled)
     if decided.choice == "go on":
         state.is_unwinding = False
     elif decided.choice == "retry":

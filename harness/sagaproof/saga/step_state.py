@@ -48,6 +48,7 @@ class StepState:
     untold: bool = False  # found out when the agent could not be told any more
     handled: str = ""  # what a person has done about it by hand
     decision: int = 0  # the number of the decision on whose strength it was made
+    again: str | None = None  # the id of the call that it makes anew
     is_replaced: bool = False  # a person had it made anew, as another step
 
     @property

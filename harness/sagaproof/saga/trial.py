@@ -63,6 +63,9 @@ class Trial:
         wait = not_before and not_before - self._clock()
         if 0 < wait <= self._retry.wait_max_s:
             await port.sleep(wait)
+            if self.doubtful and not self._remembered():
+                self.error = TimeoutError("not sent again: its key ran out while a rate limit was waited for")
+                return self
         if await self._once() and self._retry.attempts > 1:
             await self._go_on(port)
         return self
