@@ -13,6 +13,7 @@ import pytest
 from sagaproof._doors.registry import planted, scenario
 from sagaproof._doors.subjects import subject_of_scenario
 from sagaproof._drivers.callable import CallableDriver
+from sagaproof._model.faults import FAULTS
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE
 from sagaproof._search.campaign import Campaign
@@ -310,3 +311,22 @@ def test_a_new_process_looks_alike_whatever_number_of_calls_the_dead_one_made(on
         first, second = (runner.run(OPAQUE, Plan.parse(plan)) for plan in (one, other))
     assert signature_since(first, 1) == signature_since(second, 1)
     assert signature_since(first, 1) != signature_since(first, 2)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("bug", "faults"),
+    [
+        pytest.param("A05", {"503", "timeout"}, id="a pivot that ends in silence"),
+        pytest.param("A05", {"crash-before", "crash-after", "422"}, id="a death in the pivot"),
+        pytest.param("M30", {"refused", "422", "401"}, id="a call that comes again"),
+        pytest.param("M38", {"lost", "no-ref", "503"}, id="a poor answer is no error"),
+    ],
+)
+def test_faults_that_checks_tell_apart_are_not_taken_for_each_other(bug: str, faults: set[str]) -> None:
+    story = planted([bug])[0].scenario
+    assert story is not None
+    others = tuple(Exclusion("*", name, "not meant") for name in FAULTS.keys() - faults)
+    campaign = explore(subject_of_scenario(story), Settings(exclude=others, audit=1.0))
+    assert campaign.levels[2].run > 0
+    assert [note for note in campaign.notes if "reduction was wrong" in note] == []

@@ -8,7 +8,10 @@ from typing import Final
 from sagaproof._model.event import Told
 from sagaproof._model.fault import Learnt
 
-__all__ = ["error_code", "is_definite", "is_nothing_to_undo", "is_poor", "told_text"]
+__all__ = ["POOR", "error_code", "is_definite", "is_nothing_to_undo", "is_poor", "told_text"]
+
+POOR: Final = frozenset({Learnt.BARE, Learnt.RENAMED, Learnt.NULLS})
+"""Answers that tell a success and lack something."""
 
 _GONE: Final = frozenset({404, 410})
 _AMBIGUOUS_4XX: Final = frozenset({408, 409})  # gave up waiting; may be about one's own earlier success
@@ -23,7 +26,7 @@ def is_definite(told: Told) -> bool:
 
 def is_poor(told: Told) -> bool:
     """Whether an answer told a success and lacked something: to whom that does not matter, it is none."""
-    return told.learnt in {Learnt.BARE, Learnt.RENAMED, Learnt.NULLS}
+    return told.learnt in POOR
 
 
 def is_nothing_to_undo(told: Told) -> bool:

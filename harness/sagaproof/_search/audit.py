@@ -39,7 +39,7 @@ class Audit(NamedTuple):
         ask = self.prepare([pair for _, pairs in chosen for pair in pairs])
         wrong = [entry for entry, pairs in chosen if not all(self._agrees(ask, pair) for pair in pairs)]
         for record, representative, _ in wrong:
-            representative.stands_for.remove(record)
+            representative.stands_for = tuple(one for one in representative.stands_for if one is not record)
             self._tell(record.plan, representative.plan, "switched off there")
         return [entry.record for entry in wrong]
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
+from functools import lru_cache
 from typing import NamedTuple
 
 from sagaproof._model.event import Called, Ended, Noted, Sent
@@ -192,7 +193,13 @@ def classes_of(history: History, plan: Plan) -> tuple[PointClass, ...]:
 def cells_of(history: History) -> tuple[tuple[PointClass, str], ...]:
     """The point class of each fault of a run, and which one it was."""
     classes = classes_of(history, history.plan)
-    return tuple((where, one.fault) for where, one in zip(classes, history.plan, strict=True))
+    return tuple(_cell(where, one.fault) for where, one in zip(classes, history.plan, strict=True))
+
+
+@lru_cache(maxsize=4096)
+def _cell(where: PointClass, fault: str) -> tuple[PointClass, str]:
+    """One object for each: a campaign keeps the cells of all its runs."""
+    return (where, fault)
 
 
 def point_class(called: Called | Noted | Sent, operation: Operation, *, after_pivot: bool) -> PointClass:

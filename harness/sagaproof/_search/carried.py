@@ -117,7 +117,7 @@ class Evidence:
                 shown = last and not _dies_after(injection, parent.plan)
                 kind = injection if alone else self._kind(injection, last=shown)
                 if not known[injection.point]:
-                    kind = (kind, FAULTS[injection.fault].wake)
+                    kind = (kind, injection.times, FAULTS[injection.fault].wake)
                 instead = first.setdefault(kind, task)
                 if not self._is_as_near(instead.injection, injection, way):
                     instead = first[kind] = task

@@ -39,7 +39,7 @@ class Record:
     crash_state: Hashable = None
     restart: int = 0
     dated: bool = True
-    stands_for: list[Record] = field(default_factory=list)
+    stands_for: tuple[Record, ...] = ()
     left: Mapping[str, int] = field(default_factory=dict)
 
     @property
@@ -77,7 +77,7 @@ class Record:
         return replace(
             self,
             extensions=tuple(filter(is_crash, self.extensions)),
-            stands_for=[record.until_a_crash() for record in self.stands_for],
+            stands_for=tuple(record.until_a_crash() for record in self.stands_for),
         )
 
 

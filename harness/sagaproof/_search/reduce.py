@@ -24,7 +24,7 @@ from sagaproof._model.history import History
 from sagaproof._model.plan import Injection
 from sagaproof._search.record import Record
 from sagaproof._search.shown import Looks
-from sagaproof._search.signature import certainty, learnt, signature
+from sagaproof._search.signature import after_crash, certainty, learnt, signature
 
 __all__ = ["RULES", "LeftOut", "as_evidence", "group", "is_inert", "left_out", "look_of"]
 
@@ -78,7 +78,7 @@ def group(made: Sequence[Record], usual: Record, *, restarts: bool) -> list[Reco
         again = restarts or (record.added is not None and record.added.point.operation in repeated)
         known = first.setdefault(_kind(record, again=again), record)
         if known is not record:
-            known.stands_for.append(record)
+            known.stands_for += (record,)
     return [*first.values(), *alone]
 
 
@@ -117,7 +117,7 @@ def as_evidence(history: History, record: Record, extensions: int) -> Looks:
     assert added is not None
     fault = FAULTS[added.fault]
     if history.crash_state is not None:
-        crashed = (history.crash_state, record.violated, extensions, fault.errno is None)
+        crashed = (after_crash(history), record.violated, extensions, fault.errno is None)
         return Looks(crashed, crashed)
     writes = history.operations[added.point.operation].writes
     look = record.signature if isinstance(record.signature, Look) else look_of(history, record)
@@ -125,7 +125,7 @@ def as_evidence(history: History, record: Record, extensions: int) -> Looks:
     success = fault.learnt if fault.learnt is Learnt.GARBAGE or _succeeds(history, added) else None
     told = look.certainty if record.violated else None
     comes_again = history.script.repeats or history.script.tolerates or added.point.restart > 0
-    reach = (added.times, fault.wake) if comes_again else fault.lands
+    reach = (added.times, fault.wake, fault.retry_after) if comes_again else fault.lands
     shows = (added.point, reach, look[:3], extensions, applied, success, told)
     return Looks(shows, (shows, added.times, look.certainty))
 

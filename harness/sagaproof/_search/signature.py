@@ -6,6 +6,8 @@ from collections.abc import Hashable, Mapping
 from itertools import dropwhile
 from typing import Any
 
+from sagaproof._checks.answers import POOR
+from sagaproof._checks.doubt import SILENT_FAULTS, pivot_calls
 from sagaproof._model.event import (
     Answered,
     Applied,
@@ -28,9 +30,10 @@ from sagaproof._model.event import (
 from sagaproof._model.fault import Fault, Learnt, says_not_applied
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.history import History, mask
+from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.point import Phase, Point
 
-__all__ = ["certainty", "learnt", "signature", "signature_since"]
+__all__ = ["after_crash", "certainty", "learnt", "signature", "signature_since"]
 
 _NOBODY: frozenset[str] = frozenset()
 
@@ -85,17 +88,29 @@ def certainty(history: History) -> Hashable:
     """What the faults of the plan leave the caller in doubt of: it may go on otherwise much later.
 
     That is whether a write was applied, and how it was refused: to ask again after a 429 is right, after a
-    401 once, after a 422 never.
+    401 once, after a 422 never. And whether an irreversible call ended in silence: nothing may unwind then.
     """
     return tuple(
-        (
-            injection.point,
-            history.operations[injection.point.operation].writes
-            and says_not_applied(FAULTS[injection.fault]),
-            _refusal(FAULTS[injection.fault]),
-        )
-        for injection in history.plan
+        (one.point, _certainty(FAULTS[one.fault], history.operations[one.point.operation]))
+        for one in history.plan
     )
+
+
+def _certainty(fault: Fault, operation: Operation) -> Hashable:
+    applied = operation.writes and (says_not_applied(fault), fault.learnt in POOR)
+    in_doubt = operation.cls is EffectClass.IRREVERSIBLE and fault.name in SILENT_FAULTS
+    return (applied, _refusal(fault), in_doubt)
+
+
+def after_crash(history: History) -> Hashable:
+    """What the last new process came upon, with what checks remember of the dead; None if that is not known.
+
+    They remember an irreversible call in which a process died, of which the next one may see no trace.
+    """
+    if history.crash_state is None:
+        return None
+    unanswered = any(one.told is None for call in pivot_calls(history) for one in call.arrivals)
+    return (history.crash_state, unanswered)
 
 
 def _refusal(fault: Fault) -> int | None:

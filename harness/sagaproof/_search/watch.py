@@ -16,7 +16,7 @@ from sagaproof._search.record import Record
 from sagaproof._search.reduce import as_evidence, look_of
 from sagaproof._search.settings import Settings
 from sagaproof._search.shown import Errand, Shown
-from sagaproof._search.signature import signature
+from sagaproof._search.signature import after_crash, signature
 from sagaproof._search.subject import Subject
 
 __all__ = ["Watch"]
@@ -64,7 +64,7 @@ class Watch:
             return self.candidates.count(history)
         record.extensions = self.candidates.of(history)
         record.signature, record.whole = look_of(history, record), signature(history, whole=True)
-        record.crash_state, record.restart = history.crash_state, restarts(history)
+        record.crash_state, record.restart = after_crash(history), restarts(history)
         record.dated = history.dated
         return len(record.extensions)
 
