@@ -5,17 +5,20 @@ An answer does not excuse all that follows. It can order what the case spoke of 
 
 from __future__ import annotations
 
+import re
 from collections import Counter
-from collections.abc import Hashable, Iterator
+from collections.abc import Hashable, Iterator, Mapping
 from typing import Final, NamedTuple
 
 from sagaproof._checks.agent_steps import Step, steps_of
 from sagaproof._model.effect import Effect
-from sagaproof._model.event import Applied, Notified, Sent
+from sagaproof._model.event import Notified, Sent
 from sagaproof._model.history import History
 from sagaproof._model.words import mentions, words_of
 
 __all__ = ["is_known", "is_ordered", "left_unasked"]
+
+_NUMBER_OR_ID: Final = re.compile(r"[\w.@:/-]+", re.ASCII)
 
 _ECHOES: Final = ("opened", "created")
 """Events that end like this say that there is a case, not that anybody has read it."""
@@ -52,9 +55,11 @@ def left_unasked(history: History, twin: History) -> Counter[Hashable]:
     Who has a saga completed that its agent gave up can only complete what the agent had asked for.
     """
     left: Counter[Hashable] = Counter()
-    if next(_answers(history), None) is None:
+    answers = list(_answers(history))
+    steps = steps_of(history) if answers else []
+    if not any(mentions(answer.words, s.tool) for answer in answers for s in steps if not _was_granted(s)):
         return left
-    heard = (step for step in steps_of(history) if step.calls or any(told.outcome for told in step.tellings))
+    heard = (step for step in steps if step.calls or any(told.outcome for told in step.tellings))
     asked = [(step.tool, step.args) for step in heard]
     for step in steps_of(twin):
         if (step.tool, step.args) in asked:
@@ -89,34 +94,56 @@ def _follows(history: History, effect: Effect, answer: _Answer) -> bool:
 
 
 def _made_up_for(history: History, answer: _Answer) -> Iterator[Effect]:
-    """For each step that was never sent and that the case shows, the first effect since then that does it."""
+    """For each step that can be ordered, the first effect of each operation since then that does it."""
     taken: set[int] = set()
-    for step in steps_of(history):
-        was_done = step.calls or any(told.outcome == "ok" for told in step.tellings)
-        if was_done or not _is_shown(step, answer):
-            continue
-        since = (e.effect for e in history.events[step.tellings[0].since :] if isinstance(e, Applied))
-        made = next((one for one in since if one.id not in taken and _does(history, one, step)), None)
-        if made is not None:
-            taken.add(made.id)
-            yield made
+    for step in _never_sent(history, answer):
+        made: dict[str, Effect] = {}
+        for effect in history.effects:
+            is_free = effect.id not in taken and history.applied_at[effect.id] > step.tellings[0].since
+            if is_free and _does(history, effect, step):
+                made.setdefault(effect.full, effect)
+        taken.update(effect.id for effect in made.values())
+        yield from made.values()
+
+
+def _never_sent(history: History, answer: _Answer) -> list[Step]:
+    """The refused steps that the case shows; of those that are alike one, unless it names each by its id."""
+    shown = [s for s in steps_of(history) if not s.calls and not _was_granted(s) and _is_shown(s, answer)]
+    found = [step for step in shown if mentions(answer.words, step.call_id)]
+    for step in shown:
+        if not any((step.tool, step.args) == (other.tool, other.args) for other in found):
+            found.append(step)
+    return found
+
+
+def _was_granted(step: Step) -> bool:
+    return any(told.outcome == "ok" for told in step.tellings)
 
 
 def _is_shown(step: Step, answer: _Answer) -> bool:
     """Whether the person could read what they order: the tool, and the numbers and ids that it was given."""
-    plain = [text for text in map(str, _values(step)) if text.isascii() and text.replace("_", "").isalnum()]
+    plain = filter(_NUMBER_OR_ID.fullmatch, _values(step.args))
     return all(mentions(answer.words, name) for name in (step.tool, *plain))
 
 
 def _does(history: History, effect: Effect, step: Step) -> bool:
-    """Whether an effect is what a step asked for: its key has the call id, or its arguments the values."""
+    """Whether an effect is what a step asked for.
+
+    Arguments of one name and type have to agree. Without any, its key has the call id, or it has all values.
+    """
     if effect.undoes is not None or history.operations[effect.full].escalates:
         return False
-    if mentions(words_of(effect.key), step.call_id):
-        return True
-    wanted = words_of(_values(step))
-    return bool(wanted) and wanted <= words_of(effect.args)
+    shared = [n for n, value in step.args.items() if n in effect.args and type(effect.args[n]) is type(value)]
+    if shared:
+        return all(step.args[name] == effect.args[name] for name in shared)
+    wanted = set(_values(step.args))
+    return mentions(words_of(effect.key), step.call_id) or set() < wanted <= words_of(effect.args)
 
 
-def _values(step: Step) -> list[object]:
-    return [value for value in step.args.values() if value is not None and not isinstance(value, bool)]
+def _values(value: object) -> Iterator[str]:
+    """The texts and numbers in arguments, however deep."""
+    if isinstance(value, Mapping | list | tuple):
+        for inner in value.values() if isinstance(value, Mapping) else value:
+            yield from _values(inner)
+    elif value is not None and not isinstance(value, bool):
+        yield str(value)
