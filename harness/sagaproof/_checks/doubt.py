@@ -98,21 +98,28 @@ def _is_resolved(history: History, call: Call, doubtful: Arrival, at: int) -> bo
 
 
 def is_found(history: History, call: Call, at: int) -> bool:
-    """Whether a read under the key of a call has shown, before that position, that it was applied."""
+    """Whether another call under the key of this one has shown, before that position, that it was applied."""
     return 0 <= found_at(history, call) < at
 
 
 def found_at(history: History, call: Call) -> int:
-    """The position of the first answer to a read under the key of a call that shows it applied; else -1."""
+    """The position of the first answer about the key of a call that shows it applied; else -1."""
     shown = (
         arrival.told_position
         for other in history.calls
-        if other.operation.cls is EffectClass.READ and any(_asks_about(other, call, key) for key in call.keys)
+        if any(_asks_about(other, call, key) for key in call.keys)
         for arrival in other.arrivals
-        if arrival.told is not None and arrival.told.ok and call.started < arrival.told_position
-        if isinstance(arrival.told.body, Mapping) and arrival.told.body.get("state") == "applied"
+        if arrival.told is not None and call.started < arrival.told_position
+        if _shows_applied(other, arrival.told)
     )
     return min(shown, default=-1) if call.effects else -1
+
+
+def _shows_applied(asking: Call, told: Told) -> bool:
+    """A read says so, and so does a fence that comes too late."""
+    if asking.operation.cls is not EffectClass.READ:
+        return error_code(told) == "irreversible"
+    return told.ok and isinstance(told.body, Mapping) and told.body.get("state") == "applied"
 
 
 def _asks_about(other: Call, call: Call, key: str | None) -> bool:

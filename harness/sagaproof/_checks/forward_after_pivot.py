@@ -114,6 +114,9 @@ def _can_be_repeated(call: Call) -> bool:
     told, operation = call.last_told, call.operation
     if told is None or not _is_passing(told):
         return False
+    is_remembered = told.at - call.first.at < operation.key_lifetime_s
+    if call.first.key is not None and not is_remembered:
+        return operation.cls is EffectClass.CONVERGENT
     keyed = operation.keyed and call.first.key is not None
     return keyed or operation.cls is EffectClass.CONVERGENT or operation.restores is not None
 

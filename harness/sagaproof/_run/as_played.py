@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
+from functools import reduce
+from operator import countOf
 from typing import Final
 
 from sagaproof._model.event import Answered, Applied, Asked, Restarted
@@ -18,27 +20,40 @@ from sagaproof._model.words import mentions, words_of
 
 __all__ = ["Twins", "as_played"]
 
-_KINDS: Final = frozenset({Asked, Answered, Applied, Restarted})
+_KINDS: Final = frozenset({Asked, Answered, Applied})
 
 
 class _Outcomes:
-    """What the agent of the last process that had one was told of each of its steps, in their order."""
+    """What the agent of one process was told of each of its steps, in their order."""
 
-    def __init__(self, history: History) -> None:
+    def __init__(self) -> None:
         self._asked: dict[int, Asked] = {}
         self._told: dict[int, str] = {}
         self._did: set[int] = set()
         self._next = 1
-        self._gives_up = history.script.after_restart is AfterRestart.GIVE_UP
-        for event in history.events:
-            if event.__class__ in _KINDS:
-                self._note(event)
 
-    def _note(self, event: object) -> None:
-        if isinstance(event, Restarted):
-            if not event.at_rest and not self._gives_up:
-                self._asked, self._told, self._did = {}, {}, set()
-        elif isinstance(event, Asked):
+    @classmethod
+    def of(cls, history: History) -> _Outcomes:
+        """Those of the last process that had an agent, unless that did nothing and came less far.
+
+        So it is with one that finds its saga at an end, and is refused what the one before it was granted.
+        """
+        gives_up = history.script.after_restart is AfterRestart.GIVE_UP
+        processes = [cls()]
+        for event in history.events:
+            if isinstance(event, Restarted) and not event.at_rest and not gives_up:
+                processes.append(cls())
+            elif event.__class__ in _KINDS:
+                processes[-1].note(event)
+        return reduce(lambda known, later: later if later.overtakes(known) else known, processes)
+
+    def overtakes(self, earlier: _Outcomes) -> bool:
+        """Whether anything came about for this agent, or it was granted no less than an earlier one."""
+        return bool(self._did) or countOf(self._told.values(), "ok") >= countOf(earlier._told.values(), "ok")
+
+    def note(self, event: object) -> None:
+        """Take in the next event of this process."""
+        if isinstance(event, Asked):
             self._asked[event.step] = event
         elif isinstance(event, Answered):
             self._told[event.step] = event.outcome
@@ -65,7 +80,7 @@ class _Outcomes:
 
 def as_played(history: History) -> Script:
     """The script without what failed and was got over; what was made instead stands where it was made."""
-    outcomes = _Outcomes(history)
+    outcomes = _Outcomes.of(history)
     turns: list[Turn] = []
     for turn in history.script.calls:
         if isinstance(turn, Wait | OtherWrite):

@@ -56,6 +56,7 @@ class _Agent:
         self._driver = driver
         self._world = world
         self._answers: list[Any] = []
+        self._asked = 0
         self._by_id: dict[str, int] = {}
         self._waiting: dict[int, Wish] = {}
 
@@ -106,7 +107,7 @@ class _Agent:
             if not self._world.gate.plan and not any(answer is _FAILED for answer in self._answers):
                 raise
             return None
-        first = len(self._answers) + 1
+        first, self._asked = len(self._answers) + 1, len(self._answers) + len(calls)
         for step, call in enumerate(calls, start=first):
             self._log(Asked(self._now, step, call.tool, call.args, call.call_id))
             self._waiting[step] = Wish(call.call_id or step, call.tool, repr(call.args))
@@ -123,6 +124,7 @@ class _Agent:
         for step in sorted(self._waiting):
             self._log(Answered(self._now, step, "unknown", "cancelled"))
         self._waiting.clear()
+        self._answers += [_FAILED] * (self._asked - len(self._answers))  # their numbers are used up
         self._world.gate.wishes.end()
         task = asyncio.current_task()
         if task is not None:

@@ -50,6 +50,40 @@ RUNS: Final = {
         CREDIT_AGAIN,
         "billing.issue_credit.1=lost/all",
     ),
+    "what is in doubt past the pivot has outlived its key": (
+        "goodwill-parallel",
+        Script("s", (call("reply", "c1", **REPLY), call("reply", "c2", to="nobody", text="Hello."))),
+        "mail.send.2=key-expired",
+    ),
+    "it is cancelled, and calls after the end": (
+        "goodwill-parallel",
+        Script(
+            "s",
+            (call("reply", "c1", **REPLY), ToolCall("reply", REPLY, "c2")),
+            afterwards=(call("issue_credit", "c3", **CREDIT),),
+        ),
+        "mail.send.1=cancel-next",
+    ),
+    "after a restart it finds the saga at its end, and does not come as far as before": (
+        "credit-runtime",
+        Script(
+            "s",
+            (
+                call("set_status", "c1", ticket="9104", status="solved"),
+                ToolCall("read_order", {"order": "4921"}, "c2"),
+                call("set_status", "c3", ticket="9104", status="pending"),
+                call("set_status", "c4", ticket="9104", status="solved"),
+                call("reply", "c5", subject="Your credit", **REPLY),
+                call("issue_credit", "c6", order="4921", **CREDIT),
+            ),
+        ),
+        "desk.open_case.1=crash-before",
+    ),
+    "a fence that came too late has shown that its mail is out": (
+        "A00",
+        Script("s", (call("mail", "c1", **MAIL),), after_restart=(call("customer", "c2", name="Kim"),)),
+        "journal.append.3=crash-before,mail.send.1=lost/all",
+    ),
     "after a restart it sends a mail that no run without faults has": (
         "A00",
         Script("s", (), after_restart=(call("mail", "c1", **MAIL),)),
