@@ -102,10 +102,11 @@ def _played(turn: tuple[ToolCall, ...], outcomes: _Outcomes) -> tuple[list[ToolC
     asked = [(call, *outcomes.step(), outcomes.did_anything) for call in turn]
     kept: list[ToolCall] = []
     instead: list[ToolCall] = []
+    goes_on = True
     for call, known, told, did in asked:
         if known is None:
             return kept, instead, False
-        alternatives = call.if_failed if isinstance(call.if_failed, tuple) else ()
+        alternatives = call.if_failed if goes_on and isinstance(call.if_failed, tuple) else ()
         meant = ToolCall(known.tool, known.args, known.call_id, IfFailed.GO_ON)
         if told == "ok":
             kept.append(meant)
@@ -113,13 +114,12 @@ def _played(turn: tuple[ToolCall, ...], outcomes: _Outcomes) -> tuple[list[ToolC
         made = [(*_played((other,), outcomes),) for other in alternatives] if told else []
         if told == "unknown" and did and not any(more for more, _, _ in made):
             kept.append(meant)
-        if not call.tolerates:
-            return kept, instead, False
-        for more, most, goes_on in made:
-            instead += [*more, *most]
-            if not goes_on:
-                return kept, instead, False
-    return kept, instead, True
+        goes_on = goes_on and call.tolerates  # the others of its turn were made all the same
+        for more, most, went_on in made:
+            if goes_on:
+                instead += [*more, *most]
+                goes_on = went_on
+    return kept, instead, goes_on
 
 
 class Twins:

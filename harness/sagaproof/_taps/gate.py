@@ -267,9 +267,9 @@ class Gate:
             self._deliveries.land(None)
 
     def let_pass(self, seconds: float) -> None:
-        """Let time pass. What was sent arrives, if that is as long as a key is remembered."""
+        """Let time pass. What was sent arrives, if the run then has lasted as long as a key is remembered."""
         with self._lock:
-            if seconds >= LIFETIME_S:
+            if self.world.clock.elapsed + seconds >= LIFETIME_S:
                 self._deliveries.land_sent()
             self.world.clock.elapsed += seconds
 

@@ -9,7 +9,7 @@ import pytest
 from sagaproof import AfterRestart, AgentMachine, Script, ToolCall
 from sagaproof._doors.registry import planted, scenario
 from sagaproof._model.plan import Plan
-from sagaproof.machine import IfFailed
+from sagaproof.machine import IfFailed, Wait
 
 
 def call(tool: str, call_id: str, **args: Any) -> ToolCall:
@@ -83,6 +83,22 @@ RUNS: Final = {
         "A00",
         Script("s", (call("mail", "c1", **MAIL),), after_restart=(call("customer", "c2", name="Kim"),)),
         "journal.append.3=crash-before,mail.send.1=lost/all",
+    ),
+    "of two calls at once the first is never answered": (
+        "goodwill-parallel",
+        Script(
+            "s",
+            (
+                call("book", "c1", amount=2000),
+                (ToolCall("issue_credit", CREDIT, "c2"), ToolCall("book", {"amount": 2000}, "c3")),
+            ),
+        ),
+        "billing.issue_credit.1=crash-before,journal.append.7@1=torn-record",
+    ),
+    "its waits add up to a day": (
+        "goodwill-parallel",
+        Script("s", (call("issue_credit", "c1", **CREDIT), Wait(50_000.0), Wait(50_000.0))),
+        "billing.issue_credit.1=late-end",
     ),
     "after a restart it sends a mail that no run without faults has": (
         "A00",
