@@ -42,10 +42,14 @@ def _steps(history: History) -> Iterator[tuple[int, int, bool]]:
 
 
 def untold_steps(history: History) -> list[Step]:
-    """The steps during which a process died and of which the agent was told nothing, not even later."""
+    """The steps during which a process died and of which the agent was told nothing, not even later.
+
+    To one that went on with other calls after the restart, 'unknown' is as good as nothing.
+    """
     if not history.restarted:
         return []
-    return [step for step in steps_of(history) if not any(told.outcome for told in step.tellings)]
+    nothing = {"", "unknown"} if history.decided_otherwise else {""}
+    return [step for step in steps_of(history) if all(told.outcome in nothing for told in step.tellings)]
 
 
 def meant_again(history: History) -> frozenset[int]:

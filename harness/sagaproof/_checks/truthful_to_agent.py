@@ -69,12 +69,13 @@ def _judge(history: History, step: Step, told: Telling, calls: list[Call]) -> Ve
 def _is_done(history: History, calls: list[Call], at: int) -> bool:
     """Whether any of these writes had come about: acknowledged, applied, or done before in other words.
 
-    A convergent one that a fault let through may have found all as it was to be.
+    One that sets a state, and that a fault let through, may have found all as it was to be.
     """
     for call in calls:
         if 0 <= call.answered < at or any(history.applied_at[effect.id] < at for effect in call.effects):
             return True
-        if call.operation.cls is EffectClass.CONVERGENT and not call.effects and _came_through(call, at):
+        sets = call.operation.cls is EffectClass.CONVERGENT or call.operation.restores is not None
+        if sets and not call.effects and not call.rejections and _came_through(call, at):
             return True
     asked = [(call.operation.full, call.first.args) for call in calls]
     before = (effect for effect in history.effects if history.applied_at[effect.id] < at)

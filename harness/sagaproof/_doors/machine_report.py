@@ -5,9 +5,11 @@ from __future__ import annotations
 from sagaproof._machine.found import Kind
 from sagaproof._machine.program import as_test
 from sagaproof._machine.trials import Trial
-from sagaproof._model.event import Answered, Asked
+from sagaproof._model.event import Answered, Asked, Restarted
 
 __all__ = ["report_of"]
+
+_UNTOLD = "no answer"
 
 
 def report_of(machine: type, trial: Trial, kind: Kind) -> str:
@@ -25,9 +27,17 @@ def report_of(machine: type, trial: Trial, kind: Kind) -> str:
 
 
 def _steps(trial: Trial) -> list[str]:
-    """Each call of the agent with what it was told."""
-    told = {e.step: e.outcome for e in trial.history.events if isinstance(e, Answered)}
-    asked = [e for e in trial.history.events if isinstance(e, Asked)]
-    lines = [f"  {e.step} {e.tool} {dict(e.args)}  {told.get(e.step, 'no answer')}" for e in asked]
+    """Each call of the agent with what it was told; each process counts its steps from 1."""
+    lines: list[str] = []
+    waiting: dict[int, int] = {}
+    for event in trial.history.events:
+        if isinstance(event, Asked):
+            waiting[event.step] = len(lines)
+            lines.append(f"  {event.step} {event.tool} {dict(event.args)}  {_UNTOLD}")
+        elif isinstance(event, Answered) and event.step in waiting:
+            at = waiting.pop(event.step)
+            lines[at] = lines[at].removesuffix(_UNTOLD) + event.outcome
+        elif isinstance(event, Restarted) and not event.at_rest:
+            lines.append(f"  restart {event.restart}")
     ending = trial.history.ending
     return [*lines, f"  the saga {ending.how}, and said {trial.history.claim}"]

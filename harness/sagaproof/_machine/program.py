@@ -88,7 +88,8 @@ def imports_of(script: Script) -> list[str]:
     lines = [f"from sagaproof import {', '.join(facade)}"]
     if machine:
         lines.append(f"from sagaproof.machine import {', '.join(machine)}")
-    return [*imports_for(value for call in script.every_call() for value in call.args.values()), *lines]
+    values = (value for call in script.every_call() for value in call.args.values())
+    return [*imports_for(value for value in values if not isinstance(value, Answer)), *lines]
 
 
 def source_of(script: Script) -> str:

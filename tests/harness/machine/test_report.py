@@ -13,7 +13,7 @@ from sagaproof import AgentMachine, Answer, Script, ToolCall
 from sagaproof._doors.machine_results import RESULTS, VacuousMachine
 from sagaproof._doors.registry import scenario
 from sagaproof._machine.found import Found, Kind
-from sagaproof._machine.program import as_test, source_of
+from sagaproof._machine.program import as_test, imports_of, source_of
 from sagaproof._model.plan import Plan
 from sagaproof.errors import UsageError
 from sagaproof.machine import IfFailed, OtherWrite, Wait
@@ -157,3 +157,15 @@ def test_a_machine_over_a_scenario_leaves_out_the_checks_that_it_names() -> None
     assert "applied-once" not in slugs
     with pytest.raises(UsageError, match="'applied-one', which is no check"):
         Misspelt.run()
+
+
+def test_each_process_has_its_own_steps_and_nothing_private_is_imported() -> None:
+    customer = ToolCall("customer", {"name": "Kim", "email": "kim@example.test"}, "c1")
+    mail = ToolCall("mail", {"to": Answer("c1", "email"), "subject": "Hi", "body": "Hi"}, "c2")
+    refused = ToolCall("book", {"debit": "receivables", "credit": "sales", "amount": -1}, "c3")
+    script = Script("s", (customer, mail), after_restart=(refused,))
+    with pytest.raises(Found) as found:
+        machine_of("A06").replay(script, "mail.send.1=crash-before")
+    steps = str(found.value).split("\n\n")[1].splitlines()[:4]
+    assert [line.rpartition("  ")[2] for line in steps] == ["ok", "no answer", "restart 1", "failed"]
+    assert "sagaproof._" not in "".join(imports_of(script))

@@ -100,6 +100,20 @@ RUNS: Final = {
         Script("s", (call("issue_credit", "c1", **CREDIT), Wait(50_000.0), Wait(50_000.0))),
         "billing.issue_credit.1=late-end",
     ),
+    "the status that it sets was so before": (
+        "credit-runtime",
+        Script("s", (call("set_status", "c1", ticket="9104", status="open"),)),
+        "crm.set_ticket_status.1=lost/all",
+    ),
+    "after a restart it goes on without the mail of which it was told 'unknown'": (
+        "credit-runtime",
+        Script(
+            "s",
+            (ToolCall("reply", {"subject": "Your credit", **REPLY}, "c1"),),
+            after_restart=(call("set_status", "c2", ticket="9104", status="solved"),),
+        ),
+        "journal.append.2=kept-but-error",
+    ),
     "after a restart it sends a mail that no run without faults has": (
         "A00",
         Script("s", (), after_restart=(call("mail", "c1", **MAIL),)),
