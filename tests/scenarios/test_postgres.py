@@ -16,7 +16,8 @@ from tests.scenarios.postgres import Missing, kept, sweep
 pytestmark = pytest.mark.slow
 
 STARTS_ONE = """
-import sys
+import signal, sys
+signal.signal(signal.SIGINT, signal.default_int_handler)  # a job in the background ignores it
 sys.path.insert(0, sys.argv[1])
 from pathlib import Path
 from postgres import kept

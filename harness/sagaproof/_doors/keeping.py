@@ -49,7 +49,8 @@ def _saved(file: Path, plan: str | None) -> list[str]:
     except (OSError, ValueError, KeyError, TypeError) as error:
         raise UsageError(
             f"{file} holds no results of machines: {error}",
-            advice="Write them by pytest --saga-report=DIR, and name DIR/machines.json.",
+            advice="Write them by pytest --saga-report=DIR, and name DIR/machines.json. "
+            "Of an explored test keep one plan: sagaproof keep FILE::TEST --plan PLAN.",
         ) from error
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from sagaproof._machine.found import Kind
-from sagaproof._machine.program import as_test
+from sagaproof._machine.program import as_test, test_name
 from sagaproof._machine.trials import Trial
 from sagaproof._model.event import Answered, Asked, Restarted
 
@@ -22,7 +22,7 @@ def report_of(machine: type, trial: Trial, kind: Kind) -> str:
     plan = str(trial.plan) or "no fault"
     return (
         f"{kind.check}: {verdict.claim}{because}{also}\n\n{steps}\n  plan {plan}\n\n"
-        f"Paste this into a test:\n\n{as_test(machine, trial.script, trial.plan)}"
+        f"Paste this into a test:\n\n{as_test(machine, trial.script, trial.plan, test_name(*kind))}"
     )
 
 

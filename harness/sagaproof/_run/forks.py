@@ -1,6 +1,6 @@
 """Processes of their own for the saga under test, and their ends: SIGKILL while an answer is withheld.
 
-The parent stays as it was before any code of the saga ran. Each process is forked from it; where a fault
+The parent stays as it was when the run began. Each process is forked from it; where a fault
 kills it, it hands over the world through a socket pair and waits for an answer that never comes.
 """
 

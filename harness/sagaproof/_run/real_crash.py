@@ -1,4 +1,4 @@
-"""Real crashes: each process of a run is forked from this one, which no code of the saga ever enters.
+"""Real crashes: each process of a run is forked from this one, with the globals that it had at first.
 
 What a killed process hands over goes unread to the next one. Here it is only passed on, for whatever this
 process touches between two forks has to be copied for the second one.
@@ -16,6 +16,7 @@ from typing import Self
 
 from sagaproof._drivers.journal import Journals
 from sagaproof._run.forks import Child, in_child
+from sagaproof._run.module_state import ModuleState
 from sagaproof._run.surroundings import Surroundings
 from sagaproof._taps.gate import Gate
 from sagaproof._taps.handle import WorldHandle
@@ -49,8 +50,11 @@ class RealCrash:
         self._journals = journals
         self._folder: tempfile.TemporaryDirectory[str] | None = None
         self._unread = b""
+        self._modules = ModuleState()
+        self._resets: list[Callable[[], object]] = []
 
     def __enter__(self) -> Self:
+        self._resets = self._modules.resets()
         _ = self._world.path  # it is there before the first process, and so belongs to all of them
         self._folder = tempfile.TemporaryDirectory(prefix="sagaproof-journal-", dir=_memory())
         self._journals.use_file(Path(self._folder.name) / "journal.sqlite")
@@ -82,6 +86,8 @@ class RealCrash:
 
     def _work(self, gate: Gate, work: Callable[[], None], child: Child) -> bytes:
         self._around.begin_in_fork()
+        for reset in self._resets:
+            reset()
         leaves = Handover(self._world.state, gate)
         if self._unread:
             self._read(gate, self._unread)

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from sagaproof._taps.site import is_foreign
 
-__all__ = ["Rebinding"]
+__all__ = ["Rebinding", "held_by"]
 
 Function = Callable[..., Any]
 
@@ -63,7 +63,7 @@ class Rebinding:
     def _meet(self, name: str, module: object, *, first: bool) -> None:
         if not isinstance(module, ModuleType):  # anything may be put there
             return
-        held = _held_by(module)
+        held = held_by(module)
         searched = _is_searched(name, held.get("__file__"))
         if name in _REAL_WAITERS and isinstance(held.get("time"), ModuleType):
             self._waiters.append((held, held["time"]))
@@ -76,14 +76,14 @@ class Rebinding:
         """Bind the real functions again everywhere, also in modules that were loaded in the meantime."""
         self.scan()
         for name, module in self._touched:
-            _swap(name, _held_by(module), self._back)
+            _swap(name, held_by(module), self._back)
         for held, before in self._waiters:
             held["time"] = before
         self._touched.clear()
         self._waiters.clear()
 
 
-def _held_by(module: ModuleType) -> dict[str, Any]:
+def held_by(module: ModuleType) -> dict[str, Any]:
     """The names of a module. Not `vars(module)`, which would wake up one that is to be loaded lazily."""
     held: dict[str, Any] = ModuleType.__getattribute__(module, "__dict__")
     return held
