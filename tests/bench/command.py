@@ -14,7 +14,7 @@ from tests.bench.figures import Figures, Memory, figures
 from tests.bench.published import PAGE, PUBLISHED, filled, written
 from tests.bench.recovery import peak_mb
 from tests.bench.rounds import measure
-from tests.bench.suite import EFFORTS, report_runs, suite
+from tests.bench.suite import EFFORTS, by_the_clock, report_runs, suite
 
 KEPT: Final = Path(__file__).parent / "results" / "bench.json"
 
@@ -28,7 +28,7 @@ def main() -> None:
     wanted = parser.parse_args()
     effort = EFFORTS["quick" if wanted.quick else "full"]
     made: list[int] = []
-    seconds = measure(suite(effort.runs, made), effort.rounds)
+    seconds = by_the_clock(effort) | measure(suite(effort.runs, made), effort.rounds)
     memory = Memory(peak_mb(effort.runs * 60), kept_mb(report_runs(effort.runs) // 2))
     found = figures(seconds, made[-1], memory)
     text = json.dumps(found._asdict(), indent=2)
@@ -43,7 +43,7 @@ def main() -> None:
 
 def _table(found: Figures) -> Table:
     table = Table(
-        title="sagaproof, in one run of one process; seconds of a processor (of the clock: on file)",
+        title="sagaproof, in one run; docs/performance.md says what each figure is",
         title_justify="left",
     )
     table.add_column("what")

@@ -39,12 +39,15 @@ def figures(seconds: Mapping[str, float], campaign_runs: int, memory: Memory) ->
         "runtime_ms_per_call_file": (seconds["runtime_file"] - seconds["bare_tool"]) * 1e3,
         "journal_us_per_append_memory": seconds["journal_append"] * 1e6,
         **memory._asdict(),
-        "real_kill_ms": seconds["run_killed"] / PROCESSES * 1e3,
+        "real_kill_ms": seconds["kill"] * 1e3,
+        "bare_kill_ms": seconds["bare_kill"] * 1e3,
+        "real_kill_large_ms": seconds["run_killed"] / PROCESSES * 1e3,
+        "six_steps_k2_seconds": seconds["two_workers"],
         "credit_k2_seconds": seconds["credit"],
         "credit_k2_runs_per_s": campaign_runs / seconds["credit"],
         "report_10000_runs_s": seconds["report"],
         "pytest_without_plugin_ms": seconds["pytest"] * 1e3,
-        "plugin_start_ms": (seconds["pytest_with_plugin"] - seconds["pytest"]) * 1e3,
+        "plugin_start_ms": seconds["plugin"] * 1e3,
     }
     ratios = {
         "ours_over_floor": per_s["ours"] / per_s["floor"],
@@ -54,6 +57,7 @@ def figures(seconds: Mapping[str, float], campaign_runs: int, memory: Memory) ->
         "ours_over_respx_60_routes": per_s["ours"] / per_s["respx_60_routes"],
         "recover_over_commits": seconds["recover"] / seconds["recover_commits"],
         "crash_over_plain": seconds["run_crashed"] / seconds["run_plain"],
+        "two_workers_over_one": seconds["one_worker"] / seconds["two_workers"],
         "machine_over_bare": seconds["machine"] / seconds["bare_machine"],
     }
     return Figures(rates, ratios)

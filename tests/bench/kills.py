@@ -24,8 +24,7 @@ ROOT = Path(__file__).resolve().parents[2]
 if __name__ == "__main__":
     sys.path.insert(0, str(ROOT))
 
-from tests.bench import crashes  # noqa: E402
-from tests.bench.rounds import Benchmark, measure  # noqa: E402
+from tests.bench import kill_cost  # noqa: E402
 from tests.saga.power.losses import lose  # noqa: E402
 
 from sagaproof._checks.protocol import RunCheck, State  # noqa: E402
@@ -142,9 +141,9 @@ def _table(tally: Tally) -> Iterator[str]:
 
 def _cost() -> str:
     """What a process costs that is killed, beside one that does nothing."""
-    taken = measure([Benchmark("run", crashes.real, 5), Benchmark("bare", crashes.bare, 60)], rounds=9)
-    killed, bare = taken["run"] / crashes.PROCESSES * 1e3, taken["bare"] * 1e3
-    return f"one of them takes {killed:.1f} ms of a processor; a bare fork, SIGKILL and wait {bare:.1f} ms"
+    taken = kill_cost.in_fresh_process(rounds=9)
+    killed, bare = taken["kill"] * 1e3, taken["bare_kill"] * 1e3
+    return f"a kill in a crash loop takes {killed:.1f} ms; a bare fork, SIGKILL and wait {bare:.1f} ms"
 
 
 def main() -> int:

@@ -1,4 +1,8 @@
-"""A pytest session of one test that has nothing to do with us, with the plugin and without it."""
+"""A pytest session of one test that has nothing to do with us, with the plugin and without it.
+
+Sessions differ from one another by more than the plugin adds, so they are made in pairs. Bytecode is kept
+between them, as it is after an installation.
+"""
 
 from __future__ import annotations
 
@@ -6,26 +10,31 @@ import os
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager
+import time
 from pathlib import Path
+from statistics import median
 
-from tests.bench.rounds import Once
+
+def sessions(pairs: int) -> dict[str, float]:
+    """Median seconds of the clock: of a session without any plugin, and of what ours adds to it."""
+    with tempfile.TemporaryDirectory() as folder:
+        Path(folder, "test_nothing.py").write_text("def test_nothing(): pass\n", encoding="utf-8")
+        _session(folder, plugin=True)
+        taken = [
+            {plugin: _session(folder, plugin=plugin) for plugin in (n % 2 == 0, n % 2 == 1)}
+            for n in range(pairs)
+        ]
+    return {
+        "pytest": median(pair[False] for pair in taken),
+        "plugin": median(pair[True] - pair[False] for pair in taken),
+    }
 
 
-def session(*options: str) -> Callable[[], AbstractContextManager[Once]]:
-    """A session with these options besides; no other plugin of the environment is loaded."""
-
-    @contextmanager
-    def ready() -> Iterator[Once]:
-        with tempfile.TemporaryDirectory() as folder:
-            Path(folder, "test_nothing.py").write_text("def test_nothing(): pass\n", encoding="utf-8")
-            command = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", *options]
-            environment = {**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
-
-            def once() -> None:
-                subprocess.run(command, cwd=folder, env=environment, check=True, capture_output=True)
-
-            yield once
-
-    return ready
+def _session(folder: str, *, plugin: bool) -> float:
+    command = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", "test_nothing.py"]
+    command += ["-p", "_sagaproof_pytest"] if plugin else []
+    bytecode = {"PYTHONDONTWRITEBYTECODE": "", "PYTHONPYCACHEPREFIX": str(Path(folder, "bytecode"))}
+    environment = {**os.environ, **bytecode, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    began = time.perf_counter()
+    subprocess.run(command, cwd=folder, env=environment, check=True, capture_output=True)
+    return time.perf_counter() - began

@@ -11,6 +11,7 @@ from tests.bench import (
     crashes,
     exploration,
     floor,
+    kill_cost,
     machine,
     ours,
     plain_respx,
@@ -18,19 +19,21 @@ from tests.bench import (
     recovery,
     runtime,
     state,
+    two_workers,
 )
 from tests.bench.rounds import Benchmark
 
 
 @dataclass(frozen=True)
 class Effort:
-    """How much is done: rounds, and runs in each of them."""
+    """How much is done: rounds, runs in each of them, and the steps of the saga that workers share."""
 
     rounds: int
     runs: int
+    steps: int
 
 
-EFFORTS: Final = {"full": Effort(rounds=9, runs=150), "quick": Effort(rounds=1, runs=20)}
+EFFORTS: Final = {"full": Effort(rounds=9, runs=150, steps=6), "quick": Effort(rounds=1, runs=20, steps=2)}
 
 
 def suite(runs: int, made: list[int]) -> tuple[Benchmark, ...]:
@@ -56,7 +59,7 @@ def suite(runs: int, made: list[int]) -> tuple[Benchmark, ...]:
         Benchmark("runtime_file", runtime.on_file, runs, waits=True),
         Benchmark("run_plain", crashes.plain, runs * 2),
         Benchmark("run_crashed", crashes.simulated, runs * 2),
-        Benchmark("run_killed", crashes.real, max(1, runs // 5)),
+        Benchmark("run_killed", crashes.real, max(1, runs // 15)),
         Benchmark("recover", partial(recovery.recover, runs * 4), 1, rounds_max=3, waits=True),
         Benchmark("recover_commits", partial(recovery.commits, runs * 4), 1, rounds_max=3, waits=True),
         Benchmark("journal_append", runtime.append, runs * 20),
@@ -64,9 +67,16 @@ def suite(runs: int, made: list[int]) -> tuple[Benchmark, ...]:
         Benchmark("report", campaigns.report(report_runs(runs)), 1, rounds_max=3),
         Benchmark("bare_machine", machine.bare, 1, rounds_max=5),
         Benchmark("machine", machine.ours, 1, rounds_max=5),
-        Benchmark("pytest", plugin.session(), 4),
-        Benchmark("pytest_with_plugin", plugin.session("-p", "_sagaproof_pytest"), 4),
     )
+
+
+def by_the_clock(effort: Effort) -> dict[str, float]:
+    """Seconds of what takes processes of its own, by name. Only an idle machine tells them truly."""
+    return {
+        **kill_cost.in_fresh_process(effort.rounds),
+        **plugin.sessions(effort.rounds * effort.rounds),
+        **two_workers.one_and_two(effort.steps, min(3, effort.rounds)),
+    }
 
 
 def report_runs(runs: int) -> int:

@@ -26,6 +26,9 @@ RATES = {
     "runtime_ms_per_call_file",
     "journal_us_per_append_memory",
     "real_kill_ms",
+    "bare_kill_ms",
+    "real_kill_large_ms",
+    "six_steps_k2_seconds",
     "recover_peak_mb",
     "campaign_mb_per_10000_runs",
     "report_10000_runs_s",
@@ -43,6 +46,7 @@ RATIOS = {
     "recover_over_commits",
     "crash_over_plain",
     "machine_over_bare",
+    "two_workers_over_one",
 }
 
 
