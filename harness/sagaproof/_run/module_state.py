@@ -50,7 +50,8 @@ class ModuleState:
 
 def _globals() -> Iterator[tuple[dict[str, Any], str, Any]]:
     """Those that are data: functions are bound anew by virtual time, and have to stay so."""
-    for module in list(sys.modules.values()):
+    modules: list[object] = [*sys.modules.values()]  # anything may be put there
+    for module in modules:
         held = held_by(module) if isinstance(module, ModuleType) else {}
         file = held.get("__file__")
         if isinstance(file, str) and not is_foreign(file):
