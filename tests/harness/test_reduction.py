@@ -18,7 +18,8 @@ from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.explore import explore
-from sagaproof._search.reduce import RULES
+from sagaproof._search.record import Record
+from sagaproof._search.reduce import RULES, as_evidence
 from sagaproof._search.running import runner_of
 from sagaproof._search.settings import Exclusion, Settings
 from sagaproof._search.signature import signature_since
@@ -257,7 +258,9 @@ def test_what_looked_alike_is_told_apart_where_a_process_dies(
 def test_a_check_that_is_violated_anyhow_is_no_evidence_that_two_faults_are_alike() -> None:
     one = scenario("credit-rerun")
     reads = tuple(Exclusion(writes, "*", "reads do") for writes in ("mail.*", "billing.*", "crm.set_*"))
-    settings = replace(one.settings, faults=2, families=("rejection", "silence"), audit=1.0, exclude=reads)
+    settings = replace(
+        one.settings, faults=2, families=("rejection", "silence", "outage"), audit=1.0, exclude=reads
+    )
     campaign = explore(subject_of_scenario(one), settings)
     assert sum(campaign.levels[2].pruned_by.values()) > 0
     assert campaign.levels[2].mismatched == 0
@@ -330,3 +333,17 @@ def test_faults_that_checks_tell_apart_are_not_taken_for_each_other(bug: str, fa
     campaign = explore(subject_of_scenario(story), Settings(exclude=others, audit=1.0))
     assert campaign.levels[2].run > 0
     assert [note for note in campaign.notes if "reduction was wrong" in note] == []
+
+
+def test_what_a_caller_was_told_is_evidence_only_where_a_check_is_violated(shop: System) -> None:
+    with runner_of(Subject("toy", CallableDriver(buys_twice), {"shop": shop}, ()), Settings()) as runner:
+        runs = [runner.run(OPAQUE, Plan.parse(f"shop.buy.1={fault}")) for fault in ("422", "timeout")]
+
+    def looks(*violated: str) -> set[object]:
+        records = [
+            Record(run.plan, run.claim, frozenset(violated), frozenset(), added=run.plan[0]) for run in runs
+        ]
+        return {as_evidence(run, record, 0).shows for run, record in zip(runs, records, strict=True)}
+
+    assert len(looks()) == 1
+    assert len(looks("errors-classified")) == 2
