@@ -24,7 +24,7 @@ from sagaproof._run.alarms import ThreadAlarm
 from sagaproof._run.error_values import as_error, as_value
 from sagaproof.errors import UsageError
 
-__all__ = ["Child", "in_child", "require_forks"]
+__all__ = ["Child", "bury_all", "in_child", "require_forks"]
 
 _HEAD: Final = struct.Struct("!cQ")
 _GRACE_S: Final = 5.0
@@ -55,6 +55,11 @@ class Child:
     def __init__(self, end: socket.socket) -> None:
         self._end = end
 
+    def wait_for_the_dead(self) -> None:
+        """Return once the process before this one is gone, with all its files and locks."""
+        if not self._end.recv(1):
+            os._exit(1)
+
     def hand_over(self, state: bytes) -> NoReturn:
         """Send what outlives this process and wait for the answer, until the process is no more."""
         _flush()
@@ -75,12 +80,17 @@ class Child:
             self._send(b"r", as_value(error))
 
 
-def in_child(work: Callable[[Child], bytes], seconds_max: float, read: Callable[[bytes], object]) -> bytes:
+def in_child(
+    work: Callable[[Child], bytes], seconds_max: float, read: Callable[[bytes], object], dying: list[int]
+) -> bytes:
     """Do `work` in a process of its own. Return what it handed over to be killed, or raise what it raised.
 
     If it came to its end, `read` gets what it left, and nothing is returned. It does not live on then: it is
     gone as well, without any code that runs at an exit. Raises `UsageError` if it ended by itself, or did
     nothing for `seconds_max` and somewhat more.
+
+    One that was killed is left in `dying`: the system takes it apart while the next one is forked and gets
+    ready. So `work` has to `wait_for_the_dead` once, and whoever calls this to `bury_all` in the end.
     """
     require_forks()
     _flush()
@@ -89,19 +99,32 @@ def in_child(work: Callable[[Child], bytes], seconds_max: float, read: Callable[
         process = _fork()
         if process == 0:
             _live(ours, theirs, work)
+        kind, status = b"", 0
         try:
             theirs.close()
+            bury_all(dying)
+            with suppress(OSError):  # it has ended already, and says why
+                ours.send(b"g")
             kind, state = _receive(ours, real_time.monotonic() + seconds_max + _GRACE_S)
             _kill(process)
             if kind == b"e":
                 read(state)  # meanwhile the system takes the process apart
         finally:
-            status = _bury(process)
+            if kind == b"k":
+                dying.append(process)
+            else:
+                status = _bury(process)
     if kind == b"r":
         raise as_error(state)
     if not kind:
         raise _ended_by_itself(status, seconds_max)
     return state if kind == b"k" else b""
+
+
+def bury_all(dying: list[int]) -> None:
+    """Wait until these processes are gone, and forget them."""
+    while dying:
+        _bury(dying.pop())
 
 
 def _fork() -> int:
@@ -135,7 +158,10 @@ def _read(end: socket.socket, size: int, until: float) -> bytes:
         left = until - real_time.monotonic()
         if left <= 0 or not select.select([end], [], [], left)[0]:
             break
-        part = end.recv(size - len(found))
+        try:
+            part = end.recv(size - len(found))
+        except ConnectionResetError:  # it ended before it had read its word to go on
+            break
         if not part:
             break
         found += part

@@ -15,7 +15,7 @@ from types import TracebackType
 from typing import Self
 
 from sagaproof._drivers.journal import Journals
-from sagaproof._run.forks import Child, in_child
+from sagaproof._run.forks import Child, bury_all, in_child
 from sagaproof._run.module_state import ModuleState
 from sagaproof._run.surroundings import Surroundings
 from sagaproof._taps.gate import Gate
@@ -50,6 +50,7 @@ class RealCrash:
         self._journals = journals
         self._folder: tempfile.TemporaryDirectory[str] | None = None
         self._unread = b""
+        self._dying: list[int] = []
         self._modules = ModuleState()
         self._resets: list[Callable[[], object]] = []
 
@@ -64,6 +65,7 @@ class RealCrash:
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         self._unread = b""
+        bury_all(self._dying)
         self._journals.use_file(None)
         self._world.close()
         if self._folder is not None:
@@ -73,7 +75,7 @@ class RealCrash:
         """Do the work in a process of its own. Unless that is killed, have here what it leaves behind."""
         self._around.look_before_fork()
         self._unread = in_child(
-            partial(self._work, gate, work), self._around.seconds_max, partial(self._read, gate)
+            partial(self._work, gate, work), self._around.seconds_max, partial(self._read, gate), self._dying
         )
         if self._unread:
             self.killed += 1
@@ -92,5 +94,6 @@ class RealCrash:
         if self._unread:
             self._read(gate, self._unread)
         gate.process.at_death = lambda: child.hand_over(leaves.pack(self._around.state()))
+        child.wait_for_the_dead()
         work()
         return leaves.pack(self._around.state())
