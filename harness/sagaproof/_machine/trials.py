@@ -18,11 +18,12 @@ from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.point import Point, PointClass
 from sagaproof._model.script import Script
 from sagaproof._run.runner import Runner
+from sagaproof._search.book import Book
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.candidates import Candidates, point_class
 from sagaproof._search.facts import FactBook
 from sagaproof._search.judge import Judge
-from sagaproof._search.record import Book, Record
+from sagaproof._search.record import Record
 from sagaproof._search.settings import DURATIONS, Settings
 from sagaproof._search.subject import Subject
 from sagaproof.errors import InternalError

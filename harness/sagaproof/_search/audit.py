@@ -8,10 +8,11 @@ from typing import NamedTuple, TypeAlias
 
 from sagaproof._model.plan import Injection, Plan
 from sagaproof._search.campaign import Level
-from sagaproof._search.carried import Carried
+from sagaproof._search.carried import Division
 from sagaproof._search.comparison import Pair
 from sagaproof._search.record import Record
 from sagaproof._search.reduce import LeftOut, left_out
+from sagaproof._search.task import Task
 
 __all__ = ["Ask", "Audit"]
 
@@ -59,10 +60,15 @@ class Audit(NamedTuple):
         sample = [one for one in record.extensions if self.chance.random() < self.share]
         return [Pair(record.parent.plus(one), record.plan.plus(one), less=True) for one in sample]
 
-    def carried(self, left: Sequence[Carried]) -> set[Injection]:
+    def carried(self, divided: Sequence[tuple[Record, Division]]) -> set[Injection]:
         """The faults that were taken for others (R5) and do not look like them everywhere."""
         wrong: set[Injection] = set()
-        chosen = [entry for entry in left if self.chance.random() < self.share]
+        chosen = [
+            (Task(parent, number), Task(parent, instead))
+            for parent, division in divided
+            for number, instead in division.left.items()
+            if self.chance.random() < self.share
+        ]
         pairs = [Pair(instead.plan, task.plan, crashed=True) for task, instead in chosen]
         ask = self.prepare(pairs)
         for (task, instead), pair in zip(chosen, pairs, strict=True):

@@ -16,7 +16,8 @@ would be left as well. So it is with a record that gets lost, of which a process
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from functools import cache, partial
 from itertools import count
 from typing import Final, NamedTuple
 
@@ -26,30 +27,32 @@ from sagaproof._model.plan import Injection, Plan
 from sagaproof._model.point import Point
 from sagaproof._search.record import Record
 from sagaproof._search.shown import Looks
+from sagaproof._search.task import Lot, Task
 
-__all__ = ["EVIDENCE", "Carried", "Evidence", "Task"]
+__all__ = ["EVIDENCE", "Division", "Evidence"]
 
 EVIDENCE: Final = 2
 """Under how many plans faults have to look alike before that is carried over to others."""
 
 
-class Task(NamedTuple):
-    """A plan to run: a record, and the fault that is added to its plan."""
+class Division(NamedTuple):
+    """The extensions of a record by their numbers: those to `run`, and those `left` out for which other."""
 
-    parent: Record
-    injection: Injection
-
-    @property
-    def plan(self) -> Plan:
-        """The plan of this run."""
-        return self.parent.plan.plus(self.injection)
+    run: Sequence[int]
+    left: Mapping[int, int]
 
 
-class Carried(NamedTuple):
-    """A plan that is left out, and the one that is run in its stead: they differ in the added fault."""
+class _Ground(NamedTuple):
+    """All of a record on which its division depends.
 
-    task: Task
-    instead: Task
+    `alone`: nothing is carried to it. `shown` are the processes in which it is enough that faults showed the
+    same, `made` the extensions that were run as evidence.
+    """
+
+    extensions: tuple[Injection, ...]
+    alone: bool
+    shown: frozenset[int]
+    made: tuple[int, ...]
 
 
 class Evidence:
@@ -62,15 +65,18 @@ class Evidence:
         self._numbers: dict[Hashable, int] = {}
         self._count = count()
         self._alone: set[Injection] = set()
+        self._made: dict[Plan, tuple[int, ...]] = {}
 
-    def wanted(self, parents: Iterable[Record]) -> list[Task]:
+    def wanted(self, parents: Iterable[Record]) -> list[Lot]:
         """The plans that have to be run to know what looks alike at the points that these come to."""
-        found: list[Task] = []
+        found: list[Lot] = []
         for parent in parents:
-            wanted = [one for one in parent.extensions if self._is_evidence(parent.plan, one.point)]
-            if wanted:
-                self._ways[parent.plan] = _way(parent)
-            found += [Task(parent, injection) for injection in wanted]
+            way = _way(parent.extensions)
+            points = {point for point in way if self._is_evidence(parent.plan, point)}
+            if points:
+                numbers = tuple(at for at, one in enumerate(parent.extensions) if one.point in points)
+                self._ways[parent.plan], self._made[parent.plan] = way, numbers
+                found.append(Lot(parent, numbers))
         return found
 
     def _is_evidence(self, plan: Plan, point: Point) -> bool:
@@ -98,36 +104,37 @@ class Evidence:
         """Never take these faults for others again, each at its point."""
         self._alone.update(injections)
 
-    def divide(
-        self, parents: Iterable[Record], made: frozenset[Plan], *, last: bool
-    ) -> tuple[list[Task], list[Carried]]:
+    def divide(self, parents: Iterable[Record], *, last: bool) -> list[tuple[Record, Division]]:
         """What of the plans not made yet is to be run, and what is left out for which of them.
 
-        `last`: no more faults are added to these.
+        `last`: no more faults are added to these. Parents that go on by the same points share a division.
         """
-        run: list[Task] = []
-        left: list[Carried] = []
-        for parent in parents:
-            way = _way(parent)
-            known = {point: self._is_known_after(point, way) for point in way}
-            first: dict[Hashable, Task] = {}
-            alone = any(map(_is_under_way, parent.plan))
-            for injection in parent.extensions:
-                task = Task(parent, injection)
-                shown = last and not _dies_after(injection, parent.plan)
-                kind = injection if alone else self._kind(injection, last=shown)
-                if not known[injection.point]:
-                    kind = (kind, injection.times, FAULTS[injection.fault].wake)
-                instead = first.setdefault(kind, task)
-                if not self._is_as_near(instead.injection, injection, way):
-                    instead = first[kind] = task
-                if task.plan in made:
-                    continue
-                if instead is task:
-                    run.append(task)
-                else:
-                    left.append(Carried(task, instead))
-        return run, left
+        divided = cache(partial(self._divide, cache(self._kind)))
+        return [(parent, divided(self._ground(parent, last=last))) for parent in parents]
+
+    def _ground(self, parent: Record, *, last: bool) -> _Ground:
+        """After a process that a fault of the plan ends, the next one may ask again."""
+        dying = {one.point.restart for one in parent.crashes}
+        shown = frozenset(range(len(parent.plan) + 1 if last else 0)) - dying
+        alone = any(map(_is_under_way, parent.plan))
+        return _Ground(parent.extensions, alone, shown, self._made.get(parent.plan, ()))
+
+    def _divide(self, kind_of: Callable[..., Hashable], ground: _Ground) -> Division:
+        extensions, made = ground.extensions, set(ground.made)
+        way = _way(extensions)
+        known = {point: self._is_known_after(point, way) for point in way}
+        first: dict[Hashable, int] = {}
+        left: dict[int, int] = {}
+        for number, injection in enumerate(() if ground.alone else extensions):
+            kind = kind_of(injection, last=injection.point.restart in ground.shown)
+            if not known[injection.point]:
+                kind = (kind, injection.times, FAULTS[injection.fault].wake)
+            instead = first.setdefault(kind, number)
+            if not self._is_as_near(extensions[instead], injection, way):
+                first[kind] = number
+            elif instead != number and number not in made:
+                left[number] = instead
+        return Division([at for at in range(len(extensions)) if at not in left and at not in made], left)
 
     def _is_known_after(self, point: Point, way: tuple[Point, ...]) -> bool:
         """Whether the same calls of the system came next when faults were compared: some reach on to them."""
@@ -149,12 +156,6 @@ class Evidence:
         return any(between == _between(self._ways[plan], one, other) for plan in self._looks[one])
 
 
-def _dies_after(injection: Injection, plan: Plan) -> bool:
-    """Whether a fault of the plan ends the process that this one meets: the next one may ask again."""
-    same = (other for other in plan if other.point.restart == injection.point.restart)
-    return any(FAULTS[other.fault].may_kill for other in same)
-
-
 def _is_under_way(injection: Injection) -> bool:
     """Whether something of a fault ends, or lands, while other processes or calls go on."""
     fault = FAULTS[injection.fault]
@@ -162,9 +163,9 @@ def _is_under_way(injection: Injection) -> bool:
     return lands or fault.lasts_s is not None or fault.stored or fault.outlasts_key
 
 
-def _way(parent: Record) -> tuple[Point, ...]:
+def _way(extensions: Iterable[Injection]) -> tuple[Point, ...]:
     """The points at which a plan can be extended, in the order of its trace."""
-    return tuple(dict.fromkeys(injection.point for injection in parent.extensions))
+    return tuple(dict.fromkeys(injection.point for injection in extensions))
 
 
 def _after(way: tuple[Point, ...], point: Point) -> tuple[Point, ...]:

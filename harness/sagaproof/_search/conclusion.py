@@ -11,9 +11,9 @@ from sagaproof._model.finding import Finding
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
 from sagaproof._run.runner import Runner
+from sagaproof._search.book import Book
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.gaps import Gap
-from sagaproof._search.record import Book
 from sagaproof._search.subject import Subject
 from sagaproof._search.watch import Watch
 from sagaproof.errors import SagaproofError

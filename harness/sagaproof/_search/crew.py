@@ -22,12 +22,15 @@ from sagaproof.errors import WorkerDied
 
 __all__ = ["Batch", "Crew", "Lost", "Pool"]
 
-_BATCH_MAX: Final = 100
+_BATCH_RUNS: Final = 100
 _BATCH_S: Final = 0.03
 """A batch is large enough if it has so many runs, or takes so long."""
 
-_BATCHES: Final = 8
-"""Into how many batches for each worker what is known to be due is cut, if they are large enough then."""
+_LARGER: Final = 10
+"""How many times that a batch may be: a budget of time is looked at between two of them."""
+
+_BATCHES: Final = 3
+"""Into how many batches for each worker what is still due is cut, if they are large enough then."""
 
 _AHEAD: Final = 2
 
@@ -91,17 +94,17 @@ class Crew:
             self._opened.enter_context(unguarded())
         return self._opened.enter_context(closing(self._open_pool()))
 
-    def run(self, script: Script, errands: Sequence[Errand]) -> Generator[Returned, None, None]:
-        """Run plans, the first ones here to see how long a run takes."""
-        if self._here is not None and not self._large and errands:
+    def run(self, script: Script, errands: Iterator[Errand], count: int) -> Generator[Returned, None, None]:
+        """Run plans, the first one here to see how long a run takes."""
+        if self._here is not None and not self._large:
             began = time.perf_counter()
-            yield from self._here.run(script, errands[:1])
-            self._large = min(_BATCH_MAX, ceil(_BATCH_S / max(time.perf_counter() - began, 1e-6)))
-            errands = errands[1:]
-        if self._here is not None and len(errands) < 2 * self._large:
-            yield from self._here.run(script, errands)
+            yield from self._here.run(script, islice(errands, 1), 1)
+            self._large = min(_BATCH_RUNS, ceil(_BATCH_S / max(time.perf_counter() - began, 1e-6)))
+            count -= 1
+        if self._here is not None and count < 2 * self._large:
+            yield from self._here.run(script, errands, count)
             return
-        for _, returned in self._in_order("run", script, errands):
+        for _, returned in self._in_order("run", script, errands, count):
             yield returned
 
     def prepare(self, script: Script, pairs: Sequence[Pair]) -> Ask:
@@ -117,16 +120,18 @@ class Crew:
 
     def _answers(self, script: Script, pairs: Sequence[Pair]) -> Iterator[tuple[Pair, bool | None]]:
         compared: Compared
-        for batch, compared in self._in_order("compare", script, pairs):
+        for batch, compared in self._in_order("compare", script, iter(pairs), len(pairs)):
             yield from zip(batch, compared.alike, strict=False)
             if compared.error is not None:
                 raise compared.error
 
-    def _in_order(self, work: str, script: Script, items: Batch) -> Iterator[tuple[Any, Any]]:
+    def _in_order(
+        self, work: str, script: Script, items: Iterator[Any], count: int
+    ) -> Iterator[tuple[Any, Any]]:
         """Each batch with what came of it; some are under way ahead of what is asked for."""
         if self._pool is None:
             self._pool = self._open()
-        coming = iter(self._cut(items, self._pool.workers))
+        coming = self._cut(items, count, self._pool.workers)
         ahead: deque[tuple[Batch, Future[Any]]] = deque()
         while True:
             for batch in islice(coming, self._pool.workers * _AHEAD - len(ahead)):
@@ -144,9 +149,16 @@ class Crew:
             ahead.popleft()
             yield batch, done
 
-    def _cut(self, items: Batch, workers: int) -> list[Batch]:
-        size = min(_BATCH_MAX, max(self._large, ceil(len(items) / (workers * _BATCHES)), 1))
-        return [items[at : at + size] for at in range(0, len(items), size)]
+    def _cut(self, items: Iterator[Any], left: int, workers: int) -> Iterator[Batch]:
+        """Batches that get smaller towards the end, so that all workers are done at about one time.
+
+        That is guided self-scheduling (Polychronopoulos and Kuck, 1987).
+        """
+        most = self._large * _LARGER or _BATCH_RUNS
+        while left > 0:
+            size = min(most, max(self._large, ceil(left / (workers * _BATCHES))))
+            yield [*islice(items, size)]
+            left -= size
 
     def _submit(self, work: str, script: Script, batch: Batch) -> Future[Any]:
         assert self._pool is not None

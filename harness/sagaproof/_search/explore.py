@@ -12,6 +12,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Generator
 from contextlib import ExitStack, closing
+from functools import cache, partial
 from itertools import takewhile
 from typing import Final
 
@@ -22,11 +23,12 @@ from sagaproof._run.runner import Runner
 from sagaproof._run.unsteady import Unsteady
 from sagaproof._search.audit import Audit
 from sagaproof._search.baseline import not_green, raised, require_same
+from sagaproof._search.book import Book
 from sagaproof._search.campaign import Campaign, Level
-from sagaproof._search.carried import Evidence, Task
+from sagaproof._search.carried import Evidence
 from sagaproof._search.conclusion import Conclusion
 from sagaproof._search.judge import Judge
-from sagaproof._search.record import Book, Record
+from sagaproof._search.record import Record
 from sagaproof._search.reduce import group
 from sagaproof._search.running import code_of, runner_of
 from sagaproof._search.settings import Settings
@@ -34,6 +36,7 @@ from sagaproof._search.shown import Errand
 from sagaproof._search.size import Ghost, Size
 from sagaproof._search.subject import Subject
 from sagaproof._search.sweep import Progress, Sweep
+from sagaproof._search.task import Lot
 from sagaproof._search.watch import Watch
 from sagaproof._search.workers import hands_for
 from sagaproof._taps.handle import WorldHandle
@@ -166,7 +169,6 @@ class Explorer:
         if self.campaign.baseline is None:
             self.campaign.baseline = history
         self._baselines[script.name] = history
-        self._sweep.count_off([EMPTY])
         shown, counts = self._watch.look(history, Errand(EMPTY)), self._owner(script)(EMPTY)
         return self._sweep.take(shown, script, book, self.campaign.levels[0], counts=counts)
 
@@ -190,24 +192,27 @@ class Explorer:
     ) -> Generator[None, None, list[Record]]:
         """Run what extends these parents by one fault; the records are to be extended in their turn."""
         audit = self._audit(script, level)
+        last = level.k == self._settings.faults
+        size_of = partial(Size, level, book, self._judge, owns=self._owner(script), last=last)
         try:
             parents += audit.stand_ins(parents)
             audit.inert([parent for parent in parents if parent.inert])
         except (KeyboardInterrupt, SagaproofError):
-            Size(level, book, self._judge, parents, self._owner(script)).skip_the_rest()
+            size_of(parents).skip_the_rest()
             raise
-        size = Size(level, book, self._judge, parents, self._owner(script))
+        size = size_of(parents)
         self._ghosts[script.name] = size.count(self._ghosts.get(script.name, ()))
         try:
-            return (yield from self._run_size(script, size, audit))
+            yield from self._run_size(script, size, audit)
         finally:
             size.suspect(script.name)
             size.skip_the_rest()
+        return size.records
 
     def _owner(self, script: Script) -> Callable[[Plan], bool]:
         """What says of a plan whether those that extend it are counted here, or by another shard."""
         shard = self._settings.shard
-        return lambda parent: shard is None or shard.owns(script.name, parent)
+        return cache(partial(shard.owns, script.name)) if shard is not None else lambda _: True
 
     def _audit(self, script: Script, level: Level) -> Audit:
         level = level if self._owner(script)(EMPTY) else Level(level.k)  # each shard audits, one counts it
@@ -220,26 +225,25 @@ class Explorer:
             self._settings.audit,
         )
 
-    def _run_size(self, script: Script, size: Size, audit: Audit) -> Generator[None, None, list[Record]]:
+    def _run_size(self, script: Script, size: Size, audit: Audit) -> Generator[None, None, None]:
         """First what shows which faults look alike at a point, then one of those that do."""
         if not self._settings.reduce:
-            tasks = [Task(parent, added) for parent in size.parents for added in parent.extensions]
-            return (yield from self._sweep.run(script, tasks, size))
+            lots = [Lot(parent, range(len(parent.extensions))) for parent in size.parents]
+            yield from self._sweep.run(script, lots, size)
+            return
         evidence = self._evidence.setdefault(script.name, Evidence())
-        wanted = evidence.wanted(size.parents)
-        made = yield from self._sweep.run(script, wanted, size, evidence)
+        yield from self._sweep.run(script, evidence.wanted(size.parents), size, evidence)
         evidence.forget()
-        known, last = frozenset(task.plan for task in wanted), size.level.k == self._settings.faults
-        tasks, left = evidence.divide(size.parents, known, last=last)
-        wrong = audit.carried(left)
+        divided = evidence.divide(size.parents, last=size.last)
+        wrong = audit.carried(divided)
         if wrong:
             evidence.differ(wrong)
-            tasks, left = evidence.divide(size.parents, known, last=last)
+            divided = evidence.divide(size.parents, last=size.last)
         try:
-            made += yield from self._sweep.run(script, tasks, size)
+            yield from self._sweep.run(script, [Lot(parent, one.run) for parent, one in divided], size)
         finally:
-            size.carry(left, script.name)
-        return made
+            for parent, division in divided:
+                size.carry(parent, division.left, script.name)
 
     def _cut_short(self) -> None:
         """From where the campaign was cut off, there may be more plans than are known."""

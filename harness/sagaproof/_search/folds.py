@@ -9,7 +9,7 @@ from sagaproof._checks.protocol import Verdict, verdict_of
 from sagaproof._model.finding import Finding, FindingKey
 from sagaproof._model.history import History
 from sagaproof._model.script import Script
-from sagaproof._search.record import Book
+from sagaproof._search.book import Book
 
 __all__ = ["Folds", "finding_over_runs"]
 
@@ -90,7 +90,7 @@ def finding_over_runs(
         msg = "violated() was given no run="
         raise LookupError(msg)
     name, plan = verdict.run
-    record = books[name].by_plan[plan]
+    record = books[name].record_of(plan)
     finding = Finding(
         FindingKey(slug, tuple(where for where, _ in record.cells), record.claim),
         plan,

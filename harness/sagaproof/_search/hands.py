@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterable, Sequence
+from collections.abc import Generator, Iterable, Iterator, Sequence
 from typing import NamedTuple, Protocol
 
 from sagaproof._model.history import History
@@ -26,8 +26,10 @@ __all__ = ["Compared", "Hands", "Here", "Worker"]
 class Hands(Protocol):
     """Runs plans of one campaign, whose fault-free run of each script is made before the first of them."""
 
-    def run(self, script: Script, errands: Sequence[Errand]) -> Generator[Returned, None, None]:
-        """Run plans; what they showed comes in their order."""
+    def run(
+        self, script: Script, errands: Iterator[Errand], count: int, /
+    ) -> Generator[Returned, None, None]:
+        """Run `count` plans, which are taken as they are needed; what they showed comes in their order."""
 
     def prepare(self, script: Script, pairs: Sequence[Pair]) -> Ask:
         """Get ready to be asked for these, in their order. Some may be left out."""
@@ -44,7 +46,7 @@ class Here:
         self._watch = watch
         self._baselines = baselines
 
-    def run(self, script: Script, errands: Sequence[Errand]) -> Generator[Returned, None, None]:
+    def run(self, script: Script, errands: Iterator[Errand], _count: int) -> Generator[Returned, None, None]:
         """Run plans one by one; what they have in common goes to the watch of the campaign."""
         for errand in errands:
             history = self._run(script, errand.plan)

@@ -12,12 +12,13 @@ from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
 from sagaproof._model.point import PointClass
 from sagaproof._model.script import Script
+from sagaproof._search.book import Book
 from sagaproof._search.campaign import Campaign, Cell, CheckCount, StandIn
 from sagaproof._search.candidates import cells_of
 from sagaproof._search.complaint import Complaint
 from sagaproof._search.folds import Folds, finding_over_runs
 from sagaproof._search.reached import Reached
-from sagaproof._search.record import Book, Record
+from sagaproof._search.record import Record
 from sagaproof._search.shown import Shown
 from sagaproof._sometimes.sometimes import Sometimes
 

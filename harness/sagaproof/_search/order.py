@@ -7,7 +7,9 @@ a new process does comes first (most bugs of error handling lie there), then two
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable
+from collections.abc import Hashable, Iterable, Sequence
+from functools import cache, partial
+from operator import itemgetter
 from typing import NamedTuple
 
 from sagaproof._model.fault import Learnt, says_not_applied
@@ -16,7 +18,7 @@ from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.plan import Injection, Plan
 from sagaproof._model.point import Phase, Point
-from sagaproof._search.carried import Task
+from sagaproof._search.task import Lot
 
 __all__ = ["Order"]
 
@@ -39,17 +41,21 @@ class Order:
             if c.phase is not Phase.FORWARD or c.operation.cls is EffectClass.IRREVERSIBLE
         }
 
-    def sort(self, tasks: list[Task], undos: Iterable[str]) -> None:
-        """Put them in order; what ranks alike stays in the order of the trace."""
+    def of(self, lots: Sequence[Lot], undos: Iterable[str]) -> list[Lot]:
+        """The same tasks in order; what ranks alike stays in the order of the trace."""
         telling = self._telling | set(undos)
-        for task in tasks:
-            self._repeats(task.injection)
-        tasks.sort(key=lambda task: self._rank(task, telling))
-
-    def _rank(self, task: Task, telling: set[str]) -> _Rank:
-        plan = task.parent.plan
-        repeats = sum(map(self._repeats, plan)) + self._repeats(task.injection)
-        return _Rank(repeats, self._place(task.injection.point, plan, telling), plan)
+        added = dict.fromkeys(parent.extensions[number] for parent, numbers in lots for number in numbers)
+        repeats = {injection: self._repeats(injection) for injection in added}
+        ranked: list[tuple[_Rank, Lot]] = []
+        for parent, numbers in lots:
+            before = sum(map(self._repeats, parent.plan))
+            place = cache(partial(self._place, plan=parent.plan, telling=telling))
+            parts: dict[tuple[int, int], list[int]] = {}
+            for number in numbers:
+                injection = parent.extensions[number]
+                parts.setdefault((before + repeats[injection], place(injection.point)), []).append(number)
+            ranked += [(_Rank(*rank, parent.plan), Lot(parent, part)) for rank, part in parts.items()]
+        return [lot for _, lot in sorted(ranked, key=itemgetter(0))]
 
     def _place(self, point: Point, plan: Plan, telling: set[str]) -> int:
         if point.operation in telling or point.restart:

@@ -7,14 +7,16 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
+from functools import cache
 from typing import NamedTuple
 
 from sagaproof._model.plan import Injection, Plan
 from sagaproof._model.point import PointClass
+from sagaproof._search.book import Book
 from sagaproof._search.campaign import Level, StandIn
-from sagaproof._search.carried import Carried, Task
 from sagaproof._search.judge import Judge
-from sagaproof._search.record import Book, Record
+from sagaproof._search.record import Record
+from sagaproof._search.task import Task
 
 __all__ = ["Ghost", "Size"]
 
@@ -30,8 +32,8 @@ class Ghost(NamedTuple):
 class Size:
     """The plans that extend `parents`. Make it when it is settled which of those stand for others.
 
-    `owns` says of a plan whether what extends it is counted here, or by another shard, `made` how many of
-    those that are counted here were run.
+    `owns` says of a plan whether what extends it is counted here, or by another shard. `records` are those of
+    the runs, unless this is the `last` size.
     """
 
     def __init__(
@@ -41,7 +43,10 @@ class Size:
         judge: Judge,
         parents: Sequence[Record],
         owns: Callable[[Plan], bool],
+        *,
+        last: bool,
     ) -> None:
+        self.last = last
         self.level = level
         self.owns = owns
         self.book = book
@@ -50,7 +55,8 @@ class Size:
         self.parents = [parent for parent in parents if not parent.inert]
         self.left = {parent.plan: parent.weighed() for parent in self.parents}
         self._to_do = sum(len(parent.extensions) for parent in self.parents if owns(parent.plan))
-        self.made = 0
+        self._carried: dict[Plan, Mapping[int, int]] = {}
+        self.records: list[Record] = []
 
     def count(self, ghosts: Sequence[Ghost]) -> list[Ghost]:
         """Count what is not extended here; return what follows of it for the next size.
@@ -84,49 +90,64 @@ class Size:
         for rule, plans in left.items():
             self.level.prune(rule, plans * extensions)
 
-    def carry(self, left: Sequence[Carried], script: str) -> None:
-        """Count what was not run because of something alike (R5); without that, it counts as skipped."""
-        for task, instead in left:
-            record = self.book.by_plan.get(instead.plan)
-            if record is None:
-                continue
-            record.left = Counter(record.left) + Counter(self.left[task.parent.plan]) + Counter({"R5": 1})
-            self.book.instead[task.plan] = instead.plan
-            if not self.owns(task.parent.plan):
-                continue
-            self._to_do -= 1
-            self.level.prune("R5", 1)
-            stand_in = StandIn(task.plan, script, "R5", instead.plan)
-            cells = self._cell(task, instead, record)
-            self._judge.mark_pruned(cells, 1, stand_in)
-            if record.violated:
-                self._judge.mark_suspect(cells, 1, stand_in)
+    def enter(self, task: Task, record: Record) -> None:
+        """Note a run; its record is kept if more faults are to be added."""
+        self._to_do -= self.owns(task.parent.plan)
+        self.book.enter(task, record)
+        if not self.last:
+            record.parent, record.left = task.parent.plan, self.left[task.parent.plan]
+            self.book.add(record)
+            self.records.append(record)
 
-    def _cell(self, task: Task, instead: Task, record: Record) -> tuple[tuple[PointClass, str], ...]:
-        """Where the fault that was not put would have been counted."""
-        if task.injection.point != instead.injection.point:
-            alone = self.book.by_plan.get(Plan.of(task.injection))
-            return () if alone is None else alone.cells
-        where = record.plan.index(instead.injection)
-        return tuple((at, task.injection.fault) for at, _ in record.cells[where : where + 1])
+    def carry(self, parent: Record, left: Mapping[int, int], script: str) -> None:
+        """Count extensions that were left out for others (R5); where those were not run, they are skipped."""
+        self._carried[parent.plan] = left
+        children = self.book.children(parent)
+        plan_of = cache(lambda number: Task(parent, number).plan)
+        for number, instead in left.items():
+            verdicts = children[instead]
+            if verdicts is None:
+                continue
+            stand_in = StandIn(plan_of(number), script, "R5", plan_of(instead))
+            if not self.last:
+                record = self.book.by_plan[stand_in.instead]
+                record.left = Counter(record.left) + Counter(self.left[parent.plan]) + Counter({"R5": 1})
+                self.book.instead[stand_in.plan] = stand_in.instead
+            if self.owns(parent.plan):
+                self._to_do -= 1
+                self.level.prune("R5", 1)
+                cells = self._cell(parent.extensions[number], parent.extensions[instead], verdicts.where)
+                self._judge.mark_pruned(cells, 1, stand_in)
+                if verdicts.violated:
+                    self._judge.mark_suspect(cells, 1, stand_in)
+
+    def _cell(self, added: Injection, instead: Injection, at: PointClass) -> Sequence[tuple[PointClass, str]]:
+        """Where the fault that was not put would have been counted; the other one was put `at` this class."""
+        if added.point == instead.point:
+            return ((at, added.fault),)
+        alone = self.book.by_plan.get(Plan.of(added))
+        return () if alone is None else alone.cells
 
     def suspect(self, script: str) -> None:
         """Say of the plans that extend what another one stands for how many violate a check in its place."""
         for parent in self.parents:
             if not parent.stands_for or not self.owns(parent.plan):
                 continue
-            shown = [self.book.run_for(parent.plan.plus(added)) for added in parent.extensions]
-            bad = [(number, run.plan) for number, run in enumerate(shown) if run is not None and run.violated]
+            children, left = self.book.children(parent), self._carried.get(parent.plan, {})
+            run = ((number, left.get(number, number)) for number in range(len(children)))
+            bad = [
+                (number, instead) for number, instead in run if (one := children[instead]) and one.violated
+            ]
             for record in parent.stands_for if bad else ():
                 number, instead = bad[0]
                 left_out = record.plan.plus(record.extensions[number])
-                stand_in = StandIn(left_out, script, record.rule, instead)
+                stand_in = StandIn(left_out, script, record.rule, Task(parent, instead).plan)
                 self._judge.mark_suspect(record.cells, len(bad), stand_in)
 
     @property
     def left_to_do(self) -> int:
         """How many plans are neither run nor left out by now."""
-        return self._to_do - self.made
+        return self._to_do
 
     def skip_the_rest(self) -> None:
         """Count that as skipped."""

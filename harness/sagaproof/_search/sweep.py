@@ -5,21 +5,23 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
 from contextlib import closing
+from itertools import islice
 from typing import Final, NamedTuple
 
 from sagaproof._model.history import History
-from sagaproof._model.plan import Plan
 from sagaproof._model.script import Script
 from sagaproof._run.runner import Runner
+from sagaproof._search.book import Book
 from sagaproof._search.campaign import Campaign, Level
-from sagaproof._search.carried import Evidence, Task
+from sagaproof._search.carried import Evidence
 from sagaproof._search.hands import Hands
 from sagaproof._search.order import Order
 from sagaproof._search.portion import Returned
-from sagaproof._search.record import Book, Record
+from sagaproof._search.record import Record
 from sagaproof._search.reduce import is_inert
 from sagaproof._search.shown import Errand, Shown
 from sagaproof._search.size import Size
+from sagaproof._search.task import Lot, Task, in_turns
 from sagaproof._search.watch import Watch
 
 __all__ = ["Progress", "Sweep"]
@@ -68,8 +70,7 @@ class Sweep:
         self._turn: int | None = None
         self._deadline = float("inf")
         self._number = 0
-        self._numbers: dict[Plan, int] = {}
-        self._for_others = 0
+        self._runs = 0
         self._orders: dict[str, Order] = {}
 
     def begin(self, now: float) -> None:
@@ -83,11 +84,6 @@ class Sweep:
             self._has_enough or self._runs >= self._settings.runs_max or time.perf_counter() > self._deadline
         )
 
-    @property
-    def _runs(self) -> int:
-        """All runs that were made, also those that another shard counts."""
-        return self._campaign.runs + self._for_others
-
     def limit(self, scripts: int, plans: int) -> None:
         """Begin a size of which so many plans are known: the budget is short if there may be more."""
         left = self._settings.runs_max - self._runs
@@ -95,99 +91,89 @@ class Sweep:
         self._turn = _TURN if self._is_short and scripts > 1 else None
 
     def run(
-        self, script: Script, tasks: list[Task], size: Size, evidence: Evidence | None = None
-    ) -> Generator[None, None, list[Record]]:
+        self, script: Script, lots: list[Lot], size: Size, evidence: Evidence | None = None
+    ) -> Generator[None, None, None]:
         """Run plans as far as the budget goes; what they look like is kept as `evidence`.
 
         If it may not reach for all, what is likely to find something comes first, and other scripts get their
         turn each time that this yields.
         """
-        if self._is_short:
-            self._put_in_order(script, tasks)
+        if self._is_short and not self.is_spent():
+            lots = self._in_order(script, lots)
         if self._turn is None:
-            return self._run_turn(script, tasks, size, evidence)
-        made: list[Record] = []
-        for at in range(0, len(tasks), self._turn):
-            made += self._run_turn(script, tasks[at : at + self._turn], size, evidence)
+            self._run_turn(script, lots, size, evidence)
+            return
+        for turn in in_turns(lots, self._turn):
+            if self.is_spent():
+                return
+            self._run_turn(script, turn, size, evidence)
             yield
-        return made
 
-    def _run_turn(
-        self, script: Script, tasks: list[Task], size: Size, evidence: Evidence | None
-    ) -> list[Record]:
-        self.count_off(task.plan for task in tasks)
-        if evidence is None and size.level.k == self._settings.faults:
-            tasks = [task for task in tasks if size.owns(task.parent.plan)]
-        made: list[Record] = []
-        while len(made) < len(tasks) and not self.is_spent():
-            now = tasks[len(made) :][: self._settings.runs_max - self._runs]
-            errands = [Errand(task.plan, task.injection, evidence is not None) for task in now]
-            with closing(self._hands.run(script, errands)) as coming:
-                if not self._take_all(script, coming, iter(now), size, evidence, made):
-                    break
-        return made
+    def _run_turn(self, script: Script, lots: list[Lot], size: Size, evidence: Evidence | None) -> None:
+        placed = [(self._count_off(len(lot.numbers)), lot) for lot in lots]
+        if evidence is None and size.last:
+            placed = [(place, lot) for place, lot in placed if size.owns(lot.parent.plan)]
+        count = min(sum(len(lot.numbers) for _, lot in placed), self._settings.runs_max - self._runs)
+        if count <= 0:
+            return
+        errands = (Errand(task.plan, task.injection, evidence is not None) for _, task in _tasks(placed))
+        with closing(self._hands.run(script, islice(errands, count), count)) as coming:
+            for shown, (place, task) in zip(self._shown(script, coming), _tasks(placed), strict=False):
+                self._take_one(script, shown, task, size, place)
+                if evidence is not None and shown.look is not None:
+                    evidence.add(task, shown.look)
 
-    def count_off(self, plans: Iterable[Plan]) -> None:
-        """Give each plan its place in the campaign, also those that other shards run."""
-        self._numbers = {plan: number for number, plan in enumerate(plans, start=self._number + 1)}
-        self._number += len(self._numbers)
+    def _count_off(self, plans: int) -> int:
+        """Give plans their places in the campaign, also those that other shards run; returns the first."""
+        self._number += plans
+        return self._number - plans + 1
 
-    def _take_all(  # noqa: PLR0917  # the state of one sweep
-        self,
-        script: Script,
-        coming: Generator[Returned, None, None],
-        tasks: Iterator[Task],
-        size: Size,
-        evidence: Evidence | None,
-        made: list[Record],
-    ) -> bool:
-        """Take what comes of the tasks; False if there is no time for all."""
-        while not self.is_spent():
-            returned = next(coming, None)
-            if returned is None:
-                return True
-            for shown, task in zip(returned.shown, tasks, strict=False):
-                made.append(self._take_one(script, shown, task, size, evidence))
+    def _shown(self, script: Script, coming: Iterator[Returned]) -> Iterator[Shown]:
+        """What comes of the runs, for as long as there is time."""
+        while not self.is_spent() and (returned := next(coming, None)) is not None:
+            yield from returned.shown
             if returned.portion is not None:
                 self._watch.join(returned.portion, self._baselines[script.name])
                 self._runner.hear(returned.portion.said)
             if returned.error is not None:
                 raise returned.error
-        return False
 
-    def _take_one(
-        self, script: Script, shown: Shown, task: Task, size: Size, evidence: Evidence | None
-    ) -> Record:
+    def _take_one(self, script: Script, shown: Shown, task: Task, size: Size, place: int) -> None:
         self._tell_progress(size.level.k, size.left_to_do)
-        counts = size.owns(task.parent.plan)
-        record = self.take(shown, script, size.book, size.level, counts=counts)
-        size.made += counts
-        record.parent = task.parent.plan
-        record.left = size.left[task.parent.plan]
-        if evidence is not None and shown.look is not None:
-            evidence.add(task, shown.look)
-        record.inert = self._settings.reduce and is_inert(record, task.parent)
-        return record
+        self._count(shown, script, size.book, size.level if size.owns(task.parent.plan) else None, place)
+        shown.record.inert = self._settings.reduce and is_inert(shown.record, task.parent)
+        size.enter(task, shown.record)
 
     def take(self, shown: Shown, script: Script, book: Book, level: Level, *, counts: bool = True) -> Record:
-        """Count what a run showed, unless another shard does, and keep its record."""
-        self._has_enough = self._has_enough or not self._enough.isdisjoint(shown.violated)
+        """Count a run that extends no other, unless another shard does, and keep its record."""
         book.add(shown.record)
-        if not counts:
-            self._for_others += 1
-            return shown.record
-        if level.k >= self._settings.faults:
-            self._campaign.levels[-1].skipped += shown.extensions
-        self._judge.count(shown, script, book, number=self._numbers.get(shown.record.plan, 0))
-        level.run += 1
+        self._count(shown, script, book, level if counts else None, self._count_off(1))
         return shown.record
 
-    def _put_in_order(self, script: Script, tasks: list[Task]) -> None:
-        """Put first what is likely to find something."""
+    def _count(self, shown: Shown, script: Script, book: Book, level: Level | None, place: int) -> None:
+        """Count a run in its level; without one it is another shard's."""
+        self._has_enough = self._has_enough or not self._enough.isdisjoint(shown.violated)
+        self._runs += 1
+        if level is None:
+            return
+        if level.k >= self._settings.faults:
+            self._campaign.levels[-1].skipped += shown.extensions
+        self._judge.count(shown, script, book, number=place)
+        level.run += 1
+
+    def _in_order(self, script: Script, lots: list[Lot]) -> list[Lot]:
+        """What is likely to find something first."""
         if script.name not in self._orders:
             self._orders[script.name] = Order(self._baselines[script.name])
-        self._orders[script.name].sort(tasks, self._watch.facts.facts().undos)
+        return self._orders[script.name].of(lots, self._watch.facts.facts().undos)
 
     def _tell_progress(self, k: int, left: int) -> None:
         if self._on_progress is not None and self._runs % 50 == 0:
             self._on_progress(Progress(k, self._runs, left, len(self._judge.findings())))
+
+
+def _tasks(placed: Iterable[tuple[int, Lot]]) -> Iterator[tuple[int, Task]]:
+    """Each task with its place in the campaign, from the place of the first of each lot."""
+    for first, (parent, numbers) in placed:
+        for place, number in enumerate(numbers, start=first):
+            yield place, Task(parent, number)
