@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from sagaproof._checks.campaign_check import Check
-from sagaproof._checks.protocol import Facts
+from sagaproof._checks.protocol import Facts, RunName
 from sagaproof._drivers.advice import advice_for
 from sagaproof._model.finding import Finding
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
+from sagaproof._model.script import Script
 from sagaproof._run.runner import Runner
 from sagaproof._search.book import Book
 from sagaproof._search.campaign import Campaign
@@ -40,6 +41,7 @@ class Conclusion:
         self._runner = runner
         self._books = books
         self._baselines = baselines
+        self._histories: dict[RunName, History] = {}
 
     def conclude(self) -> None:
         """Write into the campaign what holds of all its runs together."""
@@ -107,11 +109,14 @@ class Conclusion:
 
     def _illustrate(self, finding: Finding) -> None:
         """Run the smallest plan and its passing twin once more, to have their histories."""
-        book = self._books[finding.script.name]
-        baseline = self._baselines[finding.script.name]
-        finding.history = self._runner.run(finding.script, finding.plan, baseline)
+        finding.history = self._history(finding.script, finding.plan)
         if finding.twin is None:
-            finding.twin = book.nearest_held(finding.plan, finding.check)
+            finding.twin = self._books[finding.script.name].nearest_held(finding.plan, finding.check)
         if finding.twin is not None:
-            script = finding.twin_script or finding.script
-            finding.twin_history = self._runner.run(script, finding.twin, self._baselines[script.name])
+            finding.twin_history = self._history(finding.twin_script or finding.script, finding.twin)
+
+    def _history(self, script: Script, plan: Plan) -> History:
+        """One run often shows several findings, or is the twin of several."""
+        if (script.name, plan) not in self._histories:
+            self._histories[script.name, plan] = self._runner.run(script, plan, self._baselines[script.name])
+        return self._histories[script.name, plan]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from functools import lru_cache
 
 from sagaproof._checks.campaign_check import Check
 from sagaproof._checks.damage import is_excused
@@ -217,6 +218,7 @@ def _is_smaller(plan: Plan, known: Plan) -> bool:
     return len(plan) < len(known) or (len(plan) == len(known) and plan_size(plan) < plan_size(known))
 
 
-def plan_size(plan: Plan) -> tuple[int, list[tuple[int, int, int]], Plan]:
+@lru_cache(maxsize=1024)
+def plan_size(plan: Plan) -> tuple[int, tuple[tuple[int, int, int], ...], Plan]:
     """Orders plans by how much there is to them: fewer, simpler, shorter faults first."""
-    return (len(plan), [injection.cost for injection in plan], plan)
+    return (len(plan), tuple(injection.cost for injection in plan), plan)

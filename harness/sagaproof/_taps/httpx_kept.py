@@ -17,6 +17,8 @@ from unittest import mock
 
 import httpx
 
+from sagaproof._taps.httpx_requests import built_once
+
 __all__ = ["Kept"]
 
 _URLS_MAX: Final = 4096
@@ -40,6 +42,9 @@ class Kept:
         find = getattr(client, "get_environment_proxies", None)
         if find is not None:
             self._start(mock.patch.object(client, "get_environment_proxies", _while_it_is_the_same(find)))
+        base = getattr(client, "BaseClient", None)
+        if base is not None:
+            self._start(mock.patch.object(base, "build_request", built_once(base.build_request)))
         extract = vars(httpx.Cookies).get("extract_cookies")
         if extract is not None:
             self._start(mock.patch.object(httpx.Cookies, "extract_cookies", _unless_none(extract)))
