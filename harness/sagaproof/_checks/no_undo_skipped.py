@@ -60,7 +60,7 @@ def _began(history: History) -> int:
 def _is_known(effect: Effect, began: int, history: History) -> bool:
     if effect.cls not in _UNDONE_CLASSES or effect.undoes is not None or effect.environment:
         return False
-    return 0 <= history.calls[effect.call].answered < began
+    return 0 <= history.known_since(history.calls[effect.call]) < began
 
 
 def _is_pivot(effect: Effect) -> bool:

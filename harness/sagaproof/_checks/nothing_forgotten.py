@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from sagaproof._checks.answers import is_poor
 from sagaproof._checks.cancelled import is_cancelled_when_done
 from sagaproof._checks.crash import CRASHES, came_back, deaths, is_wanted, last_note, steps_forward
@@ -42,24 +44,21 @@ class NothingForgotten:
         dead = deaths(history)
         reached = False
         for call in steps_forward(history):
-            death = next((at for at in dead if at > call.started), None)
-            if death is None:
-                continue
-            reached = True
-            for effect in _left_by(history, call, death):
+            since = [at for at in dead if at > call.started]
+            reached = reached or bool(since)
+            for effect, death in _left_by(history, call, since):
                 if not _is_accounted_for(history, effect, death):
                     return _forgotten(history, effect, death)
         return HELD if reached else NOT_REACHED
 
 
-def _left_by(history: History, call: Call, death: int) -> list[Effect]:
-    """What stands of a call of the dead: done before, or late. The rest is of those who made it again."""
+def _left_by(history: History, call: Call, dead: list[int]) -> Iterator[tuple[Effect, int]]:
+    """What stands of a call, with the first of these deaths after it; of what is late, the very first."""
     late = {event.effect.id for event in history.of(Applied) if event.late} if call.effects else set()
-    return [
-        effect
-        for effect in call.effects
-        if (history.applied_at[effect.id] < death or effect.id in late) and effect in history.residue
-    ]
+    for effect in call.effects:
+        death = next((at for at in dead if history.applied_at[effect.id] < at or effect.id in late), None)
+        if death is not None and effect in history.residue:
+            yield effect, death
 
 
 def _is_accounted_for(history: History, effect: Effect, death: int) -> bool:

@@ -15,7 +15,8 @@ from sagaproof._model.cached import cached
 from sagaproof._model.claim import Claim, Ending
 from sagaproof._model.diff import Difference, changed_fields, differences
 from sagaproof._model.effect import Effect
-from sagaproof._model.event import Asked, Ended, Event
+from sagaproof._model.event import Applied, Asked, Died, Ended, Event, Noted, Spoiled
+from sagaproof._model.fault import Harm
 from sagaproof._model.index import Arrival, Call, Index
 from sagaproof._model.operation import EffectClass, Operation, TableInfo
 from sagaproof._model.plan import Injection, Plan
@@ -245,6 +246,25 @@ class History:
             self.cases and call.started < self.applied_at[self.cases[0].id] < call.arrivals[-1].position
         )
 
+    def known_since(self, call: Call) -> int:
+        """The position from which the saga can know of the success of a call; -1 if it never can.
+
+        A process that dies before it keeps a record, or does anything else, takes the answer with it: to the
+        next one that is the same as a death in the call. Where no store is seen, nothing says that it is so.
+        """
+        if not self.restarted or Noted not in self.kinds:
+            return call.answered
+        answers = (one.told_position for one in call.arrivals if one.told is not None and one.told.ok)
+        return next((at for at in answers if not self._dies_next(at)), -1)
+
+    def _dies_next(self, at: int) -> bool:
+        lost = {event.point for event in self.of(Spoiled) if event.harm == Harm.LOST}
+        for event in self.events[at:]:
+            kept = isinstance(event, Noted) and event.kept and event.point not in lost
+            if kept or isinstance(event, Applied | Died):
+                return isinstance(event, Died)
+        return False
+
     def is_named(self, effect: Effect) -> bool:
         """Whether an open case names an effect: by its object, its key, or, if unknown, its operation."""
         if not self.cases:
@@ -252,7 +272,7 @@ class History:
         words = self.told_words
         if mentions(words, effect.ref) or mentions(words, effect.key):
             return True
-        learnt = self.calls[effect.call].ok
+        learnt = self.known_since(self.calls[effect.call]) >= 0
         return not learnt and (mentions(words, effect.operation) or mentions(words, effect.full))
 
     @cached

@@ -8,7 +8,7 @@ from typing import NamedTuple, TypeAlias
 
 from sagaproof._model.plan import Injection, Plan
 from sagaproof._search.campaign import Level
-from sagaproof._search.carried import Division
+from sagaproof._search.carried import Division, Evidence
 from sagaproof._search.comparison import Pair
 from sagaproof._search.record import Record
 from sagaproof._search.reduce import LeftOut, left_out
@@ -17,7 +17,7 @@ from sagaproof._search.task import Task
 __all__ = ["Ask", "Audit"]
 
 Ask: TypeAlias = Callable[[Pair], bool | None]
-"""Whether a pair shows the same; None if its second plan never came to its points."""
+"""Whether a pair shows the same; None if its second plan is not left out after all."""
 
 
 class Audit(NamedTuple):
@@ -60,7 +60,7 @@ class Audit(NamedTuple):
         sample = [one for one in record.extensions if self.chance.random() < self.share]
         return [Pair(record.parent.plus(one), record.plan.plus(one), less=True) for one in sample]
 
-    def carried(self, divided: Sequence[tuple[Record, Division]]) -> set[Injection]:
+    def carried(self, divided: Sequence[tuple[Record, Division]], evidence: Evidence) -> set[Injection]:
         """The faults that were taken for others (R5) and do not look like them everywhere."""
         wrong: set[Injection] = set()
         chosen = [
@@ -69,7 +69,12 @@ class Audit(NamedTuple):
             for number, instead in division.left.items()
             if self.chance.random() < self.share
         ]
-        pairs = [Pair(instead.plan, task.plan, crashed=True) for task, instead in chosen]
+        pairs = [
+            Pair(
+                run.plan, task.plan, crashed=True, added=run.injection, echoes=evidence.echoes(run.injection)
+            )
+            for task, run in chosen
+        ]
         ask = self.prepare(pairs)
         for (task, instead), pair in zip(chosen, pairs, strict=True):
             if task.injection not in wrong and not self._agrees(ask, pair):
@@ -82,10 +87,10 @@ class Audit(NamedTuple):
 
     def _agrees(self, ask: Ask, pair: Pair) -> bool:
         """Whether a plan that was left out shows what another one did; so it is taken without time to try."""
-        if self.spent():
+        same = None if self.spent() else ask(pair)
+        if same is None:
             return True
         self.level.audited += 1
-        same = bool(ask(pair))
         self.level.mismatched += not same
         return same
 

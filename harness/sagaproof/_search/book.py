@@ -21,12 +21,13 @@ H = TypeVar("H", bound=Hashable)
 
 
 class Verdicts(NamedTuple):
-    """The outcome of a run: its claim, the checks by slug, and the class of the point of its last fault."""
+    """The outcome of a run: its claim, the checks by slug, and point class and echo of its last fault."""
 
     claim: Claim | None
     violated: frozenset[str]
     held: frozenset[str]
     where: PointClass
+    echo: Hashable
 
 
 class _Children(NamedTuple):
@@ -77,7 +78,8 @@ class Book:
         if parent.plan not in self._children:
             self._children[parent.plan] = _Children(parent, [None] * len(parent.extensions))
         where, _ = record.cells[record.plan.index(task.injection)]
-        verdicts = Verdicts(record.claim, self._shared(record.violated), self._shared(record.held), where)
+        violated, held = self._shared(record.violated), self._shared(record.held)
+        verdicts = Verdicts(record.claim, violated, held, where, record.echo)
         self._children[parent.plan].verdicts[task.number] = self._shared(verdicts)
 
     def _shared(self, value: H) -> H:

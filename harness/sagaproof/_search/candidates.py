@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from functools import lru_cache
 from typing import NamedTuple
@@ -20,6 +21,7 @@ __all__ = ["Candidates", "cells_of", "classes_of", "point_class"]
 
 
 _POINTS = frozenset({Called, Noted, Sent})
+_ROUNDS_MAX = 3
 
 
 class _Option(NamedTuple):
@@ -59,14 +61,26 @@ class Candidates:
     def count(self, history: History) -> int:
         """How many there are, without making them."""
         return sum(
-            not option.asks or self._suits(option, called)
+            len(options) - sum(not self._suits(option, called) for option in options if option.asks)
             for called, options in self._places(history)
-            for option in options
         )
 
     def _places(self, history: History) -> Iterator[tuple[Called | Noted | Sent, tuple[_Option, ...]]]:
-        for called in _points(history):
+        points = _points(history)
+        for called in self._first_rounds(points) if history.ending.how == "hung" else points:
             yield called, self._at(history.operations[called.point.operation], called.phase)
+
+    def _first_rounds(self, points: Iterable[Called | Noted | Sent]) -> Iterator[Called | Noted | Sent]:
+        """The first points of each operation: a run without an end has as many as its limits allow."""
+        rounds: Counter[str] = Counter()
+        for called in points:
+            rounds[called.point.operation] += 1
+            if rounds[called.point.operation] <= _ROUNDS_MAX:
+                yield called
+            else:
+                self.excluded["*", f"faults after round {_ROUNDS_MAX} of an endless loop"] = (
+                    "make it end first"
+                )
 
     def _at(self, operation: Operation, phase: Phase) -> tuple[_Option, ...]:
         known = self._options.get((operation.full, phase))

@@ -4,10 +4,8 @@ At each point all faults are tried under the first `EVIDENCE` plans that come to
 there each time are taken to look alike under every other plan: of them one is run. That is a heuristic, for
 what a plan does before the point may tell them apart after all; the audit samples what it leaves out.
 
-Where no more faults are added, it is enough that all showed the same, unless the process dies after it. It is
-not carried to a plan with a fault that ends by the clock or with the key of a call: there it matters how long
-another one takes, and that it meets the same call. Nor is it where an effect lands after its caller has died:
-the next process may ask for it before or after.
+It is only trusted where the run that is made has an `echo` that this fault had under one of those plans.
+Else the saga has gone on in a way of which the evidence says nothing, and the others are run after all.
 
 A process that dies after one point leaves the same as one that dies before the next. Under another plan that
 is taken to hold only if the saga comes from the one to the other by the same points: what it calls on the way
@@ -21,11 +19,11 @@ from functools import cache, partial
 from itertools import count
 from typing import Final, NamedTuple
 
-from sagaproof._model.fault import Harm
+from sagaproof._model.fault import Harm, Learnt, says_not_applied
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.plan import Injection, Plan
 from sagaproof._model.point import Point
-from sagaproof._search.record import Record
+from sagaproof._search.record import Record, is_crash
 from sagaproof._search.shown import Looks
 from sagaproof._search.task import Lot, Task
 
@@ -33,6 +31,8 @@ __all__ = ["EVIDENCE", "Division", "Evidence"]
 
 EVIDENCE: Final = 2
 """Under how many plans faults have to look alike before that is carried over to others."""
+
+_ERRORS: Final = frozenset({Learnt.STATUS, Learnt.REFUSED, Learnt.TIMEOUT, Learnt.RESET, Learnt.TORN})
 
 
 class Division(NamedTuple):
@@ -45,14 +45,31 @@ class Division(NamedTuple):
 class _Ground(NamedTuple):
     """All of a record on which its division depends.
 
-    `alone`: nothing is carried to it. `shown` are the processes in which it is enough that faults showed the
-    same, `made` the extensions that were run as evidence.
+    `made` are the extensions that were run as evidence, `failed` the operations that have met a fault.
+    `waits`: the saga was told to wait. `heals`: a fault ends by the clock.
     """
 
     extensions: tuple[Injection, ...]
-    alone: bool
-    shown: frozenset[int]
     made: tuple[int, ...]
+    failed: frozenset[str]
+    waits: bool
+    heals: bool
+
+    def manner(self, injection: Injection) -> Hashable:
+        """What counts of a fault here, whatever it looked like elsewhere.
+
+        At an operation that has failed before other code is at work, which may know what the first did not.
+        """
+        fault = FAULTS[injection.fault]
+        time = ((self.waits or self.heals) and fault.slow, self.heals and fault.learnt is Learnt.TIMEOUT)
+        if injection.point.operation not in self.failed:
+            return time
+        return (
+            time,
+            fault.applied,
+            says_not_applied(fault),
+            None if fault.learnt in _ERRORS else fault.learnt,
+        )
 
 
 class Evidence:
@@ -63,6 +80,7 @@ class Evidence:
         self._ways: dict[Plan, tuple[Point, ...]] = {}
         self._looks: dict[Injection, dict[Plan, tuple[int, int]]] = {}
         self._numbers: dict[Hashable, int] = {}
+        self._echoes: dict[Injection, frozenset[Hashable]] = {}
         self._count = count()
         self._alone: set[Injection] = set()
         self._made: dict[Plan, tuple[int, ...]] = {}
@@ -85,10 +103,11 @@ class Evidence:
             seen.append(plan)
         return plan in seen
 
-    def add(self, task: Task, looks: Looks) -> None:
+    def add(self, task: Task, looks: Looks, echo: Hashable) -> None:
         """Keep what a run that was wanted looked like; looks are compared under one and the same plan."""
         seen = (self._number(looks.shows), self._number(looks.goes_on))
         self._looks.setdefault(task.injection, {})[task.parent.plan] = seen
+        self._echoes[task.injection] = self.echoes(task.injection) | {echo}
 
     def _number(self, look: Hashable) -> int:
         number = self._numbers.get(look)
@@ -109,37 +128,36 @@ class Evidence:
 
         `last`: no more faults are added to these. Parents that go on by the same points share a division.
         """
-        divided = cache(partial(self._divide, cache(self._kind)))
-        return [(parent, divided(self._ground(parent, last=last))) for parent in parents]
+        divided = cache(partial(self._divide, cache(partial(self._kind, last=last))))
+        return [(parent, divided(self._ground(parent))) for parent in parents]
 
-    def _ground(self, parent: Record, *, last: bool) -> _Ground:
-        """After a process that a fault of the plan ends, the next one may ask again."""
-        dying = {one.point.restart for one in parent.crashes}
-        shown = frozenset(range(len(parent.plan) + 1 if last else 0)) - dying
-        alone = any(map(_is_under_way, parent.plan))
-        return _Ground(parent.extensions, alone, shown, self._made.get(parent.plan, ()))
+    def echoes(self, injection: Injection) -> frozenset[Hashable]:
+        """With which echoes a run of this fault stands for those that looked like it."""
+        return self._echoes.get(injection, frozenset())
 
-    def _divide(self, kind_of: Callable[..., Hashable], ground: _Ground) -> Division:
+    def _ground(self, parent: Record) -> _Ground:
+        faults = [FAULTS[one.fault] for one in parent.plan]
+        return _Ground(
+            parent.extensions,
+            self._made.get(parent.plan, ()),
+            frozenset(one.point.operation for one in parent.plan if not is_crash(one)),
+            waits=any(fault.retry_after for fault in faults),
+            heals=any(fault.lasts_s for fault in faults),
+        )
+
+    def _divide(self, kind_of: Callable[[Injection], Hashable], ground: _Ground) -> Division:
         extensions, made = ground.extensions, set(ground.made)
         way = _way(extensions)
-        known = {point: self._is_known_after(point, way) for point in way}
         first: dict[Hashable, int] = {}
         left: dict[int, int] = {}
-        for number, injection in enumerate(() if ground.alone else extensions):
-            kind = kind_of(injection, last=injection.point.restart in ground.shown)
-            if not known[injection.point]:
-                kind = (kind, injection.times, FAULTS[injection.fault].wake)
+        for number, injection in enumerate(extensions):
+            kind = (kind_of(injection), ground.manner(injection))
             instead = first.setdefault(kind, number)
             if not self._is_as_near(extensions[instead], injection, way):
                 first[kind] = number
             elif instead != number and number not in made:
                 left[number] = instead
         return Division([at for at in range(len(extensions)) if at not in left and at not in made], left)
-
-    def _is_known_after(self, point: Point, way: tuple[Point, ...]) -> bool:
-        """Whether the same calls of the system came next when faults were compared: some reach on to them."""
-        after = _after(way, point)
-        return any(after == _after(self._ways[plan], point) for plan in self._seen[point])
 
     def _kind(self, injection: Injection, *, last: bool) -> Hashable:
         """Two faults with the same kind are alike; what is not known well enough is like nothing else."""
@@ -156,22 +174,9 @@ class Evidence:
         return any(between == _between(self._ways[plan], one, other) for plan in self._looks[one])
 
 
-def _is_under_way(injection: Injection) -> bool:
-    """Whether something of a fault ends, or lands, while other processes or calls go on."""
-    fault = FAULTS[injection.fault]
-    lands = fault.may_kill and fault.lands is not None
-    return lands or fault.lasts_s is not None or fault.stored or fault.outlasts_key
-
-
 def _way(extensions: Iterable[Injection]) -> tuple[Point, ...]:
     """The points at which a plan can be extended, in the order of its trace."""
     return tuple(dict.fromkeys(injection.point for injection in extensions))
-
-
-def _after(way: tuple[Point, ...], point: Point) -> tuple[Point, ...]:
-    """The later points at the same system."""
-    system = point.operation.partition(".")[0] + "."
-    return tuple(one for one in way[way.index(point) + 1 :] if one.operation.startswith(system))
 
 
 def _between(way: tuple[Point, ...], one: Injection, other: Injection) -> tuple[Point, ...] | None:

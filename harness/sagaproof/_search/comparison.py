@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from typing import NamedTuple
 
 from sagaproof._model.event import Restarted
 from sagaproof._model.history import History
-from sagaproof._model.plan import Plan
+from sagaproof._model.plan import Injection, Plan
+from sagaproof._search.echo import echo
 from sagaproof._search.judge import Judge
 from sagaproof._search.signature import signature, signature_since
 from sagaproof.errors import NotInjected
@@ -19,7 +20,8 @@ class Pair(NamedTuple):
     """Whether `found`, which was left out, shows what `expected` does.
 
     From the restart `since` on, if that is given. `crashed`: from the last restart, if both came upon the
-    state of a crash. `less`: `expected` lacks a fault that was taken to change nothing.
+    state of a crash. `less`: `expected` lacks a fault that was taken to change nothing. `added` is
+    the last fault of `expected`, if that stands for the other only with one of these `echoes`.
     """
 
     expected: Plan
@@ -27,15 +29,19 @@ class Pair(NamedTuple):
     since: int | None = None
     crashed: bool = False
     less: bool = False
+    added: Injection | None = None
+    echoes: frozenset[Hashable] = frozenset()
 
 
 def alike(pair: Pair, run: Callable[[Plan], History], judge: Judge) -> bool | None:
-    """Whether they show the same, also to the checks; None if the second never came to its points."""
+    """Whether they show the same, also to the checks; None if the second is not left out after all."""
     one = run(pair.expected)
+    if pair.added is not None and echo(one, pair.added) not in pair.echoes:
+        return None
     try:
         other = run(pair.found)
     except NotInjected:
-        return None
+        return False
     verdicts = [judge.judge(history)[0].violated for history in (one, other)]
     return _look_alike(pair, one, other) and verdicts[0] == verdicts[1]
 

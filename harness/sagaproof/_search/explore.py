@@ -184,7 +184,8 @@ class Explorer:
             level.bound = self.campaign.levels[k - 1].bound
         made = yield from self._extend_all(script, parents, book, level)
         if self._settings.reduce:
-            made = group(made, book.by_plan[EMPTY], restarts=self._subject.driver.restarts)
+            driver = self._subject.driver
+            made = group(made, book.by_plan[EMPTY], restarts=driver.restarts, timed=driver.asynchronous)
         book.parents.append(made)
 
     def _extend_all(
@@ -235,15 +236,16 @@ class Explorer:
         yield from self._sweep.run(script, evidence.wanted(size.parents), size, evidence)
         evidence.forget()
         divided = evidence.divide(size.parents, last=size.last)
-        wrong = audit.carried(divided)
+        wrong = audit.carried(divided, evidence)
         if wrong:
             evidence.differ(wrong)
             divided = evidence.divide(size.parents, last=size.last)
         try:
             yield from self._sweep.run(script, [Lot(parent, one.run) for parent, one in divided], size)
+            self._sweep.run_turn(script, [size.doubtful(*one, evidence) for one in divided], size)
         finally:
             for parent, division in divided:
-                size.carry(parent, division.left, script.name)
+                size.carry(parent, division, evidence, script.name)
 
     def _cut_short(self) -> None:
         """From where the campaign was cut off, there may be more plans than are known."""

@@ -60,23 +60,26 @@ class LeftOut(NamedTuple):
     audited: tuple[tuple[Injection, Injection], ...]
 
 
-def group(made: Sequence[Record], usual: Record, *, restarts: bool) -> list[Record]:
+def group(made: Sequence[Record], usual: Record, *, restarts: bool, timed: bool) -> list[Record]:
     """One record of those that go on alike by a rule; it stands for the others. Inert ones are alone.
 
     `usual` is the fault-free run. `restarts`: a new process may go on with the saga, and ask again for what
-    was given up.
+    was given up. `timed`: a deadline may be running, of which a fault uses up a part.
     """
     first: dict[object, Record] = {}
     alone: list[Record] = []
     repeated = _repeated(made, usual)
     dated = any(record.dated for record in made)
     for record in made:
-        record.inert = record.inert and not (dated and _sets_the_clock(record))
+        assert record.added is not None
+        fault = FAULTS[record.added.fault]
+        waits = timed and (fault.slow or fault.learnt is Learnt.TIMEOUT)
+        record.inert = record.inert and not waits and not (dated and fault.jump_s)
         if record.inert:
             alone.append(record)
             continue
-        again = restarts or (record.added is not None and record.added.point.operation in repeated)
-        known = first.setdefault(_kind(record, again=again), record)
+        again = restarts or record.added.point.operation in repeated
+        known = first.setdefault((_kind(record, again=again), waits), record)
         if known is not record:
             known.stands_for += (record,)
     return [*first.values(), *alone]
@@ -94,7 +97,9 @@ def left_out(parents: Sequence[Record], chance: random.Random, share: float) -> 
 def is_inert(record: Record, parent: Record) -> bool:
     """Whether what was added to a plan changed nothing, to nobody, and nothing of it comes later."""
     added = record.added
-    if added is None or added.times != 1 or record.whole is None:
+    if added is None or record.whole is None:
+        return False
+    if added.times != 1 and FAULTS[added.fault].learnt is not Learnt.STALE:  # a read that is answered is over
         return False
     return added.fault in _PASSING and (record.whole, record.violated) == (parent.whole, parent.violated)
 
@@ -109,9 +114,8 @@ def as_evidence(history: History, record: Record, extensions: int) -> Looks:
 
     A fault that applies an effect and one that does not look alike only where there was nothing to do, and
     an old answer and a new one only where nothing had changed. A check that is violated anyhow does not tell
-    whether it would be for this fault alone: there what the caller was told counts as well. How far a fault
-    reaches shows in later calls, unless the agent, or a new process, comes again with what was refused. An
-    error of a store may kill one process and be nothing to the next.
+    whether it would be for this fault alone: there what the caller was told counts as well. An error of a
+    store may kill one process and be nothing to the next.
     """
     added = record.added
     assert added is not None
@@ -124,10 +128,9 @@ def as_evidence(history: History, record: Record, extensions: int) -> Looks:
     applied = fault.applied if writes else None
     success = fault.learnt if fault.learnt is Learnt.GARBAGE or _succeeds(history, added) else None
     told = look.certainty if record.violated else None
-    comes_again = history.script.repeats or history.script.tolerates or added.point.restart > 0
-    reach = (added.times, fault.wake, fault.retry_after) if comes_again else fault.lands
-    shows = (added.point, reach, look[:3], extensions, applied, success, told)
-    return Looks(shows, (shows, added.times, look.certainty))
+    later = (fault.lands, fault.cancels_next, fault.outlasts_key)
+    shows = (added.point, later, look[:3], extensions, applied, success, told)
+    return Looks(shows, (shows, added.times, fault.wake, look.certainty))
 
 
 def _succeeds(history: History, injection: Injection) -> bool:
@@ -135,18 +138,14 @@ def _succeeds(history: History, injection: Injection) -> bool:
     return any(event.ok for event in history.of(Told) if event.point == injection.point)
 
 
-def _sets_the_clock(record: Record) -> bool:
-    """Whether the last fault added sets the wall clock: nothing only to a saga that never looks at it."""
-    return record.added is not None and FAULTS[record.added.fault].jump_s != 0.0
-
-
 def _repeated(made: Sequence[Record], usual: Record) -> frozenset[str]:
-    """The operations that were called more often for a fault at another one: a saga may begin anew."""
+    """The operations that were called more often for a fault at another call: a saga may begin anew."""
     known = {injection.point for injection in usual.extensions}
     found: set[str] = set()
     for record in made:
         more = {injection.point for injection in record.extensions} - known
-        found |= {point.operation for point in more}.difference(one.point.operation for one in record.plan)
+        faulted = {(one.point.operation, one.point.n) for one in record.plan}
+        found |= {point.operation for point in more if (point.operation, point.n) not in faulted}
     return frozenset(found)
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Hashable, Mapping
-from itertools import dropwhile
+from itertools import dropwhile, pairwise
 from typing import Any
 
 from sagaproof._checks.answers import POOR
@@ -89,10 +89,20 @@ def certainty(history: History) -> Hashable:
 
     That is whether a write was applied, and how it was refused: to ask again after a 429 is right, after a
     401 once, after a 422 never. And whether an irreversible call ended in silence: nothing may unwind then.
+    Timeouts between other calls count as well: an outage that begins at one of those is over by the next.
     """
-    return tuple(
+    return _timeouts_between(history), tuple(
         (one.point, _certainty(FAULTS[one.fault], history.operations[one.point.operation]))
         for one in history.plan
+    )
+
+
+def _timeouts_between(history: History) -> int:
+    """How many repetitions ran into a timeout when another call had been made since the attempt before."""
+    return sum(
+        later.fault is not None and FAULTS[later.fault].learnt is Learnt.TIMEOUT
+        for earlier, later in pairwise(history.of(Called))
+        if later.point.attempt > 1 and later.call != earlier.call
     )
 
 

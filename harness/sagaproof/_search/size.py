@@ -14,9 +14,10 @@ from sagaproof._model.plan import Injection, Plan
 from sagaproof._model.point import PointClass
 from sagaproof._search.book import Book
 from sagaproof._search.campaign import Level, StandIn
+from sagaproof._search.carried import Division, Evidence
 from sagaproof._search.judge import Judge
 from sagaproof._search.record import Record
-from sagaproof._search.task import Task
+from sagaproof._search.task import Lot, Task
 
 __all__ = ["Ghost", "Size"]
 
@@ -99,8 +100,24 @@ class Size:
             self.book.add(record)
             self.records.append(record)
 
-    def carry(self, parent: Record, left: Mapping[int, int], script: str) -> None:
+    def doubtful(self, parent: Record, division: Division, evidence: Evidence) -> Lot:
+        """What was to be left out for a run that then had an echo of which nothing is known."""
+        children = self.book.children(parent)
+        new = {
+            at
+            for at in set(division.left.values())
+            if (run := children[at]) is not None and run.echo not in evidence.echoes(parent.extensions[at])
+        }
+        return Lot(parent, [number for number, instead in division.left.items() if instead in new])
+
+    def carry(self, parent: Record, division: Division, evidence: Evidence, script: str) -> None:
         """Count extensions that were left out for others (R5); where those were not run, they are skipped."""
+        doubtful = set(self.doubtful(parent, division, evidence).numbers)
+        left = (
+            {at: one for at, one in division.left.items() if at not in doubtful}
+            if doubtful
+            else division.left
+        )
         self._carried[parent.plan] = left
         children = self.book.children(parent)
         plan_of = cache(lambda number: Task(parent, number).plan)

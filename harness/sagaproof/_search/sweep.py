@@ -101,16 +101,17 @@ class Sweep:
         if self._is_short and not self.is_spent():
             lots = self._in_order(script, lots)
         if self._turn is None:
-            self._run_turn(script, lots, size, evidence)
+            self.run_turn(script, lots, size, evidence)
             return
         for turn in in_turns(lots, self._turn):
             if self.is_spent():
                 return
-            self._run_turn(script, turn, size, evidence)
+            self.run_turn(script, turn, size, evidence)
             yield
 
-    def _run_turn(self, script: Script, lots: list[Lot], size: Size, evidence: Evidence | None) -> None:
-        placed = [(self._count_off(len(lot.numbers)), lot) for lot in lots]
+    def run_turn(self, script: Script, lots: list[Lot], size: Size, evidence: Evidence | None = None) -> None:
+        """Run plans in the order given, as far as the budget goes."""
+        placed = [(self._count_off(len(lot.parent.extensions)), lot) for lot in lots]
         if evidence is None and size.last:
             placed = [(place, lot) for place, lot in placed if size.owns(lot.parent.plan)]
         count = min(sum(len(lot.numbers) for _, lot in placed), self._settings.runs_max - self._runs)
@@ -121,7 +122,7 @@ class Sweep:
             for shown, (place, task) in zip(self._shown(script, coming), _tasks(placed), strict=False):
                 self._take_one(script, shown, task, size, place)
                 if evidence is not None and shown.look is not None:
-                    evidence.add(task, shown.look)
+                    evidence.add(task, shown.look, shown.record.echo)
 
     def _count_off(self, plans: int) -> int:
         """Give plans their places in the campaign, also those that other shards run; returns the first."""
@@ -173,7 +174,7 @@ class Sweep:
 
 
 def _tasks(placed: Iterable[tuple[int, Lot]]) -> Iterator[tuple[int, Task]]:
-    """Each task with its place in the campaign, from the place of the first of each lot."""
+    """Each task with its place in the campaign, from that of the first extension of each parent."""
     for first, (parent, numbers) in placed:
-        for place, number in enumerate(numbers, start=first):
-            yield place, Task(parent, number)
+        for number in numbers:
+            yield first + number, Task(parent, number)

@@ -9,6 +9,7 @@ from sagaproof._search.campaign import Campaign
 from sagaproof._search.candidates import Candidates, cells_of
 from sagaproof._search.comparison import restarts
 from sagaproof._search.coverage import Coverage
+from sagaproof._search.echo import echo
 from sagaproof._search.facts import FactBook
 from sagaproof._search.judge import Judge
 from sagaproof._search.portion import Portion
@@ -44,6 +45,8 @@ class Watch:
             history.twin = history
         record, violated = self.judge.judge(history)
         record.added = errand.added
+        if errand.added is not None and self._settings.reduce:
+            record.echo = echo(history, errand.added)
         record.cells = cells_of(history)
         extensions = self._extend(record, history)
         self.facts.add(history)
