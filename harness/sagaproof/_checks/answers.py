@@ -37,7 +37,9 @@ def is_nothing_to_undo(told: Told) -> bool:
 
 
 def error_code(told: Told) -> str:
-    """The short code in an error answer, empty if there is none."""
+    """The short code in an error answer, empty if there is none, or if the answer was torn off."""
+    if told.learnt == Learnt.TORN:
+        return ""
     error = told.body.get("error") if isinstance(told.body, Mapping) else None
     return str(error.get("code", "")) if isinstance(error, Mapping) else ""
 

@@ -19,6 +19,8 @@ from functools import cache, partial
 from itertools import count
 from typing import Final, NamedTuple
 
+from sagaproof._checks.full_picture import FullPicture
+from sagaproof._checks.original_error_kept import OriginalErrorKept
 from sagaproof._model.fault import Harm, Learnt, says_not_applied
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.plan import Injection, Plan
@@ -33,6 +35,7 @@ EVIDENCE: Final = 2
 """Under how many plans faults have to look alike before that is carried over to others."""
 
 _ERRORS: Final = frozenset({Learnt.STATUS, Learnt.REFUSED, Learnt.TIMEOUT, Learnt.RESET, Learnt.TORN})
+_BY_WORDS: Final = frozenset({OriginalErrorKept.slug, FullPicture.slug})
 
 
 class Division(NamedTuple):
@@ -46,7 +49,8 @@ class _Ground(NamedTuple):
     """All of a record on which its division depends.
 
     `made` are the extensions that were run as evidence, `failed` the operations that have met a fault.
-    `waits`: the saga was told to wait. `heals`: a fault ends by the clock.
+    `waits`: the saga was told to wait. `heals`: a fault ends by the clock. `worded`: its cases may lack
+    the error that began an unwind, which does not show where a later one has the same words.
     """
 
     extensions: tuple[Injection, ...]
@@ -54,6 +58,7 @@ class _Ground(NamedTuple):
     failed: frozenset[str]
     waits: bool
     heals: bool
+    worded: bool
 
     def manner(self, injection: Injection) -> Hashable:
         """What counts of a fault here, whatever it looked like elsewhere.
@@ -61,14 +66,12 @@ class _Ground(NamedTuple):
         At an operation that has failed before other code is at work, which may know what the first did not.
         """
         fault = FAULTS[injection.fault]
-        time = ((self.waits or self.heals) and fault.slow, self.heals and fault.learnt is Learnt.TIMEOUT)
-        if injection.point.operation not in self.failed:
-            return time
+        answer = None if fault.learnt in _ERRORS else fault.learnt
         return (
-            time,
-            fault.applied,
-            says_not_applied(fault),
-            None if fault.learnt in _ERRORS else fault.learnt,
+            (self.waits or self.heals) and fault.slow,
+            self.heals and fault.learnt is Learnt.TIMEOUT,
+            self.worded and (fault.learnt, fault.status),
+            injection.point.operation in self.failed and (fault.applied, says_not_applied(fault), answer),
         )
 
 
@@ -82,6 +85,7 @@ class Evidence:
         self._numbers: dict[Hashable, int] = {}
         self._echoes: dict[Injection, frozenset[Hashable]] = {}
         self._count = count()
+        self._loses_errors = False
         self._alone: set[Injection] = set()
         self._made: dict[Plan, tuple[int, ...]] = {}
 
@@ -103,11 +107,12 @@ class Evidence:
             seen.append(plan)
         return plan in seen
 
-    def add(self, task: Task, looks: Looks, echo: Hashable) -> None:
+    def add(self, task: Task, looks: Looks, record: Record) -> None:
         """Keep what a run that was wanted looked like; looks are compared under one and the same plan."""
         seen = (self._number(looks.shows), self._number(looks.goes_on))
         self._looks.setdefault(task.injection, {})[task.parent.plan] = seen
-        self._echoes[task.injection] = self.echoes(task.injection) | {echo}
+        self._echoes[task.injection] = self.echoes(task.injection) | {record.echo}
+        self._loses_errors = self._loses_errors or not _BY_WORDS.isdisjoint(record.violated)
 
     def _number(self, look: Hashable) -> int:
         number = self._numbers.get(look)
@@ -143,6 +148,7 @@ class Evidence:
             frozenset(one.point.operation for one in parent.plan if not is_crash(one)),
             waits=any(fault.retry_after for fault in faults),
             heals=any(fault.lasts_s for fault in faults),
+            worded=self._loses_errors and bool(parent.cause),
         )
 
     def _divide(self, kind_of: Callable[[Injection], Hashable], ground: _Ground) -> Division:

@@ -35,6 +35,7 @@ class Record:
     cells: tuple[tuple[PointClass, str], ...] = ()
     signature: Hashable = None
     whole: Hashable = None
+    cause: Hashable = None
     echo: Hashable = None
     inert: bool = False
     crash_state: Hashable = None

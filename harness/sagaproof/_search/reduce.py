@@ -17,6 +17,7 @@ from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
+from sagaproof._model.claim import Claim
 from sagaproof._model.event import Told
 from sagaproof._model.fault import Applied, Fault, Learnt
 from sagaproof._model.faults import FAULTS
@@ -70,6 +71,7 @@ def group(made: Sequence[Record], usual: Record, *, restarts: bool, timed: bool)
     alone: list[Record] = []
     repeated = _repeated(made, usual)
     dated = any(record.dated for record in made)
+    escalates = any(record.claim is Claim.ESCALATED for record in made)
     for record in made:
         assert record.added is not None
         fault = FAULTS[record.added.fault]
@@ -79,7 +81,7 @@ def group(made: Sequence[Record], usual: Record, *, restarts: bool, timed: bool)
             alone.append(record)
             continue
         again = restarts or record.added.point.operation in repeated
-        known = first.setdefault((_kind(record, again=again), waits), record)
+        known = first.setdefault((_kind(record, again=again), waits, escalates and record.cause), record)
         if known is not record:
             known.stands_for += (record,)
     return [*first.values(), *alone]
@@ -128,7 +130,7 @@ def as_evidence(history: History, record: Record, extensions: int) -> Looks:
     applied = fault.applied if writes else None
     success = fault.learnt if fault.learnt is Learnt.GARBAGE or _succeeds(history, added) else None
     told = look.certainty if record.violated else None
-    later = (fault.lands, fault.cancels_next, fault.outlasts_key)
+    later = (fault.lands, fault.cancels_next, fault.outlasts_key, fault.stored)
     shows = (added.point, later, look[:3], extensions, applied, success, told)
     return Looks(shows, (shows, added.times, fault.wake, look.certainty))
 

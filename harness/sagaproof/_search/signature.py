@@ -6,6 +6,7 @@ from collections.abc import Hashable, Mapping
 from itertools import dropwhile, pairwise
 from typing import Any
 
+from sagaproof._checks.account import failed_before
 from sagaproof._checks.answers import POOR
 from sagaproof._checks.doubt import SILENT_FAULTS, pivot_calls
 from sagaproof._model.event import (
@@ -33,7 +34,7 @@ from sagaproof._model.history import History, mask
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.point import Phase, Point
 
-__all__ = ["after_crash", "certainty", "learnt", "signature", "signature_since"]
+__all__ = ["after_crash", "cause", "certainty", "learnt", "signature", "signature_since"]
 
 _NOBODY: frozenset[str] = frozenset()
 
@@ -110,6 +111,12 @@ def _certainty(fault: Fault, operation: Operation) -> Hashable:
     applied = operation.writes and (says_not_applied(fault), fault.learnt in POOR)
     in_doubt = operation.cls is EffectClass.IRREVERSIBLE and fault.name in SILENT_FAULTS
     return (applied, _refusal(fault), in_doubt)
+
+
+def cause(history: History) -> Hashable:
+    """What the calls were told with which the unwind began: a case is searched for the words of that."""
+    failed = failed_before(history, history.unwind_began) if history.undo_calls else ()
+    return frozenset((told.learnt, told.status) for call in failed if (told := call.last_told) is not None)
 
 
 def after_crash(history: History) -> Hashable:

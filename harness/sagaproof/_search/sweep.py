@@ -122,7 +122,7 @@ class Sweep:
             for shown, (place, task) in zip(self._shown(script, coming), _tasks(placed), strict=False):
                 self._take_one(script, shown, task, size, place)
                 if evidence is not None and shown.look is not None:
-                    evidence.add(task, shown.look, shown.record.echo)
+                    evidence.add(task, shown.look, shown.record)
 
     def _count_off(self, plans: int) -> int:
         """Give plans their places in the campaign, also those that other shards run; returns the first."""

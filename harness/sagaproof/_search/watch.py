@@ -17,7 +17,7 @@ from sagaproof._search.record import Record
 from sagaproof._search.reduce import as_evidence, look_of
 from sagaproof._search.settings import Settings
 from sagaproof._search.shown import Errand, Shown
-from sagaproof._search.signature import after_crash, signature
+from sagaproof._search.signature import after_crash, cause, signature
 from sagaproof._search.subject import Subject
 
 __all__ = ["Watch"]
@@ -68,7 +68,7 @@ class Watch:
         record.extensions = self.candidates.of(history)
         record.signature, record.whole = look_of(history, record), signature(history, whole=True)
         record.crash_state, record.restart = after_crash(history), restarts(history)
-        record.dated = history.dated
+        record.dated, record.cause = history.dated, cause(history)
         return len(record.extensions)
 
     def keep(self, history: History) -> None:
