@@ -42,23 +42,22 @@ def report(runs: int) -> Callable[[], AbstractContextManager[Once]]:
 def kept_mb(runs: int) -> float:
     """Megabytes of Python's memory that a campaign of so many runs keeps for each ten thousand of them.
 
-    It is how much more it has at its end than half way: what it has however short it is does not count.
+    It is how much more it has at its end than just before the first pair; findings and tally are in it.
     """
-    ends = {runs // 2 // _STEP * _STEP, (runs - 1) // _STEP * _STEP}
-    kept: dict[int, int] = {}
+    kept: dict[int, tuple[int, int]] = {}
 
     def look(progress: Progress) -> None:
-        if progress.runs in ends:
+        if progress.k == 1 or progress.runs + _STEP >= runs:
             gc.collect()
-            kept[progress.runs] = tracemalloc.get_traced_memory()[0]
+            kept[progress.k] = (progress.runs, tracemalloc.get_traced_memory()[0])
 
     tracemalloc.start()
     try:
         _campaign(runs, look)
     finally:
         tracemalloc.stop()
-    (half, at_half), (whole, at_end) = sorted(kept.items())
-    return (at_end - at_half) / (whole - half) * 10_000 / 1e6
+    (singles, before), (whole, at_end) = kept[1], kept[2]
+    return (at_end - before) / (whole - singles) * 10_000 / 1e6
 
 
 @cache

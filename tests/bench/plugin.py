@@ -1,7 +1,8 @@
 """A pytest session of one test that has nothing to do with us, with the plugin and without it.
 
 Sessions differ from one another by more than the plugin adds, so they are made in pairs. Bytecode is kept
-between them, as it is after an installation.
+between them, as it is after an installation. The plugin is not named by `-p`: for that pytest searches the
+entry points of all packages, which an ordinary session does with or without us.
 """
 
 from __future__ import annotations
@@ -32,9 +33,9 @@ def sessions(pairs: int) -> dict[str, float]:
 
 def _session(folder: str, *, plugin: bool) -> float:
     command = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", "test_nothing.py"]
-    command += ["-p", "_sagaproof_pytest"] if plugin else []
     bytecode = {"PYTHONDONTWRITEBYTECODE": "", "PYTHONPYCACHEPREFIX": str(Path(folder, "bytecode"))}
     environment = {**os.environ, **bytecode, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    environment["PYTEST_PLUGINS"] = "_sagaproof_pytest" if plugin else ""
     began = time.perf_counter()
     subprocess.run(command, cwd=folder, env=environment, check=True, capture_output=True)
     return time.perf_counter() - began

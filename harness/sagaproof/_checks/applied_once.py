@@ -78,8 +78,11 @@ def _surplus(history: History) -> list[Effect]:
         return _denied(history)
     if history.is_like_twin and not history.undone_by:
         return []
+    names = [e.full for e in _candidates(history)]
+    if len(set(names)) == len(names):
+        return []
     usual = Counter(e.full for e in _candidates(twin))
-    more = {name for name, n in Counter(e.full for e in _candidates(history)).items() if n > usual[name] > 0}
+    more = {name for name, n in Counter(names).items() if n > usual[name] > 0}
     if not more:
         return []
     again = meant_again(history)

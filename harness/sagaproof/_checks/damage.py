@@ -58,7 +58,7 @@ _LEFT: Final = frozenset(
 
 def is_excused(history: History, slug: str, verdict: Verdict) -> bool:
     """Whether what was violated is about what nobody could know, or what a person was told to look at."""
-    if not any(event.__class__ is Spoiled for event in history.events):
+    if Spoiled not in history.kinds:
         return False
     about = [history.calls[index] for index in verdict.calls]
     if any(_is_unknowable(history, call, slug) for call in about):

@@ -382,10 +382,10 @@ def mask(value: object, created: frozenset[str]) -> Hashable:
     """
     if isinstance(value, str):
         return "*" if value in created else _masked_text(value, created)
-    if value is None or isinstance(value, int | float):
+    if value is None or isinstance(value, (int, float)):
         return value
-    if isinstance(value, Mapping):
-        return tuple(sorted((str(k), mask(v, created)) for k, v in value.items()))
+    if isinstance(value, (dict, Mapping)):
+        return tuple(sorted([(str(k), mask(v, created)) for k, v in value.items()]))
     if isinstance(value, list | tuple):
         return tuple(mask(v, created) for v in value)
     return value if callable(getattr(value, "__hash__", None)) else repr(value)

@@ -70,6 +70,7 @@ class Book:
         """Keep a record; what it has in common with others is there once."""
         known = self._values.get(record.extensions)
         record.extensions = known or self._shared(tuple(map(self._shared, record.extensions)))
+        record.signature, record.whole = self._shared(record.signature), self._shared(record.whole)
         self.by_plan[record.plan] = record
 
     def enter(self, task: Task, record: Record) -> None:

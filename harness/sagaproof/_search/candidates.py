@@ -20,7 +20,7 @@ from sagaproof._search.settings import DURATIONS, Settings
 __all__ = ["Candidates", "cells_of", "classes_of", "point_class"]
 
 
-_POINTS = frozenset({Called, Noted, Sent})
+_POINTS = (Called, Noted, Sent)
 _ROUNDS_MAX = 3
 
 
@@ -180,8 +180,7 @@ def _points(history: History) -> list[Called | Noted | Sent]:
     found: list[Called | Noted | Sent] = []
     armed = {injection.point for injection in history.plan}
     for event in history.events:
-        if event.__class__ in _POINTS:
-            assert isinstance(event, Called | Noted | Sent)
+        if isinstance(event, _POINTS):
             if event.point in armed:
                 last = len(found)
             found.append(event)
@@ -196,7 +195,7 @@ def classes_of(history: History, plan: Plan) -> tuple[PointClass, ...]:
     found = {}
     pivoted = False
     for event in history.events:
-        if isinstance(event, Called | Noted | Sent):
+        if isinstance(event, _POINTS):
             operation = history.operations[event.point.operation]
             if event.point in wanted:
                 found[event.point] = point_class(event, operation, after_pivot=pivoted)

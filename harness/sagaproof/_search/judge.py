@@ -52,18 +52,19 @@ class Judge:
         held: list[str] = []
         for check in self._checks:
             try:
-                verdict = verdict_of(check.judge(history))
+                verdict = check.judge(history)
+                if verdict is NOT_REACHED:
+                    continue
+                state = verdict_of(verdict).state
             except Exception as error:  # noqa: BLE001  # a check that breaks must not take the findings along
                 self._note_broken(
                     check, f"under plan '{history.plan}'", error, (history.script.name, history.plan)
                 )
                 continue
-            if verdict is NOT_REACHED or _proves_nothing(history, check, verdict):
-                continue
-            if verdict.state is State.VIOLATED:
-                violated[check.slug] = verdict
-            elif verdict.state is State.HELD:
+            if state is State.HELD:
                 held.append(check.slug)
+            elif state is State.VIOLATED and not is_excused(history, check.slug, verdict):
+                violated[check.slug] = verdict
         return Record(history.plan, history.claim, self._same(violated), self._same(held)), violated
 
     def _same(self, slugs: Iterable[str]) -> frozenset[str]:
@@ -203,11 +204,6 @@ class Judge:
 
 def _broken(check: Check, when: str, error: Exception) -> str:
     return f"check {check.slug} broke {when}: {type(error).__name__}: {error}"
-
-
-def _proves_nothing(history: History, check: Check, verdict: Verdict) -> bool:
-    """Whether what was violated is the environment's: nobody could know of it, or whoever could was told."""
-    return verdict.state is State.VIOLATED and is_excused(history, check.slug, verdict)
 
 
 def _smaller(one: StandIn, known: StandIn | None) -> StandIn:

@@ -37,6 +37,7 @@ from sagaproof._model.point import Phase, Point
 __all__ = ["after_crash", "cause", "certainty", "learnt", "signature", "signature_since"]
 
 _NOBODY: frozenset[str] = frozenset()
+_SCALARS = frozenset({str, int, bool, type(None)})
 
 
 def signature(history: History, *, faulted_in: History | None = None, whole: bool = False) -> Hashable:
@@ -201,19 +202,22 @@ def _heard(told: Told, history: History) -> tuple[Hashable, ...]:
     """What an answer says; of a case nothing but that it was opened."""
     if history.operations[told.point.operation].escalates:
         return (told.learnt, told.status)
-    return (told.learnt, told.status, mask(_timeless(told.body, history), _NOBODY))
+    return (told.learnt, told.status, _timeless(told.body, history.moments))
 
 
-def _timeless(value: Any, history: History) -> Any:
+def _timeless(value: Any, moments: frozenset[str]) -> Hashable:
     """An answer without its moments: the texts in fields that never count as a difference."""
-    if isinstance(value, Mapping):
-        moments = history.moments
-        return {
-            name: _timeless(inner, history)
-            for name, inner in value.items()
-            if name not in moments or not isinstance(inner, str)
-        }
-    return [_timeless(inner, history) for inner in value] if isinstance(value, list) else value
+    if isinstance(value, (dict, Mapping)):
+        return frozenset(
+            [
+                (name, inner if inner.__class__ in _SCALARS else _timeless(inner, moments))
+                for name, inner in value.items()
+                if name not in moments or not isinstance(inner, str)
+            ]
+        )
+    return (
+        tuple(_timeless(one, moments) for one in value) if isinstance(value, list) else mask(value, _NOBODY)
+    )
 
 
 def _look_of(event: Event) -> Hashable:

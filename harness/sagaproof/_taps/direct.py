@@ -111,7 +111,7 @@ def _apart(value: Any) -> Any:
     """A copy of a JSON value: caller and service share no more than they would over a wire."""
     if value.__class__ in _SCALARS:
         return value
-    if isinstance(value, Mapping):
+    if isinstance(value, (dict, Mapping)):
         copy = dict(value)
         if not _SCALARS.issuperset(map(type, copy.values())):
             for name, inner in copy.items():

@@ -17,6 +17,7 @@ from unittest import mock
 
 import httpx
 
+from sagaproof._taps.httpx_private import WholeResponse
 from sagaproof._taps.httpx_requests import built_once
 
 __all__ = ["Kept"]
@@ -82,11 +83,8 @@ def _while_it_is_the_same(find: Callable[[], dict[str, Any]]) -> Callable[[], di
 
 def _unless_none(extract: Callable[[httpx.Cookies, httpx.Response], None]) -> Callable[..., None]:
     def extract_cookies(self: httpx.Cookies, response: httpx.Response) -> None:
-        if self.jar.__class__ is CookieJar and not any(
-            name.lower() == b"set-cookie" or name.lower() == b"set-cookie2"
-            for name, _ in response.headers.raw
-        ):
-            return
+        if response.__class__ is WholeResponse and self.jar.__class__ is CookieJar:
+            return  # our systems set none
         extract(self, response)
 
     return extract_cookies

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import cache
+
 from sagaproof.errors import InternalError
 
 __all__ = [
@@ -28,11 +30,15 @@ except (ImportError, AttributeError) as error:
 
 
 class WholeResponse(httpx.Response):
-    """A response whose body is at hand: read at once, where httpx would decode it in steps; or streamed."""
+    """A response whose body is at hand: read at once, where httpx would decode it in steps; or streamed.
+
+    Once read it drops the client's wrapper of its stream, with which it would wait for the garbage collector.
+    """
 
     def __init__(self, status: int, headers: httpx.Headers, content: bytes, call: int) -> None:
-        stream = httpx.ByteStream(content)
-        super().__init__(status, headers=headers, stream=stream, extensions={"sagaproof_call": call})
+        self._bare = httpx.ByteStream(content)
+        extensions = {"sagaproof_call": call, "http_version": b"HTTP/1.1", "reason_phrase": _phrase(status)}
+        super().__init__(status, headers=headers, stream=self._bare, extensions=extensions)
         self._whole = content
 
     def read(self) -> bytes:
@@ -41,6 +47,7 @@ class WholeResponse(httpx.Response):
             self._content = self._whole
             self.is_stream_consumed = True
             self.close()
+            self.stream = self._bare
         return self._content
 
     async def aread(self) -> bytes:
@@ -49,7 +56,13 @@ class WholeResponse(httpx.Response):
             self._content = self._whole
             self.is_stream_consumed = True
             await self.aclose()
+            self.stream = self._bare
         return self._content
+
+
+@cache
+def _phrase(status: int) -> bytes:
+    return httpx.codes.get_reason_phrase(status).encode()
 
 
 def check() -> None:
