@@ -42,22 +42,23 @@ def report(runs: int) -> Callable[[], AbstractContextManager[Once]]:
 def kept_mb(runs: int) -> float:
     """Megabytes of Python's memory that a campaign of so many runs keeps for each ten thousand of them.
 
-    It is how much more it has at its end than just before the first pair; findings and tally are in it.
+    It is how much more it has at its end than half way: what it has however short it is does not count.
     """
-    kept: dict[int, tuple[int, int]] = {}
+    ends = {runs // 2 // _STEP * _STEP, (runs - 1) // _STEP * _STEP}
+    kept: dict[int, int] = {}
 
     def look(progress: Progress) -> None:
-        if progress.k == 1 or progress.runs + _STEP >= runs:
+        if progress.runs in ends:
             gc.collect()
-            kept[progress.k] = (progress.runs, tracemalloc.get_traced_memory()[0])
+            kept[progress.runs] = tracemalloc.get_traced_memory()[0]
 
     tracemalloc.start()
     try:
         _campaign(runs, look)
     finally:
         tracemalloc.stop()
-    (singles, before), (whole, at_end) = kept[1], kept[2]
-    return (at_end - before) / (whole - singles) * 10_000 / 1e6
+    (half, at_half), (whole, at_end) = sorted(kept.items())
+    return (at_end - at_half) / (whole - half) * 10_000 / 1e6
 
 
 @cache

@@ -41,7 +41,9 @@ PUBLISHED: Final[dict[str, Published]] = {
     "snapshot_us": Published("snapshot of the CRM, 30 rows", "µs"),
     "restore_us": Published("restoring it", "µs"),
     "compare_us": Published("comparing what a run left with its beginning", "µs"),
-    "campaign_mb_per_10000_runs": Published("what a campaign holds in memory for each 10,000 runs", "MB"),
+    "campaign_mb_per_10000_runs": Published(
+        "what a campaign holds in memory for each 10,000 runs", "MB", "flat"
+    ),
     "report_10000_runs_s": Published("the reports of a campaign of 10,000 runs", "s"),
     "pytest_without_plugin_ms": Published("a pytest session of one test", "ms"),
     "plugin_start_ms": Published("what the plugin adds to one that does not use it", "ms", "<= 10"),

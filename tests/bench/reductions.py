@@ -21,6 +21,7 @@ from sagaproof._search.scenario import Scenario
 from sagaproof._search.selfcheck import settings_of
 from sagaproof._search.settings import Settings
 
+_RUNS_MAX = 100_000_000
 _HEAD = ("scenario", "k", "reachable", "run", "left out", *RULES, "audited", "differ", "findings", "lost")
 
 
@@ -67,11 +68,14 @@ def main() -> None:
     parser.add_argument("--whole", action="store_true", help="explore with nothing left out as well")
     parser.add_argument("--families", default="", help="only these families of faults, with commas between")
     parser.add_argument("--audit", type=float, default=0.02, help="which share of what is left out is run")
+    parser.add_argument("--seed", type=int, default=0, help="which of it that is")
     options = parser.parse_args()
     for cells in (_HEAD, ["---"] * len(_HEAD)):
         print("|", " | ".join(cells), "|", flush=True)
     for name, scenario, usual in _chosen(options.names, bugs=options.planted):
-        settings = replace(usual, faults=options.k, audit=options.audit, runs_max=1_000_000)
+        settings = replace(
+            usual, faults=options.k, audit=options.audit, seed=options.seed, runs_max=_RUNS_MAX
+        )
         if options.families:
             settings = replace(settings, families=tuple(options.families.split(",")))
         row = _row(name, scenario, settings, whole=options.whole)

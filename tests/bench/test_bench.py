@@ -59,8 +59,8 @@ def test_the_json_has_every_figure_and_none_is_absurd() -> None:
     assert found.keys() == {"rates", "ratios"}
     assert found["rates"].keys() == RATES
     assert found["ratios"].keys() == RATIOS
-    # A difference of two sessions: it may drown in their noise.
-    assert all(rate > 0 for name, rate in found["rates"].items() if name != "plugin_start_ms")
+    differences = {"plugin_start_ms", "campaign_mb_per_10000_runs"}  # they may drown in the noise
+    assert all(rate > 0 for name, rate in found["rates"].items() if name not in differences)
     assert found["ratios"]["ours_over_floor"] > 0.3
     assert found["rates"]["direct_runs_per_s"] > found["rates"]["httpx_runs_per_s"]
 

@@ -21,7 +21,6 @@ from typing import Final, NamedTuple
 
 from sagaproof._checks.full_picture import FullPicture
 from sagaproof._checks.original_error_kept import OriginalErrorKept
-from sagaproof._model.claim import Claim
 from sagaproof._model.fault import Harm, Learnt, says_not_applied
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.plan import Injection, Plan
@@ -113,7 +112,7 @@ class Evidence:
         seen = (self._number(looks.shows), self._number(looks.goes_on))
         self._looks.setdefault(task.injection, {})[task.parent.plan] = seen
         self._echoes[task.injection] = self.echoes(task.injection) | {record.echo}
-        if record.claim is Claim.ESCALATED and not _BY_WORDS.isdisjoint(record.violated):
+        if record.escalated and not _BY_WORDS.isdisjoint(record.violated):
             self._loses_errors = True
 
     def _number(self, look: Hashable) -> int:

@@ -22,7 +22,8 @@ class Record:
     it covers. `stands_for` holds the records that look the same at the same point; their extensions are
     not run unless the audit says so. `crash_state` is what the last new process came upon after all faults
     had been met, `restart` the number of that one. `dated`: the wall clock may have been looked at. `share`
-    counts the plans that it was made for: more than one where its parent stands for others.
+    counts the plans that it was made for: more than one where its parent stands for others. `escalated`: a
+    case was opened. `signature`, `whole` and `cause` are of the module `signature`, `echo` of its own.
     """
 
     plan: Plan
@@ -37,6 +38,7 @@ class Record:
     whole: Hashable = None
     cause: Hashable = None
     echo: Hashable = None
+    escalated: bool = False
     inert: bool = False
     crash_state: Hashable = None
     restart: int = 0

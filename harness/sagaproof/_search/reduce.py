@@ -17,7 +17,6 @@ from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from sagaproof._model.claim import Claim
 from sagaproof._model.event import Told
 from sagaproof._model.fault import Applied, Fault, Learnt
 from sagaproof._model.faults import FAULTS
@@ -71,7 +70,7 @@ def group(made: Sequence[Record], usual: Record, *, restarts: bool, timed: bool)
     alone: list[Record] = []
     repeated = _repeated(made, usual)
     dated = any(record.dated for record in made)
-    escalates = any(record.claim is Claim.ESCALATED for record in made)
+    escalates = any(record.escalated for record in made)
     for record in made:
         assert record.added is not None
         fault = FAULTS[record.added.fault]

@@ -44,7 +44,7 @@ class Watch:
         if not history.plan:
             history.twin = history
         record, violated = self.judge.judge(history)
-        record.added = errand.added
+        record.added, record.escalated = errand.added, bool(history.cases)
         if errand.added is not None and self._settings.reduce:
             record.echo = echo(history, errand.added)
         record.cells = cells_of(history)

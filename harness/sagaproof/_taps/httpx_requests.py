@@ -46,7 +46,7 @@ def _key(client: Any, method: str, url: httpx.URL | str, parts: dict[str, Any]) 
         return b""
     try:
         base, headers = tuple(client.base_url._uri_reference), vars(client.headers)  # noqa: SLF001  # see `except`
-        known = (method, url, given, base, headers, vars(client.params), vars(client.timeout))
+        known: Any = (method, url, given, base, headers, vars(client.params), vars(client.timeout))
         return b"" if client.cookies else marshal.dumps(known, 2)
     except (AttributeError, TypeError, ValueError):  # no plain values, or httpx has changed inside
         return b""
