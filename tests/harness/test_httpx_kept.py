@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import importlib
+from http import HTTPStatus
 from http.cookiejar import CookieJar
+from itertools import product
+from typing import Any
 
 import httpx
 import pytest
@@ -99,3 +102,55 @@ def test_without_what_it_knows_of_httpx_it_leaves_it_alone(monkeypatch: pytest.M
     monkeypatch.delattr(importlib.import_module("httpx._client"), "get_environment_proxies")
     with Kept():
         assert "extract_cookies" not in vars(httpx.Cookies)
+
+
+def shown(request: httpx.Request) -> tuple[object, ...]:
+    return request.method, str(request.url), request.headers.raw, request.read(), request.extensions
+
+
+CLIENTS: tuple[dict[str, Any], ...] = (
+    {},
+    {"base_url": "https://crm.test/v2"},
+    {"headers": {"Authorization": "Bearer a"}},
+    {"params": {"tenant": "7"}},
+    {"cookies": {"session": "s1"}},
+    {"timeout": 1.0},
+)
+PARTS: tuple[dict[str, Any], ...] = (
+    {},
+    *({"json": {"amount": amount}} for amount in (1, 1.0, True, "1", None, HTTPStatus.OK)),
+    *({"timeout": timeout} for timeout in (None, 2, httpx.Timeout(3))),
+    {"params": {}},
+    {"params": {"page": 2}},
+    {"headers": {"Idempotency-Key": "k1"}},
+    {"content": b"x"},
+    {"data": {"a": "b"}},
+    {"extensions": {"target": b"/other"}},
+)
+
+
+def test_requests_are_what_httpx_builds_the_first_time_and_later() -> None:
+    clients = [httpx.Client(transport=httpx.BaseTransport(), **given) for given in CLIENTS]
+
+    def built() -> list[object]:
+        every = product(clients, ("GET", "POST"), URLS, PARTS)
+        return [shown(client.build_request(method, url, **parts)) for client, method, url, parts in every]
+
+    plain = built()
+    with Kept():
+        assert built() == plain
+        assert built() == plain
+
+
+def test_a_request_is_built_once_and_what_a_caller_does_to_it_stays_with_that_one() -> None:
+    client = httpx.Client(transport=httpx.BaseTransport())
+    plain = shown(client.build_request("POST", URLS[0], json=[1]))
+    bodies = set()
+    with Kept():
+        for _ in range(3):
+            request = client.build_request("POST", URLS[0], json=[1])
+            assert shown(request) == plain
+            bodies.add(request.stream)
+            request.headers["Authorization"] = "Bearer a"
+            request.extensions["timeout"]["read"] = 0
+    assert len(bodies) == 1

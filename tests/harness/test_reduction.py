@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import time
 from collections.abc import Callable
 from contextlib import suppress
@@ -10,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from sagaproof._checks.user_assertion import UserAssertion
 from sagaproof._doors.registry import planted, scenario
 from sagaproof._doors.subjects import subject_of_scenario
 from sagaproof._drivers.callable import CallableDriver
@@ -22,8 +24,10 @@ from sagaproof._search.record import Record
 from sagaproof._search.reduce import RULES, as_evidence
 from sagaproof._search.running import runner_of
 from sagaproof._search.settings import Exclusion, Settings
+from sagaproof._search.shown import Errand
 from sagaproof._search.signature import signature_since
 from sagaproof._search.subject import Subject
+from sagaproof._search.sweep import Progress
 from sagaproof._tally.rows import rows
 from sagaproof._taps.direct import ToolError
 from sagaproof._world.system import System
@@ -324,6 +328,12 @@ def test_a_new_process_looks_alike_whatever_number_of_calls_the_dead_one_made(on
         pytest.param("A05", {"crash-before", "crash-after", "422"}, id="a death in the pivot"),
         pytest.param("M30", {"refused", "422", "401"}, id="a call that comes again"),
         pytest.param("M38", {"lost", "no-ref", "503"}, id="a poor answer is no error"),
+        pytest.param("M14", {"crash-before", "crash-after", "422", "meddled"}, id="what a death leaves"),
+        pytest.param("M16", {"soft-error", "lost", "429"}, id="a step that begins anew"),
+        pytest.param("M36", {"slow", "503"}, id="a deadline"),
+        pytest.param("M37", {"503", "no-ref", "422", "removed", "lost"}, id="an echo that is new"),
+        pytest.param("M50", {"503", "timeout", "lost", "torn"}, id="errors with the same words"),
+        pytest.param("REF-looks", {"lost", "500-applied", "outage-30s"}, id="timeouts during an outage"),
     ],
 )
 def test_faults_that_checks_tell_apart_are_not_taken_for_each_other(bug: str, faults: set[str]) -> None:
@@ -347,3 +357,59 @@ def test_what_a_caller_was_told_is_evidence_only_where_a_check_is_violated(shop:
 
     assert len(looks()) == 1
     assert len(looks("errors-classified")) == 2
+
+
+def asks_twice_without_cups(world: Any) -> str:
+    """Only where it got no cups does it ask the bank again: there it matters for how long that refuses."""
+    got = []
+    for item in ("tea", "cups"):
+        with suppress(ToolError):
+            world.direct.shop.buy(item=item, key=item)
+            got.append(item)
+    for _ in range(1 if "cups" in got else 2):
+        with suppress(ToolError):
+            world.direct.bank.hold(amount=1, key="hold")
+            return "completed"
+    assert "cups" in got
+    return "refused"
+
+
+def test_where_a_run_goes_on_in_a_new_way_it_stands_for_no_other(shop: System, bank: System) -> None:
+    systems = {"shop": shop, "bank": bank}
+    subject = Subject("toy", CallableDriver(asks_twice_without_cups), systems, (UserAssertion(),))
+    campaign = explore(subject, Settings(families=("rejection",), audit=0.0))
+    assert "bank.hold.1=422/all,shop.buy.2=422" in {str(finding.plan) for finding in campaign.findings}
+    assert campaign.levels[2].complete
+
+
+def test_an_answer_that_is_torn_off_does_not_make_httpx_look_at_the_clock() -> None:
+    story = scenario("credit-rederive")
+    with runner_of(subject_of_scenario(story), story.settings) as runner:
+        assert not runner.run(OPAQUE, Plan.parse("mail.send.1=torn")).dated
+
+
+def never_gives_up(world: Any) -> None:
+    try:
+        world.direct.bank.hold(amount=1)
+    except ToolError:
+        while True:
+            world.direct.shop.buy(item="tea")
+
+
+def test_a_run_without_an_end_is_extended_in_its_first_rounds_and_that_is_said(explored: Explored) -> None:
+    campaign = explored(never_gives_up, families=("rejection",), durations=("once",))
+    assert campaign.levels[2].reachable == 3
+    assert ("*", "faults after round 3 of an endless loop") in campaign.excluded
+
+
+def test_no_plan_is_held_for_each_of_the_largest_runs(shop: System) -> None:
+    held: list[int] = []
+
+    def look(progress: Progress) -> None:
+        if progress.runs in {50, 2000}:
+            gc.collect()
+            held.append(sum(type(one) in {Record, Errand} for one in gc.get_objects()))
+
+    subject = Subject("toy", CallableDriver(buys_twice), {"shop": shop}, ())
+    campaign = explore(subject, Settings(reduce=False, runs_max=2001), on_progress=look)
+    assert held[1] - held[0] <= campaign.levels[1].run < 200

@@ -83,8 +83,14 @@ def _while_it_is_the_same(find: Callable[[], dict[str, Any]]) -> Callable[[], di
 
 def _unless_none(extract: Callable[[httpx.Cookies, httpx.Response], None]) -> Callable[..., None]:
     def extract_cookies(self: httpx.Cookies, response: httpx.Response) -> None:
-        if response.__class__ is WholeResponse and self.jar.__class__ is CookieJar:
-            return  # our systems set none
+        if self.jar.__class__ is CookieJar and not _sets_cookies(response):
+            return  # a jar would also look at the clock, and the saga seem to know the date
         extract(self, response)
 
     return extract_cookies
+
+
+def _sets_cookies(response: httpx.Response) -> bool:
+    if response.__class__ is WholeResponse:
+        return False
+    return "set-cookie" in response.headers or "set-cookie2" in response.headers

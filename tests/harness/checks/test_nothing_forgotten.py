@@ -262,3 +262,13 @@ def test_what_another_thread_was_writing_down_when_the_process_died_is_written_d
     assert [note.record for note in history.of(Noted) if note.kept] == ["k1 is done"]
     assert lines == ["k1 is done"] * 2  # once in the run without faults
     assert CHECK.judge(history).state is State.HELD
+
+
+def test_what_a_second_process_did_before_it_died_as_well_is_found(restarted: Restarted) -> None:
+    def recover(world: Any) -> str:
+        if world.gate.process.restarts == 1:
+            body(world)
+        return "refused"
+
+    verdict = CHECK.judge(restarted(body, recover, "bank.issue.1=crash-before,bank.issue.1:2@1=crash-after"))
+    assert "when the process died at bank.issue.1:2@1" in verdict.because
