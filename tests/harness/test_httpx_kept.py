@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import importlib
 from http import HTTPStatus
 from http.cookiejar import CookieJar
@@ -12,6 +13,7 @@ import httpx
 import pytest
 
 from sagaproof._taps.httpx_kept import Kept
+from sagaproof._taps.httpx_private import WholeResponse
 
 URLS = (
     "https://billing.acme.test/credits/cr_1?expand=lines&expand=taxes#top",
@@ -113,7 +115,7 @@ CLIENTS: tuple[dict[str, Any], ...] = (
     {"base_url": "https://crm.test/v2"},
     {"headers": {"Authorization": "Bearer a"}},
     {"params": {"tenant": "7"}},
-    {"cookies": {"session": "s1"}},
+    {"cookies": {"session": "s1"}, "base_url": "https://crm.test"},
     {"timeout": 1.0},
 )
 PARTS: tuple[dict[str, Any], ...] = (
@@ -153,4 +155,13 @@ def test_a_request_is_built_once_and_what_a_caller_does_to_it_stays_with_that_on
             bodies.add(request.stream)
             request.headers["Authorization"] = "Bearer a"
             request.extensions["timeout"]["read"] = 0
+        with pytest.raises(TypeError, match="auth"):
+            client.build_request("POST", URLS[0], json=[1], auth=None)  # type: ignore[call-arg]
     assert len(bodies) == 1
+
+
+def test_an_answer_that_was_read_is_still_closed_only_in_the_way_of_its_client() -> None:
+    transport = httpx.MockTransport(lambda _: WholeResponse(200, httpx.Headers(), b"{}", 0))
+    response = httpx.Client(transport=transport).get(URLS[0])
+    with pytest.raises(RuntimeError, match="sync stream"):
+        asyncio.run(response.aclose())

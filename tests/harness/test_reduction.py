@@ -87,12 +87,12 @@ def test_a_fault_that_nobody_can_tell_is_told_as_inert_however_many_are_combined
     assert [cell.inert for cell in campaign.cells.values()] == [2]
 
 
-def slow_matters(world: Any) -> str:
+def slow_matters(world: Any, clock: str = "perf_counter") -> str:
     """Once an answer took its time, the second step is not tried again."""
     shop = world.direct.shop
-    began = time.monotonic()
+    began = getattr(time, clock)()
     shop.buy(item="tea", key="a")
-    patient = time.monotonic() - began < 1.0
+    patient = getattr(time, clock)() - began < 1.0
     for _ in range(2 if patient else 1):
         try:
             shop.buy(item="cups", key="b")
@@ -108,6 +108,31 @@ def test_a_fault_that_matters_later_is_not_inert_once_the_audit_saw_it(explored:
     assert audited.levels[2].mismatched > 0
     assert any("wrong for 'shop.buy.1=slow' (taken for '')" in note for note in audited.notes)
     assert "R4" not in audited.levels[2].pruned_by or audited.levels[2].pruned_by["R4"] < 4
+
+
+@pytest.mark.parametrize("clock", ["monotonic", "time"])
+def test_a_slow_answer_is_something_to_a_saga_that_may_have_a_deadline(
+    explored: Explored, clock: str
+) -> None:
+    campaign = explored(lambda world: slow_matters(world, clock), families=("slow", "outage"), audit=1.0)
+    assert "R4" not in campaign.levels[2].pruned_by
+    assert campaign.levels[2].mismatched == 0
+
+
+def bears_one_rate_limit(world: Any) -> str:
+    statuses = []
+    for item in ("tea", "cups"):
+        try:
+            world.direct.bank.hold(amount=1) if item == "cups" else world.direct.shop.buy(item=item)
+        except (ToolError, OSError) as error:
+            statuses.append(getattr(error, "status", 0))
+    return "refused" if statuses.count(429) > 1 else "completed"
+
+
+def test_a_second_rate_limit_is_not_taken_for_another_error(explored: Explored) -> None:
+    campaign = explored(bears_one_rate_limit, families=("rate limit", "outage"), audit=1.0)
+    assert campaign.levels[2].pruned_by["R5"] > 0
+    assert campaign.levels[2].mismatched == 0
 
 
 def knows_the_day(world: Any) -> str:
@@ -392,13 +417,15 @@ def never_gives_up(world: Any) -> None:
     try:
         world.direct.bank.hold(amount=1)
     except ToolError:
+        for amount in range(2, 7):
+            world.direct.bank.hold(amount=amount)
         while True:
             world.direct.shop.buy(item="tea")
 
 
 def test_a_run_without_an_end_is_extended_in_its_first_rounds_and_that_is_said(explored: Explored) -> None:
     campaign = explored(never_gives_up, families=("rejection",), durations=("once",))
-    assert campaign.levels[2].reachable == 3
+    assert campaign.levels[2].reachable == 5 + 3
     assert ("*", "faults after round 3 of an endless loop") in campaign.excluded
 
 

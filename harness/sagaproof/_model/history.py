@@ -35,7 +35,7 @@ class History:
     `twin` is the fault-free history of the same script, or None for that history itself. `crash_state` is all
     that the last process to be started before the end came upon; None if there was none, or it is not known.
     `killed` says that its processes died of a signal, and not of an exception, `dated` that the wall clock
-    may have been looked at.
+    may have been looked at, `timed` the same of the monotonic one.
     """
 
     def __init__(
@@ -51,6 +51,7 @@ class History:
         crash_state: Hashable = None,
         killed: bool = False,
         dated: bool = True,
+        timed: bool = True,
     ) -> None:
         self.script = script
         self.plan = plan
@@ -62,6 +63,7 @@ class History:
         self.crash_state = crash_state
         self.killed = killed
         self.dated = dated
+        self.timed = timed
 
     def bare(self) -> History:
         """This history without what was worked out from it, and without its twin: both can be had again."""
@@ -75,6 +77,7 @@ class History:
             crash_state=self.crash_state,
             killed=self.killed,
             dated=self.dated,
+            timed=self.timed,
         )
 
     @cached

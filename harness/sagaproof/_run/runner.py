@@ -153,6 +153,7 @@ class Runner:
             crash_state=gate.process.came_upon,
             killed=self._kills(plan),
             dated=world.state.clock.asked or self._kills(plan),
+            timed=world.state.clock.timed,
         )
         return self._twins.beside(history, self.run) if script.tolerates and twin is not None else history
 

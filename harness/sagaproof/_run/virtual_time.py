@@ -113,6 +113,13 @@ class _Functions:
         clock = self.clock
         return None if clock is None or get_ident() in self.foreign else clock
 
+    def _timed(self) -> Clock | None:
+        """The same, for who may have a deadline. `perf_counter` is no sign of one: httpx reads it always."""
+        clock = self._of_run()
+        if clock is not None:
+            clock.timed = True
+        return clock
+
     def sleep(self, seconds: SupportsIndex | float, /) -> None:
         """Move virtual time on by `seconds`. Raises `SagaStopped` past the budget of the run."""
         clock = self._of_run()
@@ -146,12 +153,12 @@ class _Functions:
 
     def monotonic(self) -> float:
         """Seconds of a clock that never goes back."""
-        clock = self._of_run()
+        clock = self._timed()
         return MONOTONIC_START + clock.elapsed if clock is not None else real_time.monotonic()
 
     def monotonic_ns(self) -> int:
         """Nanoseconds of the same clock."""
-        clock = self._of_run()
+        clock = self._timed()
         return _ns(clock) if clock is not None else real_time.monotonic_ns()
 
     def perf_counter(self) -> float:

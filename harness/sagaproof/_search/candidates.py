@@ -22,6 +22,7 @@ __all__ = ["Candidates", "cells_of", "classes_of", "point_class"]
 
 _POINTS = (Called, Noted, Sent)
 _ROUNDS_MAX = 3
+_LOOP_MIN = 50
 
 
 class _Option(NamedTuple):
@@ -70,12 +71,13 @@ class Candidates:
         for called in self._first_rounds(points) if history.ending.how == "hung" else points:
             yield called, self._at(history.operations[called.point.operation], called.phase)
 
-    def _first_rounds(self, points: Iterable[Called | Noted | Sent]) -> Iterator[Called | Noted | Sent]:
-        """The first points of each operation: a run without an end has as many as its limits allow."""
+    def _first_rounds(self, points: list[Called | Noted | Sent]) -> Iterator[Called | Noted | Sent]:
+        """Without the later rounds of its loop: a run without an end has as many as its limits allow."""
+        calls = Counter(called.point.operation for called in points)
         rounds: Counter[str] = Counter()
         for called in points:
             rounds[called.point.operation] += 1
-            if rounds[called.point.operation] <= _ROUNDS_MAX:
+            if rounds[called.point.operation] <= _ROUNDS_MAX or calls[called.point.operation] < _LOOP_MIN:
                 yield called
             else:
                 self.excluded["*", f"faults after round {_ROUNDS_MAX} of an endless loop"] = (

@@ -49,15 +49,15 @@ class _Ground(NamedTuple):
     """All of a record on which its division depends.
 
     `made` are the extensions that were run as evidence, `failed` the operations that have met a fault.
-    `waits`: the saga was told to wait. `heals`: a fault ends by the clock. `worded`: its cases may lack
-    the error that began an unwind, which does not show where a later one has the same words.
+    `told` are the statuses met so far of which sagas keep count. `timed`: it matters how long a call takes.
+    `worded`: cases may lack the error that began the unwind, which a later one with the same words hides.
     """
 
     extensions: tuple[Injection, ...]
     made: tuple[int, ...]
     failed: frozenset[str]
-    waits: bool
-    heals: bool
+    told: frozenset[int | None]
+    timed: bool
     worded: bool
 
     def manner(self, injection: Injection) -> Hashable:
@@ -68,8 +68,9 @@ class _Ground(NamedTuple):
         fault = FAULTS[injection.fault]
         answer = None if fault.learnt in _ERRORS else fault.learnt
         return (
-            (self.waits or self.heals) and fault.slow,
-            self.heals and fault.learnt is Learnt.TIMEOUT,
+            fault.status in self.told,
+            (self.timed or 429 in self.told) and fault.slow,
+            self.timed and fault.learnt is Learnt.TIMEOUT,
             self.worded and (fault.learnt, fault.status),
             injection.point.operation in self.failed and (fault.applied, says_not_applied(fault), answer),
         )
@@ -147,8 +148,8 @@ class Evidence:
             parent.extensions,
             self._made.get(parent.plan, ()),
             frozenset(one.point.operation for one in parent.plan if not is_crash(one)),
-            waits=any(fault.retry_after for fault in faults),
-            heals=any(fault.lasts_s for fault in faults),
+            frozenset(fault.status for fault in faults) & {401, 429},
+            timed=any(fault.slow or fault.lasts_s for fault in faults),
             worded=self._loses_errors and bool(parent.cause),
         )
 

@@ -185,7 +185,7 @@ class Explorer:
         made = yield from self._extend_all(script, parents, book, level)
         if self._settings.reduce:
             driver = self._subject.driver
-            made = group(made, book.by_plan[EMPTY], restarts=driver.restarts, timed=driver.asynchronous)
+            made = group(made, book.by_plan[EMPTY], restarts=driver.restarts, cancels=driver.asynchronous)
         book.parents.append(made)
 
     def _extend_all(

@@ -23,7 +23,8 @@ class Record:
     not run unless the audit says so. `crash_state` is what the last new process came upon after all faults
     had been met, `restart` the number of that one. `dated`: the wall clock may have been looked at. `share`
     counts the plans that it was made for: more than one where its parent stands for others. `escalated`: a
-    case was opened. `signature`, `whole` and `cause` are of the module `signature`, `echo` of its own.
+    case was opened, `timed`: any clock may have been looked at. See the modules `signature` and `echo` for
+    `signature`, `whole`, `cause` and `echo`.
     """
 
     plan: Plan
@@ -43,6 +44,7 @@ class Record:
     crash_state: Hashable = None
     restart: int = 0
     dated: bool = True
+    timed: bool = True
     stands_for: tuple[Record, ...] = ()
     left: Mapping[str, int] = field(default_factory=dict)
 

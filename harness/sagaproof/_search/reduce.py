@@ -60,21 +60,22 @@ class LeftOut(NamedTuple):
     audited: tuple[tuple[Injection, Injection], ...]
 
 
-def group(made: Sequence[Record], usual: Record, *, restarts: bool, timed: bool) -> list[Record]:
+def group(made: Sequence[Record], usual: Record, *, restarts: bool, cancels: bool) -> list[Record]:
     """One record of those that go on alike by a rule; it stands for the others. Inert ones are alone.
 
     `usual` is the fault-free run. `restarts`: a new process may go on with the saga, and ask again for what
-    was given up. `timed`: a deadline may be running, of which a fault uses up a part.
+    was given up. `cancels`: a deadline may end it without a look at any clock.
     """
     first: dict[object, Record] = {}
     alone: list[Record] = []
     repeated = _repeated(made, usual)
     dated = any(record.dated for record in made)
+    timed = cancels or any(record.timed for record in made)
     escalates = any(record.escalated for record in made)
     for record in made:
         assert record.added is not None
         fault = FAULTS[record.added.fault]
-        waits = timed and (fault.slow or fault.learnt is Learnt.TIMEOUT)
+        waits = (timed and fault.slow) or (cancels and fault.learnt is Learnt.TIMEOUT)
         record.inert = record.inert and not waits and not (dated and fault.jump_s)
         if record.inert:
             alone.append(record)

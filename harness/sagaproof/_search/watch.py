@@ -69,6 +69,7 @@ class Watch:
         record.signature, record.whole = look_of(history, record), signature(history, whole=True)
         record.crash_state, record.restart = after_crash(history), restarts(history)
         record.dated, record.cause = history.dated, cause(history)
+        record.timed = history.timed or history.dated
         return len(record.extensions)
 
     def keep(self, history: History) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import weakref
 from functools import cache
 
 from sagaproof.errors import InternalError
@@ -30,15 +31,12 @@ except (ImportError, AttributeError) as error:
 
 
 class WholeResponse(httpx.Response):
-    """A response whose body is at hand: read at once, where httpx would decode it in steps; or streamed.
-
-    Once read it drops the client's wrapper of its stream, with which it would wait for the garbage collector.
-    """
+    """A response whose body is at hand: read at once, where httpx would decode it in steps; or streamed."""
 
     def __init__(self, status: int, headers: httpx.Headers, content: bytes, call: int) -> None:
-        self._bare = httpx.ByteStream(content)
+        stream = httpx.ByteStream(content)
         extensions = {"sagaproof_call": call, "http_version": b"HTTP/1.1", "reason_phrase": _phrase(status)}
-        super().__init__(status, headers=headers, stream=self._bare, extensions=extensions)
+        super().__init__(status, headers=headers, stream=stream, extensions=extensions)
         self._whole = content
 
     def read(self) -> bytes:
@@ -47,7 +45,7 @@ class WholeResponse(httpx.Response):
             self._content = self._whole
             self.is_stream_consumed = True
             self.close()
-            self.stream = self._bare
+            self._unbind()
         return self._content
 
     async def aread(self) -> bytes:
@@ -56,8 +54,13 @@ class WholeResponse(httpx.Response):
             self._content = self._whole
             self.is_stream_consumed = True
             await self.aclose()
-            self.stream = self._bare
+            self._unbind()
         return self._content
+
+    def _unbind(self) -> None:
+        """The client's stream points back at this to time it: both would wait for the garbage collector."""
+        if self.stream.__class__.__module__ == "httpx._client":
+            vars(self.stream)["_response"] = weakref.proxy(self)
 
 
 @cache

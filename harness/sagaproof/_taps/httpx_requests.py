@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import marshal
 from collections.abc import Callable
+from functools import wraps
 from typing import Any, Final
 
 import httpx
@@ -17,6 +18,9 @@ __all__ = ["built_once"]
 _REQUESTS_MAX: Final = 1024
 _BYTES_MAX: Final = 8192
 _PLAIN: Final = frozenset({"json", "params", "headers", "timeout"})
+_OPTIONAL: Final = frozenset(
+    {"content", "data", "files", "json", "params", "headers", "cookies", "extensions"}
+)
 _PARTS: Final = frozenset({"method", "url", "headers", "extensions", "stream", "_content"})
 """What a request is made of. One that has anything else cannot be copied here."""
 
@@ -25,6 +29,7 @@ def built_once(build: Callable[..., httpx.Request]) -> Callable[..., httpx.Reque
     """The method `build_request` of clients, with a memory."""
     built: dict[bytes, httpx.Request] = {}
 
+    @wraps(build)
     def build_request(self: httpx.Client, method: str, url: httpx.URL | str, **parts: Any) -> httpx.Request:
         key = _key(self, method, url, parts)
         if key in built:
@@ -39,7 +44,7 @@ def built_once(build: Callable[..., httpx.Request]) -> Callable[..., httpx.Reque
 
 def _key(client: Any, method: str, url: httpx.URL | str, parts: dict[str, Any]) -> bytes:
     """All that a request follows from; empty if that is not plain. `marshal` tells 1 from 1.0 and True."""
-    given = {name: one for name, one in parts.items() if one is not None or name == "timeout"}
+    given = {name: one for name, one in parts.items() if one is not None or name not in _OPTIONAL}
     if given.get("timeout") is httpx.USE_CLIENT_DEFAULT:
         del given["timeout"]
     if client.__class__ not in (httpx.Client, httpx.AsyncClient) or not _PLAIN.issuperset(given):

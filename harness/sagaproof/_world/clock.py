@@ -15,15 +15,15 @@ class Clock:
     """Virtual time in seconds; it moves only when somebody moves it.
 
     `skew` is by how much the wall clock of the saga's own machine is ahead of that of the services, `asked`
-    whether anybody has looked at that one.
+    whether anybody has looked at that one, `timed` whether at the monotonic one.
     """
 
-    __slots__ = ("asked", "elapsed", "skew")
+    __slots__ = ("asked", "elapsed", "skew", "timed")
 
     def __init__(self) -> None:
         self.elapsed = 0.0
         self.skew = 0.0
-        self.asked = False
+        self.asked = self.timed = False
 
     def now(self) -> float:
         """Seconds since the epoch, as the services have it."""
@@ -37,7 +37,7 @@ class Clock:
     def begin(self) -> None:
         """Set it to the beginning of a run."""
         self.elapsed = self.skew = 0.0
-        self.asked = False
+        self.asked = self.timed = False
 
     def isoformat(self) -> str:
         """The moment as an ISO 8601 text in UTC."""
