@@ -19,6 +19,7 @@ from sagaproof._model.faults import FAULTS
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE
 from sagaproof._search.campaign import Campaign
+from sagaproof._search.echo import echo
 from sagaproof._search.explore import explore
 from sagaproof._search.record import Record
 from sagaproof._search.reduce import RULES, as_evidence
@@ -440,3 +441,20 @@ def test_no_plan_is_held_for_each_of_the_largest_runs(shop: System) -> None:
     subject = Subject("toy", CallableDriver(buys_twice), {"shop": shop}, ())
     campaign = explore(subject, Settings(reduce=False, runs_max=2001), on_progress=look)
     assert held[1] - held[0] <= campaign.levels[1].run < 200
+
+
+def test_what_a_saga_does_after_its_end_is_no_echo_for_it_meets_no_fault(shop: System) -> None:
+    def notes_once(world: Any) -> str:
+        with suppress(OSError):
+            world.durable(str, name="notes.add")("done")
+        return "completed"
+
+    plan = Plan.parse("notes.add.1=write-fails")
+    runs = []
+    for recover in (notes_once, lambda _: "completed"):
+        with runner_of(
+            Subject("toy", CallableDriver(notes_once, recover), {"shop": shop}, ()), Settings()
+        ) as runner:
+            runs.append(runner.run(OPAQUE, plan))
+    assert len(runs[0].events) > len(runs[1].events)
+    assert echo(runs[0], plan[0]) == echo(runs[1], plan[0])

@@ -179,6 +179,8 @@ class Evidence:
         if one == other or (one.point == other.point and not (_lingers(one) or _lingers(other))):
             return True
         between = _between(way, one, other)
+        if between and _lingers(other) and between[-1].operation.endswith(".events"):
+            return False  # no process dies at an event: it gets further than is looked here
         return any(between == _between(self._ways[plan], one, other) for plan in self._looks[one])
 
 
