@@ -19,16 +19,18 @@ from sagaproof._model.faults import FAULTS
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE
 from sagaproof._search.campaign import Campaign
+from sagaproof._search.carried import Evidence
 from sagaproof._search.echo import echo
 from sagaproof._search.explore import explore
 from sagaproof._search.record import Record
 from sagaproof._search.reduce import RULES, as_evidence
 from sagaproof._search.running import runner_of
 from sagaproof._search.settings import Exclusion, Settings
-from sagaproof._search.shown import Errand
+from sagaproof._search.shown import Errand, Looks
 from sagaproof._search.signature import signature_since
 from sagaproof._search.subject import Subject
 from sagaproof._search.sweep import Progress
+from sagaproof._search.task import Task
 from sagaproof._tally.rows import rows
 from sagaproof._taps.direct import ToolError
 from sagaproof._world.system import System
@@ -458,3 +460,20 @@ def test_what_a_saga_does_after_its_end_is_no_echo_for_it_meets_no_fault(shop: S
             runs.append(runner.run(OPAQUE, plan))
     assert len(runs[0].events) > len(runs[1].events)
     assert echo(runs[0], plan[0]) == echo(runs[1], plan[0])
+
+
+@pytest.mark.parametrize(
+    ("then", "left"), [("notes.add.2=crash-after", {1: 0}), ("desk.events.1=event-late", {})]
+)
+def test_a_lost_record_is_no_death_before_it_where_an_event_comes_next(
+    then: str, left: dict[int, int]
+) -> None:
+    """Also for a script that only adds crashes, of which none is put on an event."""
+    texts = ("notes.add.1=crash-before", "notes.add.1=lost-record", then)
+    run = Record(Plan(), None, frozenset(), frozenset(), extensions=tuple(Plan.parse(t)[0] for t in texts))
+    parents = [replace(run, plan=Plan.parse(f"shop.buy.{n}=503")).until_a_crash() for n in (1, 2, 3)]
+    evidence = Evidence()
+    for parent, numbers in evidence.wanted(parents):
+        for number in numbers:
+            evidence.add(Task(parent, number), Looks(number < 2, number < 2), run)
+    assert evidence.divide(parents, last=True)[-1][1].left == left

@@ -54,6 +54,7 @@ class _Ground(NamedTuple):
     """
 
     extensions: tuple[Injection, ...]
+    way: tuple[Point, ...]
     made: tuple[int, ...]
     failed: frozenset[str]
     told: frozenset[int | None]
@@ -94,11 +95,11 @@ class Evidence:
         """The plans that have to be run to know what looks alike at the points that these come to."""
         found: list[Lot] = []
         for parent in parents:
-            way = _way(parent.extensions)
-            points = {point for point in way if self._is_evidence(parent.plan, point)}
+            reached = {one.point for one in parent.extensions}
+            points = {point for point in reached if self._is_evidence(parent.plan, point)}
             if points:
                 numbers = tuple(at for at, one in enumerate(parent.extensions) if one.point in points)
-                self._ways[parent.plan], self._made[parent.plan] = way, numbers
+                self._ways[parent.plan], self._made[parent.plan] = parent.way, numbers
                 found.append(Lot(parent, numbers))
         return found
 
@@ -146,6 +147,7 @@ class Evidence:
         faults = [FAULTS[one.fault] for one in parent.plan]
         return _Ground(
             parent.extensions,
+            parent.way,
             self._made.get(parent.plan, ()),
             frozenset(one.point.operation for one in parent.plan if not is_crash(one)),
             frozenset(fault.status for fault in faults) & {401, 429},
@@ -155,13 +157,12 @@ class Evidence:
 
     def _divide(self, kind_of: Callable[[Injection], Hashable], ground: _Ground) -> Division:
         extensions, made = ground.extensions, set(ground.made)
-        way = _way(extensions)
         first: dict[Hashable, int] = {}
         left: dict[int, int] = {}
         for number, injection in enumerate(extensions):
             kind = (kind_of(injection), ground.manner(injection))
             instead = first.setdefault(kind, number)
-            if not self._is_as_near(extensions[instead], injection, way):
+            if not self._is_as_near(extensions[instead], injection, ground.way):
                 first[kind] = number
             elif instead != number and number not in made:
                 left[number] = instead
@@ -182,11 +183,6 @@ class Evidence:
         if between and _lingers(other) and between[-1].operation.endswith(".events"):
             return False  # no process dies at an event: it gets further than is looked here
         return any(between == _between(self._ways[plan], one, other) for plan in self._looks[one])
-
-
-def _way(extensions: Iterable[Injection]) -> tuple[Point, ...]:
-    """The points at which a plan can be extended, in the order of its trace."""
-    return tuple(dict.fromkeys(injection.point for injection in extensions))
 
 
 def _between(way: tuple[Point, ...], one: Injection, other: Injection) -> tuple[Point, ...] | None:

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from sagaproof._model.claim import Claim
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.plan import Injection, Plan
-from sagaproof._model.point import PointClass
+from sagaproof._model.point import Point, PointClass
 
 __all__ = ["Record", "is_crash"]
 
@@ -34,6 +34,7 @@ class Record:
     parent: Plan | None = None
     added: Injection | None = None
     extensions: tuple[Injection, ...] = ()
+    unfiltered: tuple[Injection, ...] = ()
     cells: tuple[tuple[PointClass, str], ...] = ()
     signature: Hashable = None
     whole: Hashable = None
@@ -52,6 +53,11 @@ class Record:
     def share(self) -> int:
         """How many plans it was made for, itself among them."""
         return 1 + sum(self.left.values())
+
+    @property
+    def way(self) -> tuple[Point, ...]:
+        """The points after its last fault in the order of the trace, also where `until_a_crash` puts none."""
+        return tuple(dict.fromkeys(injection.point for injection in self.unfiltered or self.extensions))
 
     @property
     def rule(self) -> str:
@@ -83,6 +89,7 @@ class Record:
         return replace(
             self,
             extensions=tuple(filter(is_crash, self.extensions)),
+            unfiltered=self.extensions,
             stands_for=tuple(record.until_a_crash() for record in self.stands_for),
         )
 
