@@ -22,6 +22,7 @@ from sagaproof._search.campaign import Campaign
 from sagaproof._search.carried import Evidence
 from sagaproof._search.echo import echo
 from sagaproof._search.explore import explore
+from sagaproof._search.judge import Judge
 from sagaproof._search.record import Record
 from sagaproof._search.reduce import RULES, as_evidence
 from sagaproof._search.running import runner_of
@@ -477,3 +478,22 @@ def test_a_lost_record_is_no_death_before_it_where_an_event_comes_next(
         for number in numbers:
             evidence.add(Task(parent, number), Looks(number < 2, number < 2), run)
     assert evidence.divide(parents, last=True)[-1][1].left == left
+
+
+def test_a_finding_outlives_a_ctrl_c_right_after_it(
+    shop: System, bank: System, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    count = Judge.count
+
+    def interrupted(judge: Judge, *args: Any, number: int) -> None:
+        count(judge, *args, number=number)
+        if judge.findings():
+            raise KeyboardInterrupt
+
+    monkeypatch.setattr(Judge, "count", interrupted)
+    subject = Subject(
+        "toy", CallableDriver(asks_twice_without_cups), {"shop": shop, "bank": bank}, (UserAssertion(),)
+    )
+    campaign = explore(subject, Settings(families=("rejection",)))
+    assert "interrupted" in campaign.incomplete
+    assert [finding.history is not None for finding in campaign.findings] == [True]

@@ -141,9 +141,9 @@ class Sweep:
 
     def _take_one(self, script: Script, shown: Shown, task: Task, size: Size, place: int) -> None:
         self._tell_progress(size.level.k, size.left_to_do)
-        self._count(shown, script, size.book, size.level if size.owns(task.parent.plan) else None, place)
         shown.record.inert = self._settings.reduce and is_inert(shown.record, task.parent)
-        size.enter(task, shown.record)
+        size.enter(task, shown.record)  # first: a finding needs its run in the book, whenever Ctrl-C comes
+        self._count(shown, script, size.book, size.level if size.owns(task.parent.plan) else None, place)
 
     def take(self, shown: Shown, script: Script, book: Book, level: Level, *, counts: bool = True) -> Record:
         """Count a run that extends no other, unless another shard does, and keep its record."""
