@@ -1,7 +1,8 @@
-"""`sagaproof init`: what it finds in a repository, what it writes, and that what it writes runs."""
+"""Tests for `sagaproof init`."""
 
 from __future__ import annotations
 
+import ast
 import os
 import subprocess
 import sys
@@ -34,39 +35,6 @@ REFUND = """
         response.raise_for_status()
         return response.json()
 """
-FULFIL = """
-    from warehouse import release_item, reserve_item
-
-    async def fulfil(sku, ship, quantity: int):
-        held = await reserve_item(sku)
-        try:
-            await ship(held["id"])
-        except Exception:
-            await release_item(held["id"])
-            return "compensated"
-        return "completed"
-"""
-WAREHOUSE = """
-    async def reserve_item(sku): raise RuntimeError("this is the real one")
-    async def release_item(number): raise RuntimeError("this is the real one")
-"""
-CHECKOUT = """
-    import httpx
-    from shop.config import PAY
-
-    def checkout(cart: str, amount: int) -> bool:
-        client = httpx.Client(timeout=3)
-        body = {"cart": cart, "amount": amount}
-        charge = client.post(f"{PAY}/charges", json=body).raise_for_status().json()
-        try:
-            order = {"charge": charge["id"], "note": charge["receipt"]}
-            client.post(f"{PAY}/orders", json=order).raise_for_status()
-        except httpx.HTTPError:
-            client.post(f"{PAY}/charges/{charge['id']}/refund").raise_for_status()
-            return False
-        return True
-"""
-
 CLIENTS = """
     from shop.config import STOCK
 
@@ -118,11 +86,11 @@ class Repository:
         self._capsys = capsys
         self.errors = ""
 
-    def add(self, files: Mapping[str, str]) -> Repository:
+    def add(self, files: Mapping[str, str | bytes]) -> Repository:
         for name, text in files.items():
             path = self.folder / name
             path.parent.mkdir(parents=True, exist_ok=True)
-            path.write_text(textwrap.dedent(text).lstrip(), encoding="utf-8")
+            path.write_bytes(text if isinstance(text, bytes) else textwrap.dedent(text).lstrip().encode())
         return self
 
     def init(self, *arguments: str, code: int = 0) -> str:
@@ -133,9 +101,9 @@ class Repository:
     def text(self, name: str) -> str:
         return (self.folder / name).read_text(encoding="utf-8")
 
-    def all(self) -> dict[str, str]:
+    def all(self) -> dict[str, bytes]:
         paths = (path for path in self.folder.rglob("*") if path.is_file() and "__pycache__" not in str(path))
-        return {path.relative_to(self.folder).as_posix(): path.read_text(encoding="utf-8") for path in paths}
+        return {path.relative_to(self.folder).as_posix(): path.read_bytes() for path in paths}
 
     def pytest(self, *arguments: str) -> str:
         """What pytest prints there, in a process of its own; `rc=` at the end."""
@@ -160,689 +128,283 @@ def repository(tmp_path: Path, compiled: Path, capsys: pytest.CaptureFixture[str
     return Repository(tmp_path, compiled, capsys)
 
 
-def runs_and_finds(repository: Repository, check: str) -> None:
-    """The written test ends well without a fault, and has a finding of this check with one."""
+EXAMPLE = "test_saga_example.py"
+
+
+def uncommented(text: str) -> str:
+    """The skeletons of a generated file, as the user would uncomment them."""
+    return "\n".join(line[2:] for line in text[text.index("# from sagaproof") :].splitlines())
+
+
+def assert_example_has_findings(repository: Repository) -> None:
+    output = repository.pytest("--saga-faults=1")
+    assert "rc=1" in output, output
+    assert "compensated-is-clean" in output, output
+    assert "harness error" not in output
+
+
+@pytest.mark.slow
+def test_example_runs_in_an_empty_repository(repository: Repository) -> None:
+    said = repository.init()
+
+    assert "no function that makes several HTTP writes" in said
+    assert f"pytest {EXAMPLE}" in said
+    assert set(repository.all()) == {EXAMPLE, "pyproject.toml"}
+    assert tomllib.loads(repository.text("pyproject.toml")) == {"tool": {"sagaproof": {"faults": 2}}}
     clean = repository.pytest("--saga-plan=")
     assert "rc=0" in clean, clean
     assert "Is the world set up for it?" not in clean
-    broken = repository.pytest("--saga-faults=1")
-    assert "rc=1" in broken, broken
-    assert check in broken
-    assert "harness error" not in broken
+    assert_example_has_findings(repository)
 
 
 @pytest.mark.slow
-def test_in_an_empty_repository_an_example_runs_and_shows_a_finding(repository: Repository) -> None:
-    said = repository.init()
+def test_example_runs_despite_unimportable_code_and_existing_settings(repository: Repository) -> None:
+    settings = """
+        [tool.sagaproof]
+        systems = ["mail"]
+        hosts = { billing = "https://billing.acme.example", mail = "https://mail.acme.example" }
+    """
+    broken = "raise RuntimeError('imported')\n"
+    source = broken + textwrap.dedent(REFUND)
+    repository.add({"money.py": source, "httpx.py": broken, "decimal.py": broken, "pyproject.toml": settings})
 
-    assert "an example is written" in said
-    assert "pytest test_saga_example.py" in said
-    assert set(repository.all()) == {"test_saga_example.py", "pyproject.toml"}
-    runs_and_finds(repository, "compensated-is-clean")
-
-
-@pytest.mark.slow
-def test_a_saga_over_http_in_a_src_layout_gets_a_test_with_the_bundled_systems(
-    repository: Repository,
-) -> None:
-    repository.add({"src/acme/__init__.py": "", "src/acme/refund.py": REFUND, "tests/conftest.py": ""})
-
-    said = repository.init()
-
-    assert "saga acme.refund.refund (line 5): 3 requests" in said
-    settings = tomllib.loads(repository.text("pyproject.toml"))["tool"]
-    assert settings["sagaproof"]["hosts"] == {"billing": "https://billing.acme.example/api"}
-    assert settings["pytest"]["ini_options"]["pythonpath"] == ["src"]
-    test = repository.text("tests/test_saga_refund.py")
-    assert 'world.billing.add_customer("customer-1")' in test
-    assert 'return refund("customer-1", "ticket-1", 100)' in test
-    runs_and_finds(repository, "compensated-is-clean")
+    assert "money.refund" in repository.init()
+    assert_example_has_findings(repository)
 
 
 @pytest.mark.slow
-def test_an_async_saga_with_callables_gets_stand_ins_that_have_no_effect(repository: Repository) -> None:
-    files = {
-        "orders.py": FULFIL,
-        "warehouse.py": WAREHOUSE,
-        "tests/test_other.py": "",
-        "pytest.ini": "[pytest]\n",
-    }
-    repository.add(files)
+def test_file_for_a_named_saga_is_skipped(repository: Repository) -> None:
+    repository.add({"money.py": "import missing\n" + textwrap.dedent(REFUND)}).init("--saga", "refund")
 
-    said = repository.init()
+    output = repository.pytest("-rs")
 
-    assert "async saga orders.fulfil (line 3): 3 callables" in said
-    assert repository.text("pytest.ini") == "[pytest]\npythonpath = .\n"
-    test = repository.text("tests/test_saga_fulfil.py")
-    assert 'world.tool(reserve_item, cls=3, undo="release_item", ref="id")' in test
-    assert "world.tool(ship, cls=5)" in test
-    runs_and_finds(repository, "no-unwind-past-pivot")
+    assert "1 skipped" in output
+    assert "complete the skeleton" in output
+    assert "rc=0" in output
 
 
-@pytest.mark.slow
-def test_a_service_that_no_bundled_system_stands_for_is_written_from_its_requests(
-    repository: Repository,
-) -> None:
-    config = 'PAY = "https://api.pay.example/v1"\n'
-    repository.add({"shop/__init__.py": "", "shop/config.py": config, "shop/checkout.py": CHECKOUT})
-
-    said = repository.init()
-
-    assert "https://api.pay.example/v1: a system is written from its requests" in said
-    test = repository.text("tests/test_saga_checkout.py")
-    assert 'route="POST /charges/{charge_id}/refund", ref="charge_id", undoes="create_charge"' in test
-    assert 'claim=lambda result: "completed" if result else "compensated"' in test
-    runs_and_finds(repository, "compensated-is-clean")
-
-
-@pytest.mark.slow
-def test_requests_are_found_in_the_methods_and_functions_that_a_saga_calls_elsewhere(
-    repository: Repository,
-) -> None:
+def test_skeleton_declares_services_and_undos(repository: Repository) -> None:
     said = repository.add(SHOP).init()
 
-    assert "saga shop.buying.buy (line 5): 3 requests" in said
-    test = repository.text("tests/test_saga_buy.py")
-    assert 'route="POST /reservations/{reservation_id}/release"' in test
-    assert 'route="POST /charges"' in test
-    assert "def create_reservation(self, sku: Any = None)" in test  # each body with its own fields
-    runs_and_finds(repository, "compensated-is-clean")
+    assert "shop.buying.buy (line 5): 3 HTTP writes" in said
+    assert uncommented(repository.text(f"tests/{EXAMPLE}")).splitlines() == [
+        "from sagaproof import explore, observed, write",
+        "from shop.buying import buy",
+        "",
+        'stock_api = observed("https://stock.example", canned=True, writes=[',
+        '    write("POST /reservations", undo="POST /reservations/{id}/release"),',
+        "])",
+        'pay_api = observed("https://pay.example", canned=True, writes=[',
+        '    write("POST /charges"),  # TODO: add undo= or irreversible=True',
+        "])",
+        "",
+        "@explore(saga=buy, systems=[stock_api, pay_api])",
+        "def test_buy(respx_mock):",
+        '    raise NotImplementedError("TODO: mock the HTTP calls, then call buy(...)")',
+    ]
 
 
-def test_words_of_its_own_are_translated_one_by_one(repository: Repository) -> None:
-    repository.add(SHOP).init()
+@pytest.mark.parametrize(
+    ("imports", "statement"),
+    [
+        ("import httpx", "httpx.post(url)"),
+        ("from requests import post as send", "send(url=url)"),
+        ("import requests", "requests.Session().request('post', url)"),
+        ("import aiohttp", "await aiohttp.ClientSession().post(url)"),
+        ("import urllib3", "urllib3.PoolManager().request('POST', url)"),
+        ("import urllib.request", "urllib.request.urlopen(url, b'{}')"),
+        ("from urllib.request import Request, urlopen", "urlopen(Request(url, method='POST'))"),
+    ],
+)
+def test_writes_of_each_client_are_found_through_a_helper(
+    repository: Repository, imports: str, statement: str
+) -> None:
+    source = f"""
+        {imports}
+        async def _send(url): {statement}
+        async def order():
+            await _send("https://shop.test/holds")
+            await _send(url="https://shop.test/charges")
+    """
 
-    test = repository.text("tests/test_saga_buy.py")
-    assert 'claim={"bought": "completed", "cancelled": "compensated"}.get' in test
+    said = repository.add({"shop.py": source}).init("--dry-run")
+
+    assert "shop.order (line 3): 2 HTTP writes" in said
+    assert 'write("POST /holds")' in said
+    assert 'write("POST /charges")' in said
+    assert "async def test_order(" in said
+
+
+def test_methods_callbacks_and_relative_imports_are_followed(repository: Repository) -> None:
+    api = """
+        import os, httpx
+        def call(method, path):
+            httpx.Client(base_url=os.environ["SEATS_URL"]).request(method, path)
+    """
+    trips = """
+        from . import call
+        class Trips:
+            def book(self, saga):
+                saga.step(self.hold, lambda seat: call("DELETE", f"/seats/{seat}"))
+            def hold(self):
+                call("POST", "/seats")
+    """
+    files = {"app/__init__.py": "from .api import call", "app/api.py": api, "app/trips.py": trips}
+
+    said = repository.add(files).init("--dry-run")
+
+    assert "from app.trips import Trips" in said
+    assert "@explore(saga=Trips.book, systems=[seats_api])" in said
+    assert "TODO: use the real base URL (SEATS_URL)" in said
+    assert 'write("POST /seats", undo="DELETE /seats/{id}")' in said
+
+
+def test_reads_routes_queues_and_orm_calls_are_not_writes(repository: Repository) -> None:
+    source = """
+        import httpx
+        @app.post("/orders")
+        def create(queue, session, order):
+            httpx.get("https://shop.test/prices")
+            httpx.request("GET", "https://shop.test/stock")
+            queue.put(order)
+            session.delete(order)
+            httpx.post("https://shop.test/orders")
+    """
+
+    assert "no function that makes several HTTP writes" in repository.add({"shop.py": source}).init()
+
+
+def test_list_is_short_and_names_do_not_collide(repository: Repository) -> None:
+    said = repository.add({f"money{number}.py": REFUND for number in range(7)}).init()
+
+    assert "2 more; select one with --saga NAME" in said
+    tree = ast.parse(uncommented(repository.text(EXAMPLE)))
+    tests = {node.name for node in tree.body if isinstance(node, ast.FunctionDef)}
+    assert len(tests - {"test_refund"}) == 5
 
 
 @pytest.mark.parametrize("name", ["refund", "money.refund", "money:refund"])
-def test_another_saga_is_taken_by_name(repository: Repository, name: str) -> None:
-    repository.add({**SHOP, "money.py": REFUND})
-    assert "also like a saga (--saga NAME): shop.buying.buy" in repository.init("--dry-run")
-    assert "also like a saga (--saga NAME): money.refund" in repository.init("--saga", "buy", "--dry-run")
+def test_saga_option_selects_one_function(repository: Repository, name: str) -> None:
+    repository.add({**SHOP, "money.py": REFUND}).init("--saga", name)
 
-    assert "saga money.refund" in repository.init("--saga", name)
-    assert "tests/test_saga_refund.py" in repository.all()
+    test = repository.text("tests/test_saga_refund.py")
+    assert "from money import refund" in test
+    assert "buy" not in test
+
+
+def test_saga_option_accepts_a_function_without_visible_writes(repository: Repository) -> None:
+    repository.add({"shop.py": "def order(pay): pay()"}).init("--saga", "order")
+
+    assert 'write("POST /..."),  # TODO: fill in the route' in repository.text("test_saga_order.py")
 
 
 @pytest.mark.parametrize(("name", "meant"), [("money.refnud", "money.refund"), ("refnud", "refund")])
-def test_a_name_that_is_no_saga_is_wrong_use_with_the_nearest_one(
-    repository: Repository, name: str, meant: str
-) -> None:
+def test_unknown_saga_is_an_error(repository: Repository, name: str, meant: str) -> None:
     repository.add({"money.py": REFUND}).init("--saga", name, code=3)
 
-    assert f"no function '{name}' looks like a saga" in repository.errors
-    assert f"Did you mean '{meant}'?" in repository.errors
+    assert f"there is no function '{name}'. Did you mean '{meant}'?" in repository.errors
     assert set(repository.all()) == {"money.py"}
 
 
-def test_a_bundled_system_is_found_below_a_path_that_is_written_out(repository: Repository) -> None:
-    written_out = REFUND.replace("{BILLING}/", "https://money.acme.example/api/v2/")
-    repository.add({"refund.py": written_out}).init()
+def test_only_repositories_with_tests_get_the_scan_hint(repository: Repository) -> None:
+    repository.init()
+    assert "--saga-scan" not in repository.init()
 
-    settings = tomllib.loads(repository.text("pyproject.toml"))["tool"]["sagaproof"]
-    assert settings["hosts"] == {"billing": "https://money.acme.example/api/v2"}
+    said = repository.add({"tests/test_shop.py": ""}).init()
+
+    assert "List tests that make several external writes: pytest --saga-scan" in said
+    assert "Explore one: sagaproof init --from-test NODEID" in said
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "latin-1"])
+def test_source_encodings_are_respected(repository: Repository, encoding: str) -> None:
+    cookie = "# coding: latin-1" if encoding == "latin-1" else "#"
+    source = cookie + textwrap.dedent(REFUND).replace("def refund", "def rückgabe")
+
+    said = repository.add({"money.py": source.encode(encoding)}).init()
+
+    assert "money.rückgabe" in said
+    assert "from money import rückgabe" in repository.text(EXAMPLE)
 
 
 @pytest.mark.parametrize(
-    "setting",
+    ("name", "content", "reason"),
     [
-        'os.environ.get("PAY_URL", "https://api.pay.example/v1")',
-        'os.getenv("PAY_URL", default="https://api.pay.example/v1").rstrip("/")',
-        'os.environ.get("PAY_URL") or "https://api.pay.example/v1"',
-        'Field(default="https://api.pay.example/v1")',
-        'HttpUrl("https://api.pay.example/v1")',
-        'env.str("PAY_URL", "https://api.pay.example/v1")',
+        ("old.py", b"print 'hello'", "cannot be read as Python"),
+        ("wide.py", "x = 1".encode("utf-16"), "cannot be read as Python"),
+        ("bytes.py", b"x = '\xff'", "cannot be read as Python"),
+        ("deep.py", b"x = " + b"1 + " * 100_000 + b"1", "cannot be read as Python"),
+        ("huge.py", b"x = 1\n" * 200_000, "is larger than 1 MB"),
+        ("my\nscript.py", b"", "is not an importable name"),
+        ("class.py", b"", "is not an importable name"),
     ],
+    ids=["syntax", "utf-16", "bytes", "deep", "huge", "newline", "keyword"],
 )
-def test_the_default_of_a_setting_that_is_read_at_run_time_is_its_url(
-    repository: Repository, setting: str
-) -> None:
-    config = f"PAY = {setting}\n"
-    repository.add({"shop/__init__.py": "", "shop/config.py": config, "shop/checkout.py": CHECKOUT})
-
-    assert "https://api.pay.example/v1: a system is written" in repository.init("--dry-run")
-
-
-def test_the_answer_of_a_request_is_no_setting(repository: Repository) -> None:
-    first = 'note = httpx.get("https://texts.example/thanks").text\n'
-    body = CHECKOUT.replace('{charge["receipt"]}', "{note}").replace("PAY}/orders", "PAY}/{note}/orders")
-    config = 'PAY = "https://api.pay.example/v1"\n'
-    repository.add({"shop/__init__.py": "", "shop/config.py": config, "shop/checkout.py": body})
-    repository.add({"shop/texts.py": f"import httpx\n{first}"})
-
-    said = repository.init("--dry-run")
-
-    assert "texts.example" not in said
-    assert 'route="POST /{id_1}/orders"' in said
-
-
-SEATS = """
-    import httpx
-
-    SEATS = "https://seats.example"
-
-    def book(trip: str, customer: str) -> str:
-        with httpx.Client(timeout=5) as http:
-            seat = http.post(f"{SEATS}/trips/{trip}/seats", json={"customer": customer}).json()
-            try:
-                http.post(f"{SEATS}/tickets", json={"seat": seat["id"]}).raise_for_status()
-            except httpx.HTTPError:
-                http.delete(f"{SEATS}/seats/{seat['id']}")
-                http.delete(f"{SEATS}/sessions/{trip}")
-                return "compensated"
-        return "completed"
-"""
-
-
-def test_what_is_made_below_something_else_is_taken_back_by_its_own_collection(
-    repository: Repository,
-) -> None:
-    said = repository.add({"seats.py": SEATS}).init("--dry-run")
-
-    assert 'cls=3, route="DELETE /seats/{seat_id}", ref="seat_id", undoes="create_seat"' in said
-    assert 'cls=5, route="DELETE /sessions/{session_id}", ref="session_id")' in said  # nobody made it
-
-
-TRIPS = {
-    "trips/__init__.py": "",
-    "trips/seats.py": """
-        import httpx
-        BASE_URL = "https://seats.example"
-        def reserve(trip):
-            return httpx.post(f"{BASE_URL}/seats", json={"trip": trip}).raise_for_status().json()
-        def release(seat):
-            httpx.delete(f"{BASE_URL}/seats/{seat}").raise_for_status()
-    """,
-    "trips/cards.py": """
-        import httpx
-        BASE_URL = "https://cards.example/v2"
-        def charge(customer, amount):
-            body = {"customer": customer, "amount": amount}
-            httpx.post(f"{BASE_URL}/charges", json=body).raise_for_status()
-    """,
-    "trips/booking.py": """
-        from . import cards
-        from .seats import release, reserve
-        def book(trip: str, customer: str, amount: int) -> str:
-            seat = reserve(trip)
-            try:
-                cards.charge(customer, amount)
-            except Exception:
-                release(seat["id"])
-                return "compensated"
-            return "completed"
-    """,
-}
-
-
-@pytest.mark.slow
-def test_modules_that_give_the_same_name_to_their_urls_are_told_apart(repository: Repository) -> None:
-    said = repository.add(TRIPS).init()
-
-    assert "saga trips.booking.book (line 3): 3 requests" in said
-    assert "https://seats.example: a system" in said
-    assert "https://cards.example/v2: a system" in said
-    runs_and_finds(repository, "compensated-is-clean")
-
-
-def test_a_url_is_known_by_the_name_under_which_it_is_imported(repository: Repository) -> None:
-    files = {
-        "shop/config.py": 'URL = "https://api.pay.example/v1"\n',
-        "shop/mails.py": 'URL = "https://mails.example"\n',
-        "shop/__init__.py": "",
-    }
-    renamed = CHECKOUT.replace("shop.config import PAY", "shop.config import URL as PAY")
-    dotted = CHECKOUT.replace("shop.config import PAY", "shop import config, mails")
-    dotted = dotted.replace("{PAY}/orders", "{mails.URL}/orders").replace("{PAY}", "{config.URL}")
-
-    assert "https://api.pay.example/v1: a system" in repository.add(
-        {**files, "shop/checkout.py": renamed}
-    ).init("--dry-run")
-
-    said = repository.add({"shop/checkout.py": dotted}).init("--dry-run")
-    assert "https://api.pay.example/v1: a system" in said
-    assert "https://mails.example: a system" in said
-
-
-CLIENTS_OF_ONE_MODULE = """
-    import httpx
-
-    class Stock:
-        base = "https://stock.example"
-        def __init__(self):
-            self.http = httpx.Client(base_url=self.base)
-        def reserve(self, sku):
-            return self.http.post("/reservations", json={"sku": sku}).raise_for_status().json()
-
-    class Pay:
-        base = "https://pay.example"
-        def __init__(self):
-            self.http = httpx.Client(base_url=self.base)
-        def charge(self, customer):
-            self.http.post("/charges", json={"customer": customer}).raise_for_status()
-
-    def checkout(sku: str, customer: str) -> None:
-        Stock().reserve(sku)
-        Pay().charge(customer)
-"""
-
-
-def test_clients_of_one_module_have_each_a_url_of_its_own(repository: Repository) -> None:
-    said = repository.add({"shop.py": CLIENTS_OF_ONE_MODULE}).init("--dry-run")
-
-    assert "https://stock.example: a system" in said
-    assert "https://pay.example: a system" in said
-
-
-RPC = """
-    import httpx
-
-    STOCK, PAY = "https://stock.example/rpc", "https://pay.example/rpc"
-
-    def call(client, url, **body):
-        return client.post(url, json=body).raise_for_status().json()
-
-    def order(sku: str, customer: str) -> dict:
-        with httpx.Client() as http:
-            held = call(http, f"{STOCK}/reserve", sku=sku)
-            try:
-                paid = call(http, f"{PAY}/charge", customer=customer)
-                call(http, f"{STOCK}/ship", reservation_id=held["reservation_id"], receipt=paid["receipt"])
-            except httpx.HTTPError:
-                call(http, f"{STOCK}/release", reservation_id=held["reservation_id"])
-                return {"status": "failed"}
-        return {"status": "ok", "receipt": paid["receipt"]}
-"""
-
-
-@pytest.mark.slow
-def test_calls_by_verb_are_undone_by_what_their_bodies_name(repository: Repository) -> None:
-    repository.add({"rpc.py": RPC}).init()
-
-    test = repository.text("test_saga_order.py")
-    assert 'route="POST /release", ref="reservation_id", undoes="create_reserve"' in test
-    assert "def create_ship(self, reservation_id: Any = None, receipt: Any = None)" in test
-    assert 'self._make("reserve", "reservation_id", sku=sku' in test  # the answer names what was made
-    assert '{"failed": "compensated", "ok": "completed"}.get(result.get("status"), "completed")' in test
-    runs_and_finds(repository, "no-unwind-past-pivot")
-    undone = repository.pytest("--saga-plan=pay.create_charge.1=503")
-    assert "undoes 1" in undone
-    assert "rc=0" in undone, undone  # what it does is right, and nothing that was guessed says else
-
-
-def test_an_answer_that_says_so_by_a_flag_is_translated(repository: Repository) -> None:
-    flags = RPC.replace('"status": "failed"', '"ok": False').replace('"status": "ok"', '"ok": True')
-    repository.add({"rpc.py": flags}).init()
-
-    test = repository.text("test_saga_order.py")
-    assert 'claim=lambda result: "completed" if result["ok"] else "compensated"' in test
-
-
-PLAIN = {
-    "plain.py": """
-        import cards, mailer, texts
-        from depot import stock as held
-
-        def checkout(sku, customer):
-            done = []
-            try:
-                number = held.reserve(sku)
-                done.append((held.release, number))
-                payment = cards.charge(customer)
-                done.append((cards.refund, payment))
-                mailer.send(customer, texts.thanks())
-            except Exception:
-                for undo, what in reversed(done):
-                    undo(what)
-                return "rolled_back"
-            return "done"
-    """,
-    "depot/__init__.py": "",
-    "depot/stock.py": "def reserve(sku): raise OSError\ndef release(number): raise OSError\n",
-    "cards.py": "def charge(customer): raise OSError\ndef refund(charge): raise OSError\n",
-    "mailer.py": "def send(to, text): raise OSError\n",
-    "texts.py": "def thanks(): return 'thank you'\n",
-}
-
-
-@pytest.mark.slow
-def test_plain_functions_of_other_modules_get_stand_ins_also_undos_that_are_kept_for_later(
-    repository: Repository,
-) -> None:
-    said = repository.add(PLAIN).init()
-
-    assert "saga plain.checkout (line 4): 5 callables" in said
-    test = repository.text("tests/test_saga_checkout.py")
-    assert 'world.tool(reserve_stock, cls=3, undo="release_stock"' in test
-    assert '"depot.stock.reserve"' in test
-    assert 'patch.setattr("cards.refund", world.tool(refund_card, cls=4, ref="charge"))' in test
-    assert "thanks" not in test  # a helper
-    runs_and_finds(repository, "no-unwind-past-pivot")
-
-
-STEPS = {
-    "clinic.py": """
-        import requests
-
-        def book_slot(doctor):
-            return requests.post("http://calendar.test/slots", json={"doctor": doctor}).json()["id"]
-
-        def free_slot(slot):
-            requests.delete(f"http://calendar.test/slots/{slot}")
-
-        def invoice(patient):
-            return requests.post("http://bills.test/invoices", json={"patient": patient}).json()["id"]
-
-        def void_invoice(number):
-            requests.post(f"http://bills.test/invoices/{number}/void")
-    """,
-    "visit.py": """
-        import clinic
-
-        class Steps:
-            def __init__(self):
-                self.undos = []
-
-            def take(self, do, undo, *args):
-                self.undos.append((undo, do(*args)))
-
-        def make_visit(patient, doctor):
-            steps = Steps()
-            try:
-                steps.take(clinic.book_slot, clinic.free_slot, doctor)
-                steps.take(clinic.invoice, clinic.void_invoice, patient)
-            except Exception:
-                for undo, what in reversed(steps.undos):
-                    undo(what)
-                return "compensated"
-    """,
-    "requests.py": "def post(*_, **__): raise OSError('this is the real one')\n",
-}
-
-
-@pytest.mark.slow
-def test_functions_that_are_handed_on_get_stand_ins_so_that_no_system_has_to_answer_their_client(
-    repository: Repository,
-) -> None:
-    said = repository.add(STEPS).init()
-
-    assert "saga visit.make_visit (line 10): 4 callables" in said
-    assert "instead of requests" not in said
-    test = repository.text("test_saga_make_visit.py")
-    assert 'world.tool(book_slot, cls=3, undo="free_slot"' in test
-    assert 'cls=4, undo="void_invoice"' in test
-    runs_and_finds(repository, "compensated-is-clean")
-
-
-SERVICE = {
-    "shop/__init__.py": "",
-    "shop/clients/__init__.py": "from .billing import BillingClient\nfrom .stock import StockClient\n",
-    "shop/clients/base.py": """
-        import httpx
-
-        class BaseClient:
-            def __init__(self, base_url: str, api_key: str, timeout: float = 10.0):
-                headers = {"Authorization": f"Bearer {api_key}"}
-                self._http = httpx.Client(base_url=base_url, timeout=timeout, headers=headers)
-
-            def _request(self, method: str, path: str, **kwargs):
-                return self._http.request(method, path, **kwargs).raise_for_status().json()
-    """,
-    "shop/clients/billing.py": """
-        from .base import BaseClient
-
-        class BillingClient(BaseClient):
-            def make(self, customer_id: str, amount: int) -> dict:
-                return self._request("POST", "/v1/charges", json={"customer": customer_id, "amount": amount})
-    """,
-    "shop/clients/stock.py": """
-        from .base import BaseClient
-
-        class StockClient(BaseClient):
-            def make(self, sku: str, quantity: int) -> dict:
-                return self._request("POST", "/reservations", json={"sku": sku, "quantity": quantity})
-
-            def cancel(self, reservation_id: str) -> None:
-                self._request("DELETE", f"/reservations/{reservation_id}")
-    """,
-    "shop/checkout.py": """
-        from dataclasses import dataclass, field
-        from decimal import Decimal
-        from enum import Enum
-
-        import httpx
-
-        from shop.clients import BillingClient, StockClient
-
-        class Channel(Enum):
-            WEB = "web"
-
-        @dataclass
-        class Line:
-            sku: str
-            quantity: int
-
-        @dataclass
-        class Cart:
-            customer_id: str
-            lines: list[Line]
-            total: Decimal
-            channel: Channel
-            notes: list[str] = field(default_factory=list)
-
-        class CheckoutService:
-            def __init__(self, billing: BillingClient, stock: "StockClient | None") -> None:
-                self._billing = billing
-                self._stock = stock
-
-            def checkout(self, cart: Cart) -> str:
-                undo = []
-                try:
-                    for line in cart.lines:
-                        held = self._stock.make(line.sku, line.quantity)
-                        undo.append(lambda held=held: self._stock.cancel(held["id"]))
-                    charge = self._billing.make(cart.customer_id, int(cart.total * 100))
-                except httpx.HTTPError:
-                    for step in reversed(undo):
-                        step()
-                    raise
-                return charge["id"]
-    """,
-}
-
-
-@pytest.mark.slow
-def test_the_method_of_a_service_gets_the_service_with_its_clients_and_what_it_takes(
-    repository: Repository,
-) -> None:
-    said = repository.add(SERVICE).init()
-
-    assert "saga shop.checkout.CheckoutService.checkout (line 30): 3 requests" in said
-    test = repository.text("tests/test_saga_checkout.py")
-    assert 'BillingClient("https://billing.test", "api_key-1")' in test
-    assert 'lines=[Line(sku="sku-1", quantity=100)]' in test
-    assert "channel=Channel.WEB" in test
-    assert "notes" not in test  # has a default
-    assert 'hosts = ("https://stock.test",)' in test
-    runs_and_finds(repository, "no-silent-residue")
-
-
-ONBOARD = """
-    import os
-
-    import httpx
-
-    USERS = os.environ["USERS_URL"]
-    BILLING = os.environ["BILLING_URL"].rstrip("/")
-    RETRIES = int(os.environ["RETRIES"])
-
-    async def onboard(email: str, plan: str) -> dict:
-        async with httpx.AsyncClient(timeout=5) as client:
-            answer = await client.post(f"{USERS}/users", json={"email": email})
-            user = answer.raise_for_status().json()
-            try:
-                body = {"user": user["id"], "plan": plan}
-                answer = await client.post(f"{BILLING}/subscriptions", json=body)
-                return {"subscription": answer.raise_for_status().json()["id"]}
-            except httpx.HTTPError:
-                await client.delete(f"{USERS}/users/{user['id']}")
-                raise
-"""
-
-
-@pytest.mark.slow
-def test_what_the_environment_has_to_hold_is_set_before_the_saga_is_imported(repository: Repository) -> None:
-    repository.add({"app/__init__.py": "", "app/onboarding.py": ONBOARD}).init()
-
-    test = repository.text("tests/test_saga_onboard.py")
-    assert '"BILLING_URL": "https://billing.test",' in test
-    assert '"RETRIES": "1",' in test
-    runs_and_finds(repository, "no-silent-residue")
-
-
-def body(*lines: str) -> str:
-    """A module with a saga of two writes and an undo, each a line."""
-    tried = "\n".join(f"            {line}" for line in lines[1:-1])
-    head = "import httpx\nfrom urllib.parse import urljoin\n\nclass Booker:\n    def book(self, trip: str):\n"
-    return (
-        f"{head}        {lines[0]}\n        try:\n{tried}\n"
-        f"        except httpx.HTTPError:\n            {lines[-1]}\n            raise\n"
-    )
-
-
-JOINED = body(
-    'seat = httpx.post(urljoin("https://a.example/api/", "seats"), json={"trip": trip}).json()',
-    'pay = "https://b.example/charges"',
-    'httpx.post(pay, json={"seat": seat["id"]}).raise_for_status()',
-    'httpx.delete("https://a.example/api/seats/{}".format(seat["id"]))',
-)
-BUILT = body(
-    'client = httpx.Client(base_url="https://a.example/api")',
-    'request = client.build_request("POST", "/seats", json={"trip": trip})',
-    "seat = client.send(request).json()",
-    'httpx.request("POST", "https://b.example/charges", json=seat)',
-    'client.delete("/seats/%s" % seat["id"])',
-)
-SEVERAL = body(
-    'seats, cards = httpx.Client(base_url="https://a.example/api"), None',
-    'with httpx.Client(base_url="https://b.example") as cards:',
-    '    seat = seats.post("/seats", json={"trip": trip}).json()',
-    '    cards.post("/charges", json={"trip": trip}).raise_for_status()',
-    "seats.delete(f\"/seats/{seat['id']}\")",
-)
-
-
-@pytest.mark.parametrize("source", [JOINED, BUILT, SEVERAL], ids=["joined", "built", "several clients"])
-def test_urls_are_read_however_they_are_put_together(repository: Repository, source: str) -> None:
-    said = repository.add({"booking.py": source}).init("--dry-run")
-
-    assert "saga booking.Booker.book (line 5): 3 requests" in said
-    assert 'route="POST /charges"' in said
-    assert 'ref="seat_id", undoes="create_seat"' in " ".join(said.split())
-
-
-ROUTE = """
-    from typing import Annotated
-
-    import httpx
-    from fastapi import Depends, FastAPI
-    from pydantic import BaseModel, Field
-
-    app = FastAPI()
-    HOTEL, CARD = "https://hotel.example", "https://card.example"
-
-    class Stay(BaseModel):
-        guest: str
-        nights: int = Field(gt=0)
-        room: str = "double"
-
-    def client(): ...
-
-    @app.post("/stays")
-    async def create_stay(stay: Stay, http: Annotated[httpx.AsyncClient, Depends(client)]) -> dict:
-        booking = (await http.post(f"{HOTEL}/bookings", json=stay.model_dump())).json()
-        held = await http.post(f"{CARD}/holds", json={"guest": stay.guest})
-        if held.status_code != 201:
-            await http.post(f"{HOTEL}/bookings/{booking['id']}/cancel")
-        return booking
-"""
-
-
-def test_a_route_of_a_web_framework_is_called_as_a_function(repository: Repository) -> None:
-    said = repository.add({"api/__init__.py": "", "api/main.py": ROUTE}).init("--dry-run")
-
-    assert "async saga api.main.create_stay (line 18): 3 requests" in said
-    assert 'create_stay(Stay(guest="guest-1", nights=100), httpx.AsyncClient(timeout=5))' in said
-    assert "def create_booking(self, **more: Any)" in said  # what stay.model_dump() holds is not read
-
-
-UNREAD = """
-    import os
-    import httpx
-
-    PAY = os.environ["PAY"]
-
-    def pay(customer: str) -> None:
-        httpx.post(f"{PAY}/charges", json={"customer": customer})
-        httpx.post(f"{PAY}/receipts", json={"customer": customer})
-"""
+def test_unusable_file_is_reported(repository: Repository, name: str, content: bytes, reason: str) -> None:
+    said = repository.add({"money.py": REFUND, name: content}).init()
+
+    assert f"{name!r} {reason}: skipped" in said
+    assert "money.refund" in said
 
 
 @pytest.mark.parametrize(
-    ("source", "why"),
+    "source",
     [
-        (UNREAD, "shop.pay (line 6) may be a saga, but where its requests go cannot be read"),
-        (REFUND.replace("ticket: str", "ticket: Ticket"), "shop.refund looks like a saga, but what it takes"),
+        "def a(): b()\ndef b(): a()",
+        "A = B\nB = A\ndef f(http): http.post(A)",
+        "def f(): return " + "x + " * 1500 + "x",
+        "".join(f"def f{n}(): f{n + 1}()\n" for n in range(1500)),
+        "A0 = '/'\n" + "".join(f"A{n + 1} = A{n} + A{n}\n" for n in range(60)) + "def f(h): h.post(A60)",
+        "from .... import x\npattern = '\\d'",
     ],
+    ids=["recursion", "circular constants", "long expression", "long call chain", "doubling", "warning"],
 )
-def test_what_may_be_a_saga_and_is_not_taken_is_told_with_the_reason(
-    repository: Repository, source: str, why: str
-) -> None:
-    said = repository.add({"shop.py": source}).init("--dry-run")
-
-    assert why in said
-    assert "no other function that looks like a saga" in said
+def test_unusual_code_does_not_stop_the_search(repository: Repository, source: str) -> None:
+    assert "money.refund" in repository.add({"money.py": REFUND, "odd.py": source}).init()
 
 
-def test_a_saga_that_sends_by_another_client_is_told_so(repository: Repository) -> None:
-    by_requests = REFUND.replace("import httpx", "import requests").replace(
-        "httpx.Client", "requests.Session"
-    )
+def test_text_from_the_project_stays_text(repository: Repository) -> None:
+    path = '/a"\'\\\n\r\0\ud800\u2028"""/{x}'
+    source = f"""
+        import httpx
+        def explore():
+            httpx.post({"https://user:hunter2@1.shop.test" + path + "?token=hunter2"!r})
+            httpx.post("https://1.shop.test/b")
+    """
+    repository.add({"shop.py": source}).init()
 
-    said = repository.add({"refund.py": by_requests}).init("--dry-run")
+    test = repository.text(EXAMPLE)
+    statements = [getattr(node, "name", "") for node in ast.parse(test).body]
+    assert statements[-1] == "test_refund"
+    skeleton = ast.parse(uncommented(test))
+    assert f"POST {path}" in {node.value for node in ast.walk(skeleton) if isinstance(node, ast.Constant)}
+    assert "import explore as explore_2" in test
+    assert "hunter2" not in test
 
-    assert "it sends by requests, and systems answer only to httpx" in said
-    assert "send by httpx instead of requests, or put world.tool(...)" in said
-    assert "instead of" not in repository.add({"refund.py": REFUND}).init("--dry-run")
 
-
-def test_a_second_call_changes_nothing(repository: Repository) -> None:
-    repository.add({"refund.py": REFUND}).init()
+def test_second_call_changes_nothing(repository: Repository) -> None:
+    repository.add(SHOP).init()
     before = repository.all()
 
     said = repository.init()
 
     assert "wrote" not in said
-    assert "kept     test_saga_refund.py (--force replaces it)" in said
+    assert f"kept     tests/{EXAMPLE} (--force replaces it)" in said
     assert repository.all() == before
 
 
-def test_what_is_there_is_kept_unless_forced(repository: Repository) -> None:
+def test_force_replaces_the_test_but_not_the_settings(repository: Repository) -> None:
     toml = '# mine\n[project]\nname = "x"\n\n[tool.sagaproof]\nfaults = 1 # mine\n'
-    repository.add({"refund.py": REFUND, "test_saga_refund.py": "# mine\n", "pyproject.toml": toml})
-
-    said = repository.init()
-    assert 'add to [tool.sagaproof]: hosts.billing = "https://billing.acme.example/api"' in said
-    assert repository.text("test_saga_refund.py") == "# mine\n"
+    repository.add({"refund.py": REFUND, EXAMPLE: "# mine\n", "pyproject.toml": toml}).init()
+    assert repository.text(EXAMPLE) == "# mine\n"
 
     repository.init("--force")
-    assert "def test_refund(world)" in repository.text("test_saga_refund.py")
+
+    assert "def test_refund(world)" in repository.text(EXAMPLE)
     assert repository.text("pyproject.toml") == toml
 
 
-def test_settings_of_others_and_comments_stay(repository: Repository) -> None:
+def test_existing_settings_and_comments_stay(repository: Repository) -> None:
     toml = "[tool.pytest.ini_options] # ours\naddopts = []\n\n[tool.ruff]\nline-length = 99\n"
     repository.add({"src/refund.py": REFUND, "pyproject.toml": toml}).init()
 
@@ -851,9 +413,28 @@ def test_settings_of_others_and_comments_stay(repository: Repository) -> None:
     assert tomllib.loads(text)["tool"]["pytest"]["ini_options"] == {"addopts": [], "pythonpath": ["src"]}
 
 
-def test_a_dry_run_shows_all_and_writes_nothing(repository: Repository) -> None:
-    repository.add({"refund.py": REFUND})
-    before = repository.all()
+@pytest.mark.parametrize(
+    ("name", "before", "after"),
+    [
+        ("pytest.ini", b"", b"[pytest]\npythonpath = src\n"),
+        ("pytest.ini", b"[pytest]\r\n", b"[pytest]\r\npythonpath = src\r\n"),
+        ("pytest.ini", b"[pytest]\npythonpath = lib\n", b"[pytest]\npythonpath = lib\n"),
+        ("tox.ini", b"[pytest]\n  addopts = -q\n", b"[pytest]\n  pythonpath = src\n  addopts = -q\n"),
+        ("setup.cfg", b"[tool:pytest]", b"[tool:pytest]\npythonpath = src"),
+        ("pytest.toml", b"[pytest]\n", b'[pytest]\npythonpath = ["src"]\n'),
+    ],
+)
+def test_pythonpath_goes_into_the_file_that_pytest_reads(
+    repository: Repository, name: str, before: bytes, after: bytes
+) -> None:
+    repository.add({"src/refund.py": REFUND, name: before}).init()
+
+    assert repository.all()[name] == after
+    assert "pythonpath" not in repository.text("pyproject.toml")
+
+
+def test_dry_run_prints_the_files_and_writes_nothing(repository: Repository) -> None:
+    before = repository.add({"refund.py": REFUND}).all()
 
     said = repository.init("--dry-run")
 
@@ -862,36 +443,21 @@ def test_a_dry_run_shows_all_and_writes_nothing(repository: Repository) -> None:
     assert "[tool.sagaproof]" in said
 
 
-def test_a_saga_that_takes_what_cannot_be_made_up_gives_way(repository: Repository) -> None:
-    odd = REFUND.replace("customer: str", "customer: Customer")
-    repository.add({"refund.py": odd})
-
-    assert "an example is written" in repository.init()
-
-
-def test_a_module_that_is_no_python_is_named_and_passed_over(repository: Repository) -> None:
-    repository.add({"refund.py": REFUND, "old.py": "print 'hello'\n"})
-
-    said = repository.init()
-
-    assert "old.py cannot be read as Python" in said
-    assert "saga refund.refund" in said
-
-
 @pytest.mark.parametrize(
     ("files", "says"),
     [
         ({"pyproject.toml": "[tool\n"}, "pyproject.toml cannot be read: "),
+        ({"pyproject.toml": b"# caf\xe9\n"}, "pyproject.toml cannot be read: "),
         ({"pyproject.toml": "tool = { x = 1 }\n"}, "nothing can be added to "),
         (
             {"pyproject.toml": "[project]\n", "src/a.py": REFUND, "pytest.ini": "[pytest\n"},
             "pytest.ini cannot be",
         ),
     ],
-    ids=["broken toml", "a table that takes no more", "broken ini"],
+    ids=["broken toml", "not utf-8", "a table that takes no more", "broken ini"],
 )
 def test_settings_that_cannot_be_read_are_an_error_and_nothing_is_written(
-    repository: Repository, files: dict[str, str], says: str
+    repository: Repository, files: dict[str, str | bytes], says: str
 ) -> None:
     before = repository.add(files).all()
 

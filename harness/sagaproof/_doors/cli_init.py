@@ -1,13 +1,18 @@
-"""`sagaproof init`: settings and one running test for what a repository holds."""
+"""The `sagaproof init` command."""
 
 from __future__ import annotations
 
+import shlex
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Annotated, Final
+from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 
 from sagaproof._doors.cli_exit import Finished
+
+if TYPE_CHECKING:
+    from sagaproof._scaffold.project import Scaffold
 
 __all__ = ["INIT_EPILOG", "init_command"]
 
@@ -29,7 +34,7 @@ def init_command(
         bool, typer.Option("--dry-run", help="Print what would be written; write nothing.")
     ] = False,
 ) -> None:
-    """Write settings and one running test, for the function of a repository that looks most like a saga."""
+    """Write settings, an example test, and skeletons for the functions that look like sagas."""
     from sagaproof.errors import SagaproofError  # noqa: PLC0415  # loaded when it is asked for
 
     try:
@@ -40,38 +45,39 @@ def init_command(
 
 
 def _init(folder: Path, saga: str, *, force: bool, dry_run: bool) -> None:
-    from sagaproof._doors.init.outline import outline_of  # noqa: PLC0415
-    from sagaproof._doors.registry import systems  # noqa: PLC0415
     from sagaproof._report.whole import write_whole  # noqa: PLC0415
+    from sagaproof._scaffold.project import scaffold_project  # noqa: PLC0415
     from sagaproof.errors import UsageError  # noqa: PLC0415
 
     if not folder.is_dir():
         raise UsageError(f"there is no folder {folder}", advice="Make it, or name another one.")
     root = folder.resolve()
-    outline = outline_of(root, systems(), force=force, only=saga)
+    scaffold = scaffold_project(root, saga=saga, force=force)
     if not dry_run:
-        write_whole(outline.files, "Make its folder writable, or name another one: sagaproof init DIR.")
-    for line in outline.seen:
+        write_whole(scaffold.files, "Make its folder writable, or name another one: sagaproof init DIR.")
+    for line in scaffold.found:
         typer.echo(f"found    {line}")
-    for path in outline.files:
+    for path in scaffold.files:
         typer.echo(f"{'would be' if dry_run else 'wrote   '} {path.relative_to(root).as_posix()}")
-    for line in outline.kept:
+    for line in scaffold.kept:
         typer.echo(f"kept     {line}")
     if dry_run:
-        for path, text in outline.files.items():
+        for path, text in scaffold.files.items():
             typer.echo(f"\n--- {path.relative_to(root).as_posix()}\n{text}", nl=False)
-    typer.echo(_next(folder, outline.test, outline.todo, is_example=outline.is_example))
+    typer.echo("\nnext")
+    for line in _next_steps(folder, scaffold, has_example=not saga):
+        typer.echo(f"  {line}")
 
 
-def _next(folder: Path, test: str, todo: list[str], *, is_example: bool) -> str:
-    """What to do now, as commands."""
-    file = test.partition("::")[0]
-    steps = [(f"pytest {file}", "every fault, alone and in pairs: expect findings")]
-    if not is_example:
-        steps.insert(0, (f"pytest {file} --saga-plan=", "one run without a fault: it should end well"))
-    steps.append(("sagaproof explain SLUG", "what the check of a finding means"))
-    width = max(len(command) for command, _ in steps)
-    read = [] if is_example else [f"read {file}: arguments, effect classes and stand-ins are guesses"]
-    commands = [f"{command:{width}}  {says}" for command, says in steps]
-    here = [] if folder.resolve() == Path.cwd() else [f"cd {folder}"]
-    return "\n  ".join(["", *todo, *read, *here, *commands]).replace("\n", "\nnext\n", 1)
+def _next_steps(folder: Path, scaffold: Scaffold, *, has_example: bool) -> Iterator[str]:
+    file = scaffold.test_file.relative_to(folder.resolve()).as_posix()
+    if folder.resolve() != Path.cwd():
+        yield f"cd {shlex.quote(typer.format_filename(folder))}"
+    if has_example:
+        yield f"Run the example, which fails with findings: pytest {file}"
+        yield "Read about a finding: sagaproof explain SLUG"
+    if scaffold.has_skeletons:
+        yield f"Test your own code: complete a commented skeleton in {file}"
+    if scaffold.has_tests:
+        yield "List tests that make several external writes: pytest --saga-scan"
+        yield "Explore one: sagaproof init --from-test NODEID"

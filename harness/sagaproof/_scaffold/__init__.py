@@ -1,0 +1,1 @@
+"""Generate tests and settings for a user's project."""
