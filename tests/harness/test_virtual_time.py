@@ -23,6 +23,7 @@ from sagaproof._world.clock import START, Clock
 from sagaproof.errors import UsageError
 
 MONTH_S = 30 * 86400
+ORIGINAL = dict(vars(time))
 
 EARLY = """
 import time
@@ -209,7 +210,7 @@ def test_early_imports_are_put_back_exactly(load: Callable[[str, str], ModuleTyp
     assert early.Limiter.pause is before["sleep"]
     assert early.Limiter.__init__.__defaults__ == (before["sleep"],)
     assert early.by_default.__defaults__ == (before["sleep"],)
-    assert early.by_default.__kwdefaults__ == {"clock": before["time"]}
+    assert early.by_default.__kwdefaults__ == {"clock": ORIGINAL["time"]}
 
 
 def test_all_is_put_back_when_a_run_raises() -> None:
@@ -243,8 +244,8 @@ def test_a_module_loaded_during_a_run_is_in_virtual_time_and_put_back_too(
 def test_a_module_that_got_the_real_sleep_in_between_is_bound_at_the_next_run(
     virtual: VirtualTime, load: Callable[[str, str], ModuleType]
 ) -> None:
-    module = load("user_module_in_between", "from sagaproof._run.real_time import sleep")
-    assert module.sleep is real_time.sleep
+    module = load("user_module_in_between", "")
+    vars(module)["sleep"] = ORIGINAL["sleep"]
     clock = Clock()
     virtual.begin(clock, Slept())
     module.sleep(3)
@@ -254,8 +255,8 @@ def test_a_module_that_got_the_real_sleep_in_between_is_bound_at_the_next_run(
 def test_other_modules_and_sagaproof_keep_the_real_functions(virtual: VirtualTime) -> None:
     virtual.begin(Clock(), Slept())
     assert real_time.monotonic is not time.monotonic
-    assert vars(threading)["_time"] is real_time.monotonic
-    assert vars(queue)["time"] is real_time.monotonic
+    assert vars(threading)["_time"] is ORIGINAL["monotonic"]
+    assert vars(queue)["time"] is ORIGINAL["monotonic"]
 
 
 def test_a_module_that_loads_itself_lazily_is_not_woken(tmp_path: Path) -> None:
@@ -310,4 +311,4 @@ def test_polling_for_a_process_uses_up_no_virtual_time(clock: Clock) -> None:
 def test_a_second_virtual_time_is_refused() -> None:
     with pytest.raises(UsageError, match="already in place"), VirtualTime():
         pass
-    assert time.sleep is not real_time.sleep
+    assert time.sleep is not ORIGINAL["sleep"]

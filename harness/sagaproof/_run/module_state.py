@@ -10,10 +10,9 @@ import sys
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from operator import is_
-from types import ModuleType
 from typing import Any
 
-from sagaproof._run.rebind import held_by
+from sagaproof._run.rebind import held_by, is_module
 from sagaproof._taps.site import is_foreign
 
 __all__ = ["ModuleState"]
@@ -52,7 +51,7 @@ def _globals() -> Iterator[tuple[dict[str, Any], str, Any]]:
     """Those that are data: functions are bound anew by virtual time, and have to stay so."""
     modules: list[object] = [*sys.modules.values()]  # anything may be put there
     for module in modules:
-        held = held_by(module) if isinstance(module, ModuleType) else {}
+        held = held_by(module) if is_module(module) else {}
         file = held.get("__file__")
         if isinstance(file, str) and not is_foreign(file):
             yield from (

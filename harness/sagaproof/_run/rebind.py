@@ -5,11 +5,11 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Mapping
 from types import FunctionType, ModuleType
-from typing import Any, Final
+from typing import Any, Final, TypeGuard
 
 from sagaproof._taps.site import is_foreign
 
-__all__ = ["Rebinding", "held_by"]
+__all__ = ["Rebinding", "held_by", "is_module"]
 
 Function = Callable[..., Any]
 
@@ -61,7 +61,7 @@ class Rebinding:
         self._loaded = len(sys.modules)
 
     def _meet(self, name: str, module: object, *, first: bool) -> None:
-        if not isinstance(module, ModuleType):  # anything may be put there
+        if not is_module(module):
             return
         held = held_by(module)
         searched = _is_searched(name, held.get("__file__"))
@@ -83,6 +83,11 @@ class Rebinding:
         self._waiters.clear()
 
 
+def is_module(value: object) -> TypeGuard[ModuleType]:
+    """Whether an entry of `sys.modules` is a module. `isinstance` would also accept cffi's `lib` objects."""
+    return issubclass(type(value), ModuleType)
+
+
 def held_by(module: ModuleType) -> dict[str, Any]:
     """The names of a module. Not `vars(module)`, which would wake up one that is to be loaded lazily."""
     held: dict[str, Any] = ModuleType.__getattribute__(module, "__dict__")
@@ -99,9 +104,9 @@ def _swap(name: str, held: dict[str, Any], to: Mapping[int, Function]) -> None:
     for key, value in list(held.items()):
         if id(value) in to:
             held[key] = to[id(value)]
-        elif isinstance(value, FunctionType):
+        elif type(value) is FunctionType:
             _swap_defaults(value, to)
-        elif isinstance(value, type) and value.__module__ == name:
+        elif issubclass(type(value), type) and value.__module__ == name:
             _swap_in_class(value, to)
 
 

@@ -3,33 +3,22 @@
 from __future__ import annotations
 
 import asyncio
-import math
 from collections.abc import Callable
 from concurrent import futures
 from concurrent.futures.thread import ThreadPoolExecutor
-from typing import Any, Final, TypeVar, TypeVarTuple
+from typing import Any, TypeVar, TypeVarTuple
 
-from sagaproof._run import real_time
+from sagaproof._run.active_run import MONOTONIC_START, SECONDS_MAX, OnSleep
 from sagaproof._run.idle import busy_threads
-from sagaproof._run.patient_selector import Events, PatientSelector, Poll
-from sagaproof._run.virtual_time import MONOTONIC_START, SECONDS_MAX, OnSleep
-from sagaproof._run.where import sites_of_loop, stacks
+from sagaproof._run.loop_waiter import GRACE_S, Events, LoopWaiter, too_long
+from sagaproof._run.where import sites_of_loop
 from sagaproof._taps.stopped import ProcessDied, SagaStopped
 from sagaproof._world.clock import Clock
 
-__all__ = ["GRACE_S", "VirtualLoop"]
+__all__ = ["VirtualLoop"]
 
 T = TypeVar("T")
 Ts = TypeVarTuple("Ts")
-
-GRACE_S: Final = 0.25
-"""How long, really, a jump waits for sockets, and for threads at work that no executor of ours knows of."""
-
-_SLICE_S: Final = 0.05
-"""The longest single real wait: a thread other than the main one is not interrupted while it is blocked."""
-
-_HANDOVER_S: Final = 0.001
-"""What a thread that looks idle gets to take up work which it may just have been given."""
 
 
 class VirtualLoop(asyncio.SelectorEventLoop):
@@ -53,14 +42,10 @@ class VirtualLoop(asyncio.SelectorEventLoop):
         self.main: asyncio.Future[Any] | None = None
         self.stopped: SagaStopped | None = None
         self._clock = clock
-        self._on_sleep = on_sleep
-        self._grace_s = grace_s
         self._pool: ThreadPoolExecutor | None = None
         self._at_work: set[futures.Future[Any]] = set()
-        self._threads_before = busy_threads()
-        self._files = PatientSelector(self._wait)
-        super().__init__(self._files)
-        self._own_files = len(self._files.get_map())
+        super().__init__()
+        _Waiter(self, clock, on_sleep, self._at_work, grace_s)
         self.set_exception_handler(_note_stop)
 
     def time(self) -> float:
@@ -113,38 +98,44 @@ class VirtualLoop(asyncio.SelectorEventLoop):
             self._pool.shutdown(wait=False, cancel_futures=True)
         super().close()
 
-    # Waiting --------------------------------------------------------------------------------------------
 
-    def _wait(self, timeout: float | None, poll: Poll) -> Events:
-        begun = real_time.monotonic()
-        left = self._patience(timeout)
-        while left > 0:
-            events = poll(min(left, _SLICE_S))
-            if events:
-                return events
-            left = self._patience(timeout) - (real_time.monotonic() - begun)
-        if timeout is None:
-            raise SagaStopped(f"waits for something that never comes, at {self.waiting_at()}")
-        self._jump(timeout)
-        return []
+class _Waiter(LoopWaiter):
+    """The waiter of a `VirtualLoop`, which is always in virtual time."""
 
-    def _patience(self, timeout: float | None) -> float:
-        """How long to wait for real, since somebody else may still have something for us."""
-        if self._at_work:
-            return math.inf
-        others = stacks().keys() - self._threads_before
-        if len(self._files.get_map()) > self._own_files or busy_threads(self._threads_before):
-            return math.inf if timeout is None else min(timeout, self._grace_s)
-        return _HANDOVER_S if others else 0.0
+    def __init__(
+        self,
+        loop: VirtualLoop,
+        clock: Clock,
+        on_sleep: OnSleep,
+        at_work: set[futures.Future[Any]],
+        grace_s: float,
+    ) -> None:
+        super().__init__(loop, grace_s)
+        self._own_clock = clock
+        self._on_sleep = on_sleep
+        self._at_work = at_work
+        self._threads_before = busy_threads()
 
-    def _jump(self, timeout: float) -> None:
-        self._clock.advance(timeout)
-        self._on_sleep(timeout)
-        if self._clock.elapsed > self.seconds_max:
-            raise SagaStopped(
-                f"took more than {self.seconds_max / 86400:g} days of virtual time, "
-                f"a backoff without an end? It waits at {self.waiting_at()}"
-            )
+    def _clock(self) -> Clock:
+        return self._own_clock
+
+    def _unrelated_threads(self) -> frozenset[int]:
+        return self._threads_before
+
+    def _awaits_executor(self) -> bool:
+        return bool(self._at_work)
+
+    def _advance(self, clock: Clock, seconds: float) -> float:
+        clock.advance(seconds)
+        return seconds
+
+    def _after_jump(self, seconds: float) -> None:
+        self._on_sleep(seconds)
+        if self._own_clock.elapsed > self._loop.seconds_max:
+            raise too_long(self._loop.seconds_max, self._loop.waiting_at())
+
+    def _without_timer(self) -> Events:
+        raise SagaStopped(f"waits for something that never comes, at {self._loop.waiting_at()}")
 
 
 def _note_stop(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:

@@ -1,7 +1,7 @@
-"""Virtual time for the functions of the module `time`, while a run is active and for its threads alone.
+"""Virtual time for the threads of a run: sleeps, clocks, event loops and thread pools.
 
-Not here: `datetime.now`, which is C and reads the clock of the system, and waits that are no `time.sleep`
-(`Event.wait(timeout)`, sockets, subprocesses), which stay real; the watchdog reports those.
+Waits other than `time.sleep` and those of an event loop (`Event.wait(timeout)`, sockets, subprocesses) stay
+real; the watchdog reports them.
 """
 
 from __future__ import annotations
@@ -10,29 +10,23 @@ import math
 import operator
 import threading
 import time
-from collections.abc import Callable
+from contextlib import ExitStack
 from threading import get_ident
 from types import ModuleType
-from typing import Any, Final, Self, SupportsIndex
+from typing import Final, Self, SupportsIndex
 
 from sagaproof._run import real_time
+from sagaproof._run.active_run import MONOTONIC_START, SECONDS_MAX, ActiveRun, OnSleep, run_of_thread
+from sagaproof._run.pool_work import pending_jobs, pools_follow_runs
 from sagaproof._run.rebind import Rebinding
-from sagaproof._run.where import stacks
+from sagaproof._run.user_loops import loops_follow_runs, switch_loops
+from sagaproof._run.wall_clock import wall_clock
 from sagaproof._taps.site import caller_site
 from sagaproof._taps.stopped import SagaStopped
 from sagaproof._world.clock import START, Clock
 from sagaproof.errors import UsageError
 
 __all__ = ["MONOTONIC_START", "SECONDS_MAX", "OnSleep", "VirtualTime"]
-
-OnSleep = Callable[[float], None]
-"""Is told the seconds by which time has just moved on, in the thread that slept."""
-
-SECONDS_MAX: Final = 31 * 86400.0
-"""How much virtual time a run may take: a wait of 30 days, and whatever else takes time in the same run."""
-
-MONOTONIC_START: Final = 1024.0
-"""What `time.monotonic` and the event loop say at the start of a run; not 0, which is false."""
 
 _GIVEN_WAY_S: Final = 0.001
 _TOO_LONG_S: Final = 9_223_372_036
@@ -50,8 +44,9 @@ class VirtualTime:
     _installed: VirtualTime | None = None
 
     def __init__(self, *, seconds_max: float = SECONDS_MAX) -> None:
-        self._functions = _Functions(seconds_max)
-        self._before: dict[str, Any] = {}
+        self._seconds_max = seconds_max
+        self._setup: tuple[Clock, set[int]] | None = None
+        self._patches = ExitStack()
         self._rebinding: Rebinding | None = None
 
     def __enter__(self) -> Self:
@@ -60,58 +55,85 @@ class VirtualTime:
                 "virtual time is already in place",
                 advice="One exploration at a time: do not explore from inside of a test that explores.",
             )
+        with ExitStack() as patches:
+            patches.enter_context(wall_clock(self._wall_ns))
+            patches.enter_context(loops_follow_runs())
+            patches.enter_context(pools_follow_runs())
+            self._replace_functions(patches)
+            self._patches = patches.pop_all()
         VirtualTime._installed = self
-        stand_ins = {name: getattr(self._functions, name) for name in real_time.NAMES}
-        self._before = {name: getattr(time, name) for name in stand_ins}
-        real = ModuleType("time", time.__doc__)
-        vars(real).update(vars(time))
-        pairs = {self._before[name]: stand_in for name, stand_in in stand_ins.items()}
-        self._rebinding = Rebinding(pairs, real)
-        for name, stand_in in stand_ins.items():
-            setattr(time, name, stand_in)
-        self._rebinding.scan()
         return self
 
     def __exit__(self, *_: object) -> None:
         self.pause()
-        for name, function in self._before.items():
-            setattr(time, name, function)
-        if self._rebinding is not None:
-            self._rebinding.restore()
         VirtualTime._installed = None
+        self._patches.close()
+
+    def _replace_functions(self, patches: ExitStack) -> None:
+        before = {name: getattr(time, name) for name in real_time.NAMES}
+        stand_ins = {name: getattr(_FUNCTIONS, name) for name in real_time.NAMES}
+        real = ModuleType("time", time.__doc__)
+        vars(real).update(vars(time))
+        self._rebinding = Rebinding({before[name]: stand_ins[name] for name in before}, real)
+        patches.callback(self._rebinding.restore)
+        patches.callback(vars(time).update, before)
+        vars(time).update(stand_ins)
+        self._rebinding.scan()
 
     def look(self) -> None:
         """Bind the names in modules that were imported since the last look."""
         if self._rebinding is not None:
             self._rebinding.scan()
 
+    def prepare(self, clock: Clock) -> None:
+        """Start a set-up phase, which lasts until `begin` or `pause`. A run in progress ends.
+
+        Wall-clock reads in the calling thread give the time of `clock` without setting `clock.asked`.
+        Sleeps, monotonic clocks and event loops stay real.
+        """
+        self.pause()
+        self._setup = (clock, {get_ident()})
+
     def begin(self, clock: Clock, on_sleep: OnSleep) -> None:
-        """Start a run in the calling thread: from now on its time is that of `clock`."""
+        """Start a run in the calling thread, which may be any thread and may be running an event loop."""
         self.look()
-        functions = self._functions
-        functions.foreign = stacks().keys() - {get_ident()}
-        functions.threads = threading.active_count()
-        functions.on_sleep = on_sleep
-        functions.clock = clock
+        self._setup = None
+        ActiveRun.current = ActiveRun(clock, on_sleep, self._seconds_max)
+        switch_loops()
+
+    def adopt(self) -> None:
+        """Add the calling thread to the current run or set-up phase, until that ends."""
+        run, setup = ActiveRun.current, self._setup
+        if run is not None:
+            run.adopt()
+            switch_loops()
+        elif setup is not None:
+            setup[1].add(get_ident())
 
     def pause(self) -> None:
-        """End the run: real time for all, until the next `begin`."""
-        self._functions.clock = None
+        """End the run or set-up phase: all threads have real time again."""
+        self._setup = ActiveRun.current = None
+        switch_loops()
+
+    def _wall_ns(self) -> int | None:
+        """The virtual wall clock of the calling thread, if it has one."""
+        run, setup = run_of_thread(), self._setup
+        if run is not None:
+            clock = run.clock
+            clock.asked = True
+        elif setup is not None and get_ident() in setup[1]:
+            clock = setup[0]
+        else:
+            return None
+        return int(START) * _NS + round((clock.elapsed + clock.skew) * _NS)
 
 
 class _Functions:
     """The stand-ins, as bound methods: unlike functions they stay what they are in the body of a class."""
 
-    def __init__(self, seconds_max: float) -> None:
-        self.clock: Clock | None = None
-        self.on_sleep: OnSleep = lambda _: None
-        self.foreign: set[int] = set()
-        self.threads = 0
-        self._seconds_max = seconds_max
-
     def _of_run(self) -> Clock | None:
-        clock = self.clock
-        return None if clock is None or get_ident() in self.foreign else clock
+        run = run_of_thread()
+        return None if run is None else run.clock
 
     def _timed(self) -> Clock | None:
         """The same, for who may have a deadline. `perf_counter` is no sign of one: httpx reads it always."""
@@ -122,34 +144,22 @@ class _Functions:
 
     def sleep(self, seconds: SupportsIndex | float, /) -> None:
         """Move virtual time on by `seconds`. Raises `SagaStopped` past the budget of the run."""
-        clock = self._of_run()
-        if clock is None:
-            real_time.sleep(seconds)
-            return
         length = _length(seconds)
-        if threading.active_count() > self.threads:
+        run = run_of_thread()
+        if run is None:
+            real_time.sleep(length)
+            return
+        clock = run.clock
+        if threading.active_count() > run.thread_count or run.has_adopted or pending_jobs(run):
             # Somebody may be waiting for another thread of the run: let it have its turn.
             real_time.sleep(min(length, _GIVEN_WAY_S))
         clock.advance(length)
-        self.on_sleep(length)
-        if clock.elapsed > self._seconds_max:
+        run.on_sleep(length)
+        if clock.elapsed > run.seconds_max:
             raise SagaStopped(
-                f"took more than {self._seconds_max / 86400:g} days of virtual time, "
+                f"took more than {run.seconds_max / 86400:g} days of virtual time, "
                 f"a backoff without an end? It last slept {length:g} s at {caller_site()}"
             )
-
-    def time(self) -> float:
-        """Seconds since the epoch."""
-        clock = self._of_run()
-        return clock.wall() if clock is not None else real_time.time()
-
-    def time_ns(self) -> int:
-        """Nanoseconds since the epoch."""
-        clock = self._of_run()
-        if clock is None:
-            return real_time.time_ns()
-        clock.asked = True
-        return int(START) * _NS + round((clock.elapsed + clock.skew) * _NS)
 
     def monotonic(self) -> float:
         """Seconds of a clock that never goes back."""
@@ -170,6 +180,9 @@ class _Functions:
         """Nanoseconds of the same clock."""
         clock = self._of_run()
         return _ns(clock) if clock is not None else real_time.perf_counter_ns()
+
+
+_FUNCTIONS: Final = _Functions()
 
 
 def _ns(clock: Clock) -> int:

@@ -1,0 +1,160 @@
+"""How an idle event loop waits in virtual time: it jumps to its next timer once nothing else can happen."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import selectors
+import sys
+import threading
+from abc import ABC, abstractmethod
+from threading import get_ident
+from typing import Any, Final
+
+from sagaproof._run import real_time
+from sagaproof._run.active_run import ActiveRun
+from sagaproof._run.idle import is_blocked, is_idle
+from sagaproof._run.pool_work import jobs_about_to_start
+from sagaproof._run.where import stacks
+from sagaproof._taps.stopped import SagaStopped
+from sagaproof._world.clock import Clock
+
+__all__ = ["GRACE_S", "Events", "LoopWaiter", "too_long"]
+
+Events = list[tuple[selectors.SelectorKey, int]]
+
+GRACE_S: Final = 0.25
+"""The real time for which open sockets and busy threads delay a jump."""
+
+_SLICE_S: Final = 0.05
+"""The longest single real wait: a thread other than the main one is not interrupted while it is blocked."""
+
+_HANDOVER_S: Final = 0.001
+"""The real time that a thread which looks idle gets to pick up work it may just have been given."""
+
+_waiting: Final[dict[int, tuple[LoopWaiter, Clock, float]]] = {}
+"""The loops that are waiting now, by thread, each with its clock and the elapsed time of its next timer."""
+
+_jumping: Final = threading.Lock()
+
+
+class LoopWaiter(ABC):
+    """Takes over the blocking `select` calls of one selector event loop.
+
+    Time does not jump while the loop awaits executor work, or while a loop in another thread has an earlier
+    timer. Open sockets, busy threads and aiosqlite queries delay each jump by up to `grace_s` real seconds.
+    """
+
+    def __init__(self, loop: Any, grace_s: float = GRACE_S) -> None:
+        self._loop = loop
+        self._grace_s = grace_s
+        self._queries: set[asyncio.Future[Any]] = set()
+        self._poll = loop._selector.select  # noqa: SLF001
+        self._new_future = loop.create_future
+        loop._selector.select = self._select  # noqa: SLF001
+        loop.create_future = self._create_future
+
+    @abstractmethod
+    def _clock(self) -> Clock | None:
+        """The clock that the loop follows now; None while it is in real time."""
+
+    @abstractmethod
+    def _unrelated_threads(self) -> frozenset[int]:
+        """The threads that never delay a jump."""
+
+    @abstractmethod
+    def _awaits_executor(self) -> bool:
+        """Whether work from `run_in_executor` is pending."""
+
+    @abstractmethod
+    def _advance(self, clock: Clock, seconds: float) -> float:
+        """Advance the clock to the next timer, and return by how much."""
+
+    @abstractmethod
+    def _after_jump(self, seconds: float) -> None:
+        """Report a jump. Raises `SagaStopped` if the run has used up its virtual time."""
+
+    @abstractmethod
+    def _without_timer(self) -> Events:
+        """Handle a wait that no timer, socket or thread of the run can end."""
+
+    def _create_future(self) -> asyncio.Future[Any]:
+        future: asyncio.Future[Any] = self._new_future()
+        # aiosqlite creates one future for each call that it passes to the thread of a connection.
+        if sys._getframe(1).f_globals.get("__name__") == "aiosqlite.core":  # noqa: SLF001
+            self._queries.add(future)
+            future.add_done_callback(self._queries.discard)
+        return future
+
+    def _select(self, timeout: float | None = None) -> Events:
+        clock = self._clock()
+        if clock is None or (timeout is not None and timeout <= 0):
+            return list(self._poll(timeout))
+        _waiting[get_ident()] = (self, clock, math.inf if timeout is None else clock.elapsed + timeout)
+        try:
+            return self._wait(clock, timeout)
+        finally:
+            _waiting.pop(get_ident(), None)
+
+    def _wait(self, clock: Clock, timeout: float | None) -> Events:
+        begun, elapsed = real_time.monotonic(), clock.elapsed
+        events: Events = self._poll(0)
+        step = _HANDOVER_S
+        while not events and self._clock() is clock and clock.elapsed == elapsed:
+            left = self._patience(clock, timeout) - (real_time.monotonic() - begun)
+            if self._has_callbacks():
+                break
+            if left <= 0:
+                return self._without_timer() if timeout is None else self._jump(clock, elapsed, timeout)
+            # A thread that becomes idle does not wake the loop, so look again soon at first.
+            events = self._poll(min(left, step))
+            step = min(step * 2, _SLICE_S)
+        return events
+
+    def _jump(self, clock: Clock, elapsed: float, timeout: float) -> Events:
+        with _jumping:
+            if clock.elapsed != elapsed or self._clock() is not clock:
+                return []
+            _waiting.pop(get_ident(), None)
+            seconds = self._advance(clock, timeout)
+        if seconds:
+            self._after_jump(seconds)
+        return []
+
+    def _has_callbacks(self) -> bool:
+        return bool(self._loop._ready)  # noqa: SLF001
+
+    def _has_io(self) -> bool:
+        files = self._loop._selector.get_map()  # noqa: SLF001
+        return bool(self._queries) or len(files) > 1  # one is the loop's own wake-up socket
+
+    def _patience(self, clock: Clock, timeout: float | None) -> float:
+        """How long to wait in real time, because something else may still wake the loop."""
+        if self._awaits_executor():
+            return math.inf
+        frames = stacks()
+        others = frames.keys() - {get_ident()}
+        if others:
+            others -= self._unrelated_threads()
+        busy = self._has_io() or (bool(others) and jobs_about_to_start(ActiveRun.current))
+        for ident in others:
+            waiter, its_clock, due = _waiting.get(ident, (None, None, math.inf))
+            if timeout is None:
+                busy = busy or not is_idle(frames[ident])
+            elif waiter is None or its_clock is not clock:
+                busy = busy or not (is_idle(frames[ident]) or is_blocked(frames[ident]))
+            elif due < clock.elapsed + timeout and not waiter._awaits_executor():  # noqa: SLF001
+                return math.inf
+            else:
+                busy = busy or waiter._has_callbacks() or waiter._has_io()  # noqa: SLF001
+        if busy:
+            return math.inf if timeout is None else min(timeout, self._grace_s)
+        return _HANDOVER_S if others else 0.0
+
+
+def too_long(seconds_max: float, waiting_at: str) -> SagaStopped:
+    """The stop for a loop that has used up the virtual time of its run."""
+    return SagaStopped(
+        f"took more than {seconds_max / 86400:g} days of virtual time, "
+        f"a backoff without an end? It waits at {waiting_at}"
+    )

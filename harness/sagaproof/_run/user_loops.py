@@ -1,0 +1,137 @@
+"""Virtual time for selector event loops that sagaproof did not create, while they are in a run."""
+
+from __future__ import annotations
+
+import asyncio
+from asyncio.selector_events import BaseSelectorEventLoop
+from collections.abc import Iterator
+from contextlib import contextmanager
+from threading import get_ident
+from typing import Any, Final, NamedTuple
+from weakref import WeakSet
+
+from sagaproof._run import real_time
+from sagaproof._run.active_run import MONOTONIC_START, ActiveRun, run_of_thread
+from sagaproof._run.loop_waiter import Events, LoopWaiter, too_long
+from sagaproof._run.pool_work import pending_jobs
+from sagaproof._run.where import sites_of_loop
+from sagaproof._world.clock import Clock
+
+__all__ = ["loops_follow_runs", "switch_loops"]
+
+_DIGITS: Final = 6
+"""Jumps are rounded to microseconds, so that they do not depend on the loop's time when the run began."""
+
+_REAL_WAIT_S: Final = 0.05
+
+
+class _Source(NamedTuple):
+    """A loop's time is `offset` plus the elapsed time of `run`, or plus real time if there is no run."""
+
+    run: ActiveRun | None
+    offset: float
+
+    def read(self) -> float:
+        return self.offset + (real_time.monotonic() if self.run is None else self.run.clock.elapsed)
+
+
+class _UserLoop(LoopWaiter):
+    """Attached to a loop for the rest of its life, the first time it is used in a run.
+
+    `loop.time()` is continuous across switches between real and virtual time, so pending timers and
+    deadlines keep their remaining time.
+    """
+
+    def __init__(self, loop: Any, run: ActiveRun, *, is_new: bool) -> None:
+        super().__init__(loop)
+        start = MONOTONIC_START if is_new else real_time.monotonic() - run.clock.elapsed
+        self._source = _Source(run, start)
+        self._reached = 0.0
+        loop.time = self.time
+        loop._clock_resolution = max(loop._clock_resolution, 10**-_DIGITS)  # noqa: SLF001
+        _attached.add(self)
+
+    def time(self) -> float:
+        """The replacement for `loop.time`."""
+        return max(self.switch().read(), self._reached)
+
+    def switch(self) -> _Source:
+        """Follow the run that the loop's thread belongs to now, or real time."""
+        source, run = self._source, run_of_thread(self._loop._thread_id)  # noqa: SLF001
+        if run is not source.run:
+            source = self._source = _Source(run, source.read() - _Source(run, 0.0).read())
+        return source
+
+    def _clock(self) -> Clock | None:
+        run = self.switch().run
+        return None if run is None else run.clock
+
+    def _unrelated_threads(self) -> frozenset[int]:
+        run = self._source.run
+        return frozenset() if run is None else run.unrelated_threads()
+
+    def _awaits_executor(self) -> bool:
+        return any(job.loop is self._loop for job in pending_jobs(self._source.run))
+
+    def _advance(self, clock: Clock, seconds: float) -> float:
+        self._reached = self.time() + seconds
+        seconds = round(seconds, _DIGITS)
+        clock.advance(seconds)
+        return seconds
+
+    def _after_jump(self, seconds: float) -> None:
+        run = self._source.run
+        if run is not None:
+            run.on_sleep(seconds)
+            if run.clock.elapsed > run.seconds_max:
+                raise too_long(run.seconds_max, sites_of_loop(self._loop))
+
+    def _without_timer(self) -> Events:
+        return list(self._poll(_REAL_WAIT_S))
+
+
+_attached: Final[WeakSet[_UserLoop]] = WeakSet()
+
+
+def _attach(loop: Any, *, may_be_new: bool) -> None:
+    """Attach to a loop that is used in a run, unless it has a waiter already."""
+    selector = getattr(loop, "_selector", None)
+    if selector is None or "select" in vars(selector):
+        return
+    run = run_of_thread()
+    if run is not None and loop._thread_id in {None, get_ident()}:  # noqa: SLF001
+        _UserLoop(loop, run, is_new=may_be_new and not loop._scheduled)  # noqa: SLF001
+
+
+def switch_loops() -> None:
+    """Update the time source of all loops. Call this after a run has begun, ended or adopted a thread."""
+    running = asyncio._get_running_loop()  # noqa: SLF001
+    if isinstance(running, BaseSelectorEventLoop):
+        _attach(running, may_be_new=False)
+    for waiter in list(_attached):
+        waiter.switch()
+
+
+@contextmanager
+def loops_follow_runs() -> Iterator[None]:
+    """Patch selector event loops so that each is attached when a run first uses it."""
+    base: Any = asyncio.BaseEventLoop
+    patched: Any = BaseSelectorEventLoop
+
+    def time(loop: Any) -> float:
+        _attach(loop, may_be_new=True)
+        return float(loop.time() if isinstance(_owner_of_time(loop), _UserLoop) else base.time(loop))
+
+    def run_once(loop: Any) -> None:
+        _attach(loop, may_be_new=True)
+        base._run_once(loop)  # noqa: SLF001
+
+    patched.time, patched._run_once = time, run_once  # noqa: SLF001
+    try:
+        yield
+    finally:
+        del patched.time, patched._run_once  # noqa: SLF001
+
+
+def _owner_of_time(loop: Any) -> object:
+    return getattr(loop.time, "__self__", None)
