@@ -69,7 +69,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         action="store_const",
         const=True,
         default=None,
-        help="tell which lines of the undo code no fault has reached (needs coverage.py)",
+        help="tell which lines of the undo code no fault has reached",
     )
     group.addoption(
         "--saga-stable", action="store_true", help="reports without times, versions and absolute paths"

@@ -7,7 +7,7 @@
         world.crm.add_order("4921", total="2500.00")
         return dbos.run(world, confirm, "4921")
 
-The engine itself is an extra (`pip install "sagaproof[dbos]"`), loaded when a run first asks for it.
+The engine itself is optional (`pip install "dbos>=3.4"`), loaded when a run first asks for it.
 """
 
 from __future__ import annotations

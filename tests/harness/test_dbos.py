@@ -214,5 +214,5 @@ assert "dbos" not in sys.modules
 """
     shown = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout
     assert "order-dbos" in shown
-    assert 'pip install \\"sagaproof[dbos]\\"' in shown
+    assert "pip install dbos" in shown
     assert shown.endswith("code 3\n")

@@ -10,15 +10,9 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Protocol
 
-from sagaproof.errors import InternalError, UsageError
+from coverage import Coverage, CoverageData
 
-try:
-    from coverage import Coverage, CoverageData
-except ImportError as error:
-    raise UsageError(
-        "coverage.py, which --saga-coverage joins in, is not installed",
-        advice='It is an extra: pip install "sagaproof[coverage]".',
-    ) from error
+from sagaproof.errors import InternalError, UsageError
 
 __all__ = ["Collector", "Sink", "collector_of"]
 

@@ -25,7 +25,7 @@ def all_that_can_run(output: Output) -> list[Scenario]:
     found = list(scenarios().values())
     for needs in sorted({scenario.needs for scenario in found if scenario.missing}):
         names = ", ".join(scenario.name for scenario in found if scenario.needs == needs)
-        output.err.print(f'left out, for want of {needs} (pip install "sagaproof[{needs}]"): {names}')
+        output.err.print(f"left out, because {needs} is not installed (pip install {needs}): {names}")
     return [scenario for scenario in found if not scenario.missing]
 
 

@@ -73,7 +73,7 @@ def subject_of_scenario(scenario: Scenario, skip_checks: Mapping[str, str] = Map
     if scenario.missing:
         raise UsageError(
             f"scenario {scenario.name!r} needs {scenario.needs}, which is not installed",
-            advice=f'It is an extra: pip install "sagaproof[{scenario.needs}]".',
+            advice=f"Install it: pip install {scenario.needs}",
         )
     driver = _driver_of_scenario(scenario)
     usual = catalogue.checks(

@@ -68,7 +68,7 @@ def _engine() -> ModuleType:
     if find_spec("dbos") is None:
         raise UsageError(
             "this saga runs on DBOS, which is not installed",
-            advice='It is an extra: pip install "sagaproof[dbos]".',
+            advice='Install it: pip install "dbos>=3.4"',
         )
     from sagaproof._drivers import dbos_process  # noqa: PLC0415  # with it comes all of DBOS
 

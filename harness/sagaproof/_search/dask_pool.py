@@ -17,7 +17,7 @@ try:
 except ImportError as error:
     raise UsageError(
         "distributed, which --saga-executor=dask://HOST:PORT needs, is not installed",
-        advice='It is an extra: pip install "sagaproof[dask]".',
+        advice='Install it: pip install "distributed>=2024.8"',
     ) from error
 
 __all__ = ["DaskPool"]

@@ -23,7 +23,7 @@ try:
 except ImportError as error:
     raise UsageError(
         "cloudpickle, which --saga-executor needs, is not installed",
-        advice='It is an extra: pip install "sagaproof[executor]", or "sagaproof[dask]" for Dask.',
+        advice='Install it: pip install "cloudpickle>=3", or "distributed>=2024.8" for Dask.',
     ) from error
 
 __all__ = ["ExecutorPool", "end_stations", "pickled"]

@@ -12,7 +12,7 @@ The variants:
   result is written, as it says: at least once. What a second call does is up to who writes the step.
 - `order-dbos-naive` registers the undo of a step when the step has succeeded, and tries no undo twice.
 
-They need the extra: pip install "sagaproof[dbos]".
+They need DBOS: pip install "dbos>=3.4".
 """
 
 from __future__ import annotations
