@@ -1,0 +1,21 @@
+"""The public surface and the stored files of release 0.1.0 still work. See v0_1_0/README.md."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+CHECK = Path(__file__).with_name("v0_1_0") / "check.py"
+
+
+@pytest.mark.slow
+def test_nothing_that_release_0_1_0_offered_is_broken(tmp_path: Path) -> None:
+    # A subprocess, because the script changes sys.path and the environment.
+    done = subprocess.run([sys.executable, CHECK], cwd=tmp_path, capture_output=True, text=True, check=False)
+
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert re.search(r"^compatibility with 0\.1\.0: 0 broken of \d{4,}$", done.stdout, re.MULTILINE)
