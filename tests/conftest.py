@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Generator
+import signal
+from collections.abc import Generator, Iterator
 from pathlib import Path
 
 import pytest
@@ -15,6 +16,14 @@ LONG = Path(__file__).with_name("scenarios")
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     items.sort(key=lambda item: LONG not in item.path.parents)
+
+
+@pytest.fixture
+def default_sigint() -> Iterator[None]:
+    """Make SIGINT raise KeyboardInterrupt here and in subprocesses. A background job inherits it ignored."""
+    previous = signal.signal(signal.SIGINT, signal.default_int_handler)
+    yield
+    signal.signal(signal.SIGINT, previous)
 
 
 def turn_wanting_skip_into_failure(report: pytest.TestReport | pytest.CollectReport) -> None:

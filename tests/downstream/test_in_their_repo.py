@@ -87,6 +87,7 @@ def expect_a_suggestion(theirs: Any) -> None:
         assert "there is no option --saga-reprot. Did you mean '--saga-report'?" in ran.stderr
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("release", PYTHONS)
 def test_their_tests_pass_with_the_newest_of_all(release: str, theirs: Callable[..., Any]) -> None:
     repo = theirs(PYTHONS[release], "pytest>=9\n")
@@ -102,6 +103,7 @@ def test_their_tests_pass_with_the_newest_of_all(release: str, theirs: Callable[
     assert {undo["file"] for undo in measured["test_the_naive_refund"]} == {"src/inn/naive.py"}
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("release", PYTHONS)
 def test_their_tests_pass_with_the_oldest_that_we_allow(
     release: str, theirs: Callable[..., Any], lowest: Callable[[str], str]
@@ -118,6 +120,7 @@ def test_their_tests_pass_with_the_oldest_that_we_allow(
     assert repo.run("sagaproof", "run", "--help").returncode == 0
 
 
+@pytest.mark.integration
 def test_their_tests_pass_with_the_last_pytest_8(theirs: Callable[..., Any]) -> None:
     repo = theirs(next(iter(PYTHONS.values())), "pytest<9\n")
 

@@ -6,8 +6,9 @@ import re
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
+from tests.seeds import property_settings
 
 import sagaproof_fakes.billing
 from sagaproof._model.diff import differences
@@ -474,7 +475,7 @@ CALLS = st.one_of(
 
 
 @given(st.lists(CALLS, max_size=25))
-@settings(max_examples=60, deadline=None, derandomize=True)
+@property_settings(60)
 def test_the_books_balance_after_any_sequence_of_calls(calls: list[tuple[str, dict[str, Any]]]) -> None:
     billing = Billing()
     fill(billing)

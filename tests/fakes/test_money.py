@@ -7,6 +7,7 @@ from decimal import Decimal
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from tests.seeds import property_settings
 
 from sagaproof.errors import UsageError
 from sagaproof_fakes._money import Money, exponent, is_currency, major, minor, pretty
@@ -86,6 +87,7 @@ def test_minor_units_are_written_with_all_places(
     assert pretty(units, currency) == for_people
 
 
+@property_settings(100)
 @given(st.integers(-(10**15), 10**15), st.sampled_from(["usd", "jpy", "kwd", "clf"]))
 def test_what_is_written_is_read_as_the_same(units: int, currency: str) -> None:
     assert minor(major(units, currency), currency) == units

@@ -243,6 +243,7 @@ def test_a_report_is_written_where_asked(register: Register, tmp_path: Path) -> 
     ]
 
 
+@pytest.mark.usefixtures("default_sigint")
 def test_an_interruption_keeps_what_was_found_and_runs_no_more(
     register: Register, capsys: pytest.CaptureFixture[str]
 ) -> None:

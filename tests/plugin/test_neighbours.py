@@ -226,6 +226,7 @@ INTERRUPTED = """
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("default_sigint")
 def test_an_interruption_keeps_what_was_found_and_ends_the_session(example: Any) -> None:
     ran = example({"test_it": INTERRUPTED}).run("--saga-report=out", apart=True)
 

@@ -7,8 +7,9 @@ from collections.abc import Mapping
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
+from tests.seeds import property_settings
 
 from sagaproof._model.event import Applied, Called, Told
 from sagaproof._model.fault import Learnt, applicable
@@ -21,8 +22,6 @@ from sagaproof._taps.handle import WorldHandle
 from sagaproof._world.operation import Refusal, operation
 from sagaproof._world.system import System
 from sagaproof._world.table import Table
-
-same_every_time = settings(max_examples=80, deadline=None, derandomize=True, database=None)
 
 Row = Mapping[str, Any]
 
@@ -113,7 +112,7 @@ def make(world: WorldHandle, call: tuple[str, dict[str, Any], str | None]) -> No
 
 
 @pytest.mark.slow
-@same_every_time
+@property_settings(80)
 @given(st.lists(calls, max_size=15), plans())
 def test_the_state_is_the_sum_of_all_changes(sequence: list[Any], plan: Plan) -> None:
     bank = Bank()
@@ -143,7 +142,7 @@ def assert_sums(world: WorldHandle) -> None:
 
 
 @pytest.mark.slow
-@same_every_time
+@property_settings(80)
 @given(st.lists(calls, max_size=12), plans())
 def test_each_arrival_is_told_something_exactly_once(sequence: list[Any], plan: Plan) -> None:
     world = WorldHandle({"bank": Bank()})
@@ -156,7 +155,7 @@ def test_each_arrival_is_told_something_exactly_once(sequence: list[Any], plan: 
     assert len(set(called)) == len(called) == len(sequence)
 
 
-@same_every_time
+@property_settings(80)
 @given(st.lists(calls, max_size=12), plans())
 def test_the_same_calls_under_the_same_plan_give_the_same_log(sequence: list[Any], plan: Plan) -> None:
     world = WorldHandle({"bank": Bank()})
@@ -170,7 +169,7 @@ def test_the_same_calls_under_the_same_plan_give_the_same_log(sequence: list[Any
     assert logs[0] == logs[1]
 
 
-@same_every_time
+@property_settings(80)
 @given(st.lists(calls, max_size=12))
 def test_one_key_is_never_applied_twice(sequence: list[Any]) -> None:
     world = WorldHandle({"bank": Bank()})

@@ -6,8 +6,9 @@ import copy
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
+from tests.seeds import property_settings
 
 from sagaproof._model.diff import differences
 from sagaproof._model.effect import Change, Effect
@@ -15,8 +16,6 @@ from sagaproof._model.event import Applied, Event, Wrote
 from sagaproof._model.operation import EffectClass
 from sagaproof._world.system import System
 from sagaproof._world.table import Table
-
-same_every_time = settings(max_examples=80, deadline=None, derandomize=True, database=None)
 
 VOLATILE = "version"
 GONE = ("void",)
@@ -54,7 +53,7 @@ def whole(store: Store) -> dict[str, dict[str, Any]]:
     return {table.name: copy.deepcopy(dict(table.rows)) for table in store.tables}
 
 
-@same_every_time
+@property_settings(80)
 @given(st.lists(st.one_of(writes, st.just("snapshot"), st.integers(0, 9)), max_size=40))
 def test_a_snapshot_is_as_good_as_a_deep_copy(steps: list[Any]) -> None:
     store = Store()
@@ -105,7 +104,7 @@ def logging(store: Store, log: list[Event]) -> None:
 
 
 @pytest.mark.slow
-@same_every_time
+@property_settings(80)
 @given(st.lists(writes, max_size=10), st.lists(writes, max_size=15))
 def test_the_fold_of_all_changes_is_the_difference_of_the_whole_states(
     set_up: list[Any], run: list[Any]
@@ -121,7 +120,7 @@ def test_the_fold_of_all_changes_is_the_difference_of_the_whole_states(
 
 
 @pytest.mark.slow
-@same_every_time
+@property_settings(80)
 @given(st.lists(writes, max_size=10), st.lists(st.tuples(st.booleans(), writes), max_size=20))
 def test_what_only_another_writer_touched_or_took_away_is_no_difference(
     set_up: list[Any], run: list[tuple[bool, Any]]

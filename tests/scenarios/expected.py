@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 from dataclasses import replace
 from functools import cache
@@ -10,11 +11,20 @@ from typing import Final
 from sagaproof import Scenario
 from sagaproof._doors.registry import scenario
 from sagaproof._doors.subjects import subject_of_scenario
+from sagaproof._model.plan import Plan
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.expected import compare
 from sagaproof._search.explore import explore
 
-__all__ = ["LARGE", "ON_RUNTIME", "WHOLE", "campaign_of", "require_clean_in_pairs", "require_expected"]
+__all__ = [
+    "LARGE",
+    "ON_RUNTIME",
+    "WHOLE",
+    "campaign_of",
+    "require_clean_in_pairs",
+    "require_expected",
+    "require_expected_of_single_faults",
+]
 
 LARGE: Final = ("credit-runtime", "goodwill-parallel", "order-runtime", "triage-convergent")
 """Those with too many pairs to ask for all of them by themselves; they have files of their own."""
@@ -55,6 +65,19 @@ def require_clean_in_pairs(name: str) -> None:
     assert campaign.levels[2].run > 3_000
     if os.environ.get(WHOLE):
         require_expected(known, campaign)
+
+
+def require_expected_of_single_faults(name: str) -> None:
+    """Fail unless single faults give exactly those expected findings whose plan has at most one fault."""
+    known = scenario(name)
+    assert known.expected is not None
+    campaign = explore(subject_of_scenario(known), replace(known.settings, faults=1))
+    rows = json.loads(known.expected.read_text(encoding="utf-8"))["findings"]
+    expected = [(row["check"], row["plan"]) for row in rows if len(Plan.parse(row["plan"])) <= 1]
+    assert sorted((finding.check, str(finding.plan)) for finding in campaign.findings) == sorted(expected)
+    assert compare(campaign.findings, known.expected).surplus == ()
+    assert (campaign.errors, campaign.incomplete) == ([], [])
+    assert [level.complete for level in campaign.levels[:2]] == [True, True]
 
 
 def require_expected(known: Scenario, campaign: Campaign, *, faults: int = 2) -> None:

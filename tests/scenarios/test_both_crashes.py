@@ -9,6 +9,7 @@ from typing import Any, Final
 
 import httpx
 import pytest
+from tests.seeds import seed_or
 
 from sagaproof._checks.catalogue import checks
 from sagaproof._checks.protocol import RunCheck, State
@@ -29,7 +30,7 @@ from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
 from sagaproof._taps.handle import WorldHandle
 
-SEED: Final = 20260105
+SEED: Final = seed_or(20260105)
 
 
 def deadly(injection: Injection) -> bool:
@@ -113,13 +114,16 @@ def verdicts(subject: Subject, history: History) -> dict[str, object]:
 
 
 @pytest.mark.slow
+@pytest.mark.seeded
 @pytest.mark.parametrize(
     ("name", "size"),
     [
-        ("credit-runtime", 35),
-        ("order-runtime", 35),
-        ("reply-runtime", 30),
-        ("goodwill-parallel", 40),
+        ("order-runtime", 6),
+        ("goodwill-parallel", 6),
+        pytest.param("credit-runtime", 35, marks=pytest.mark.soak),
+        pytest.param("order-runtime", 35, marks=pytest.mark.soak),
+        pytest.param("reply-runtime", 30, marks=pytest.mark.soak),
+        pytest.param("goodwill-parallel", 40, marks=pytest.mark.soak),
     ],
 )
 def test_the_sagas_on_the_runtime_are_killed_alike(name: str, size: int) -> None:
@@ -256,11 +260,13 @@ async def again(call: Callable[[], Awaitable[None]]) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.seeded
 @pytest.mark.parametrize(
     ("body", "recover"), [(by_direct_calls, go_on_directly), (over_httpx, go_on_over_httpx)]
 )
-def test_sagas_with_files_of_their_own_are_killed_alike(body: Any, recover: Any) -> None:
+@pytest.mark.parametrize("size", [6, pytest.param(30, marks=pytest.mark.soak)])
+def test_sagas_with_files_of_their_own_are_killed_alike(body: Any, recover: Any, size: int) -> None:
     subject = Subject(
         body.__name__, CallableDriver(body, recover), systems(["billing", "mail"]), tuple(checks())
     )
-    compare(subject, Settings(), 30, body.__name__)
+    compare(subject, Settings(), size, body.__name__)

@@ -5,7 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 import pytest
-from tests.scenarios.expected import ON_RUNTIME, campaign_of, require_expected
+from tests.scenarios.expected import (
+    ON_RUNTIME,
+    campaign_of,
+    require_expected,
+    require_expected_of_single_faults,
+)
 
 from sagaproof import Scenario
 from sagaproof._doors.registry import scenarios
@@ -27,12 +32,24 @@ def test_there_are_at_least_twelve_and_each_says_what_it_expects() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", sorted(BUNDLED.keys() - ON_ENGINES - set(ON_RUNTIME)))
+@pytest.mark.parametrize("name", sorted(BUNDLED.keys() - ON_ENGINES - {*ON_RUNTIME, "goodwill-decided"}))
+def test_single_faults_give_the_findings_that_need_only_one(name: str) -> None:
+    require_expected_of_single_faults(name)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "name",
+    [
+        pytest.param(name, marks=() if name == "order-pairs" else pytest.mark.soak)
+        for name in sorted(BUNDLED.keys() - ON_ENGINES - set(ON_RUNTIME))
+    ],
+)
 def test_a_scenario_has_the_findings_that_it_is_known_to_have(name: str) -> None:
     require_expected(BUNDLED[name], campaign_of(name), faults=1 if name == "goodwill-decided" else 2)
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 def test_the_saga_made_right_by_hand_is_clean_and_its_checks_were_reached() -> None:
     campaign = campaign_of("order-by-hand")
 

@@ -14,13 +14,13 @@ from sagaproof._search.explore import replay
 pytest.importorskip("dbos", reason="needs dbos")
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("name", ["order-dbos", "order-dbos-keyless", "order-dbos-naive"])
 def test_a_variant_has_the_findings_that_it_is_known_to_have(name: str) -> None:
     require_expected(scenario(name), campaign_of(name), faults=1)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_the_right_one_is_killed_at_each_call_and_each_write_of_dbos() -> None:
     campaign = campaign_of("order-dbos")
     killed = {where.operation for where, fault in campaign.cells if fault == "crash-before"}
@@ -29,7 +29,7 @@ def test_the_right_one_is_killed_at_each_call_and_each_write_of_dbos() -> None:
     assert not any(note.startswith(("waits in real time", "thread")) for note in campaign.notes)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_step_without_a_key_is_done_twice_and_the_card_says_where_it_was_run_again() -> None:
     findings = {
         (finding.check, str(finding.plan)): finding for finding in campaign_of("order-dbos-keyless").findings

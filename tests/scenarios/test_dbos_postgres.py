@@ -19,7 +19,7 @@ def scenarios(postgres: str) -> dict[str, Scenario]:
     return {scenario.name: scenario for scenario in on(Dbos(postgres))}
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("name", ["order-dbos", "order-dbos-keyless"])
 def test_a_variant_has_the_findings_that_it_is_known_to_have(
     scenarios: dict[str, Scenario], name: str
@@ -28,7 +28,7 @@ def test_a_variant_has_the_findings_that_it_is_known_to_have(
     require_expected(known, explore(subject_of_scenario(known), known.settings), faults=1)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_database_in_which_others_have_started_workflows_is_left_alone(postgres: str) -> None:
     import sqlalchemy as sa  # noqa: PLC0415  # comes with DBOS
     from dbos import DBOS  # noqa: PLC0415

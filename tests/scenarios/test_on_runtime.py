@@ -5,7 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 import pytest
-from tests.scenarios.expected import LARGE, ON_RUNTIME, campaign_of, require_expected
+from tests.scenarios.expected import (
+    LARGE,
+    ON_RUNTIME,
+    campaign_of,
+    require_expected,
+    require_expected_of_single_faults,
+)
 
 from sagaproof import Scenario
 from sagaproof._checks.catalogue import ALL
@@ -14,13 +20,13 @@ from sagaproof._doors.registry import scenarios
 BUNDLED: Mapping[str, Scenario] = scenarios()
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 @pytest.mark.parametrize("name", sorted(set(ON_RUNTIME) - set(LARGE)))
 def test_a_scenario_has_the_findings_that_it_is_known_to_have(name: str) -> None:
     require_expected(BUNDLED[name], campaign_of(name))
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 def test_every_check_is_reached_on_the_runtime_and_none_finds_anything() -> None:
     campaigns = [campaign_of(name) for name in ON_RUNTIME]
 
@@ -33,7 +39,26 @@ def test_every_check_is_reached_on_the_runtime_and_none_finds_anything() -> None
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ON_RUNTIME)
+@pytest.mark.parametrize("name", ["goodwill-parallel", "order-runtime"])
+def test_single_faults_find_nothing(name: str) -> None:
+    campaign = campaign_of(name)
+    assert (campaign.findings, campaign.errors, campaign.incomplete) == ([], [], [])
+    assert [level.complete for level in campaign.levels[:2]] == [True, True]
+
+
+@pytest.mark.slow
+def test_single_faults_find_nothing_after_the_pivot() -> None:
+    require_expected_of_single_faults("reply-runtime")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "name",
+    [
+        pytest.param(name, marks=() if name in {"goodwill-parallel", "order-runtime"} else pytest.mark.soak)
+        for name in ON_RUNTIME
+    ],
+)
 def test_the_process_was_killed_everywhere_on_the_runtime(name: str) -> None:
     campaign = campaign_of(name)
     killed = {(where.operation, where.phase) for where, fault in campaign.cells if fault == "crash-before"}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import runpy
 from collections.abc import Mapping
+from dataclasses import replace
 from functools import cache
 from pathlib import Path
 
@@ -15,9 +16,11 @@ from sagaproof._doors.cli_selfcheck import checked
 from sagaproof._doors.registry import planted
 from sagaproof._doors.subjects import subject_of_scenario
 from sagaproof._model.faults import FAULTS
+from sagaproof._model.plan import Plan
 from sagaproof._search.ablation import SelfCheck
+from sagaproof._search.explore import replay
 from sagaproof._search.planted import Planted
-from sagaproof._search.selfcheck import Fate, tried
+from sagaproof._search.selfcheck import Fate, settings_of, tried
 from sagaproof_scenarios.planted.listening import PAID
 from sagaproof_scenarios.planted.reference import Reference, Step
 from sagaproof_scenarios.planted.stories import BOOKING, CUSTOMER, FULL, INVOICE, MAIL, MAIL_EARLY, saga
@@ -32,7 +35,17 @@ GAPS_IN_COVERAGE = {"undo-never-run"}
 
 # Where a bug is more than its smallest plan: it fails without a fault, or takes two faults.
 WITHOUT_A_FAULT = {"A05", "M49", "M65", "M66"}
-PAIRS = {"M14", "M25", "M28", "M37", "M44", "M51", "M67", "two-runners"}
+KNOWN_PAIRS = {
+    "M14": "billing.create_customer.1=crash-after,billing.create_customer.1:2@1=422",
+    "M25": "billing.create_invoice.1=503/all,billing.delete_invoice.1=crash-before",
+    "M28": "billing.list_customers.1=503,ledger.post_transfer.1=503/all",
+    "M37": "hotel.cancel.1=crash-after,ledger.post_transfer.1=503/all",
+    "M44": "billing.events.1=event-late,ledger.post_transfer.1=422",
+    "M51": "journal.append.1=crash-after,mail.send.1@1=key-expired",
+    "M67": "billing.delete_invoice.1=crash-after,mail.send.1=422",
+    "two-runners": "journal.append.2=pause,mail.send.1:2=422",
+}
+PAIRS = set(KNOWN_PAIRS)
 
 STEPS = (
     (CUSTOMER,),
@@ -75,20 +88,50 @@ def test_expected_checks_exist() -> None:
         assert set(one.expect) <= known, one.id
 
 
+@pytest.mark.parametrize("name", sorted(set(BUGS) - PAIRS))
+def test_a_bug_that_needs_at_most_one_fault_is_found(name: str) -> None:
+    one = BUNDLED[name]
+    assert one.scenario is not None
+
+    trial = tried(one, subject_of_scenario(one.scenario))
+
+    assert (trial.fate, trial.k) == (Fate.KILLED, 0 if name in WITHOUT_A_FAULT else 1)
+
+
+@pytest.mark.parametrize("name", KNOWN_PAIRS)
+def test_a_bug_that_needs_two_faults_shows_under_its_known_plan(name: str) -> None:
+    one = BUNDLED[name]
+    assert one.scenario is not None
+    subject, plan = subject_of_scenario(one.scenario), Plan.parse(KNOWN_PAIRS[name])
+
+    campaigns = [replay(subject, settings_of(one), plan, script) for script in subject.all_scripts()]
+
+    assert {finding.check for campaign in campaigns for finding in campaign.findings} & set(one.expect)
+
+
 @pytest.mark.slow
+@pytest.mark.parametrize("name", CONTROLS)
+def test_no_check_complains_of_a_right_saga_under_single_faults(name: str) -> None:
+    one = BUNDLED[name]
+    assert one.scenario is not None
+
+    assert tried(replace(one, faults=1), subject_of_scenario(one.scenario)).fate is Fate.SILENT
+
+
+@pytest.mark.soak
 @pytest.mark.parametrize("name", BUGS)
 def test_a_planted_bug_is_seen_by_a_check_that_is_meant_for_it(name: str) -> None:
     assert fate(name) is Fate.KILLED
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 @pytest.mark.parametrize("name", CONTROLS)
 def test_no_check_complains_of_a_right_saga_over_complete_pairs(name: str) -> None:
     assert BUNDLED[name].faults == 2
     assert fate(name) is Fate.SILENT
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 def test_it_takes_as_many_faults_as_the_bug_needs() -> None:
     sizes = {trial.planted.id: trial.k for trial in whole().of(Fate.KILLED)}
 
@@ -97,7 +140,7 @@ def test_it_takes_as_many_faults_as_the_bug_needs() -> None:
     assert set(sizes.values()) == {0, 1, 2}
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 def test_families_of_faults_are_needed() -> None:
     missed = {without.family: set(without.missed) for without in whole().ablation}
 
@@ -107,7 +150,7 @@ def test_families_of_faults_are_needed() -> None:
     assert not missed["lost answer"]  # keys, 202 and poor answers leave the same doubt
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 @pytest.mark.parametrize("name", ["M07", "M14", "M37", "M67"])
 def test_without_any_death_of_the_process_what_a_new_one_does_wrong_is_missed(name: str) -> None:
     deadly = {fault.family for fault in FAULTS.values() if fault.may_kill}
@@ -119,7 +162,7 @@ def test_without_any_death_of_the_process_what_a_new_one_does_wrong_is_missed(na
     assert tried(one, subject_of_scenario(one.scenario), families=tuple(harmless)).fate is not Fate.KILLED
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 def test_the_page_says_what_it_comes_to() -> None:
     measured = runpy.run_path(str(MEASURED))
     text = measured["PAGE"].read_text(encoding="utf-8")

@@ -13,7 +13,7 @@ import pytest
 from tests.scenarios import postgres
 from tests.scenarios.postgres import Missing, kept, sweep
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.integration
 
 STARTS_ONE = """
 import signal, sys

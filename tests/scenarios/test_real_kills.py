@@ -9,7 +9,7 @@ import pytest
 from tests.bench.kills import kill
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_wherever_the_runtime_is_killed_it_goes_on_where_it_was() -> None:
     tally = kill(90, names=("order-runtime", "goodwill-parallel"))
     assert tally.findings == []

@@ -6,6 +6,6 @@ import pytest
 from tests.scenarios.expected import require_clean_in_pairs
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 def test_it_is_clean_under_pairs_of_faults() -> None:
     require_clean_in_pairs("triage-convergent")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from tests.seeds import property_settings
 
 from sagaproof._report.contrast import contrast
 
@@ -26,6 +27,7 @@ def test_what_is_not_alike_is_marked(one: str, other: str, differs: tuple[str, s
     assert (here.differs, there.differs) == differs
 
 
+@property_settings(100)
 @given(TEXTS, TEXTS)
 def test_both_texts_are_whole_and_alike_outside_of_the_mark(one: str, other: str) -> None:
     here, there = contrast(one, other)
