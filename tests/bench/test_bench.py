@@ -50,7 +50,7 @@ RATIOS = {
 }
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_the_json_has_every_figure_and_none_is_absurd() -> None:
     command = [sys.executable, str(MAIN), "--json", "--quick"]
     done = subprocess.run(command, check=False, capture_output=True, text=True)
