@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import signal
 from collections.abc import Generator, Iterator
@@ -16,6 +17,12 @@ LONG = Path(__file__).with_name("scenarios")
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     items.sort(key=lambda item: LONG not in item.path.parents)
+
+
+def pytest_collection_finish() -> None:
+    # Each nested pytest session runs full garbage collections; keep the imported modules out of them.
+    gc.collect()
+    gc.freeze()
 
 
 @pytest.fixture

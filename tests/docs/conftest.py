@@ -21,7 +21,7 @@ import sagaproof._report.whole  # noqa: F401
 REPO = Path(__file__).parents[2]
 INI = "[pytest]\nfilterwarnings = error\n"
 WIDTH = 100
-WRITE = "SAGAPROOF_DOCS=write ./dev test tests/docs"
+WRITE = "SAGAPROOF_DOCS=write ./dev test --integration tests/docs"
 
 _BLOCK = re.compile(r"^```(?P<language>\w*)\n(?P<text>.*?)^```$", re.DOTALL | re.MULTILINE)
 _NAMED = re.compile(r"# (?P<name>[\w./]+\.\w+)\n")

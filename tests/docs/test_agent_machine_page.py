@@ -39,7 +39,7 @@ RECORDED = [
 ]
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_what_the_page_shows_runs(page: Callable[[str], Any], walk: Any) -> None:
     shown = page(PAGE)
     walk.take(shown)

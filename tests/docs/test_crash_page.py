@@ -12,7 +12,7 @@ from sagaproof import AfterRestart
 PAGE = "docs/crash.md"
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_the_page_can_be_followed_from_top_to_bottom(page: Callable[[str], Any], walk: Any) -> None:
     walk.take(page(PAGE))
     assert walk.commands == 3

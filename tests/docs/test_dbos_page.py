@@ -17,7 +17,7 @@ from sagaproof._drivers import dbos_writes
 PAGE = "docs/dbos.md"
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_the_page_can_be_followed_from_top_to_bottom(page: Callable[[str], Any], walk: Any) -> None:
     walk.take(page(PAGE))
     assert walk.commands == 2

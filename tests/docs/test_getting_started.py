@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_the_page_can_be_followed_from_top_to_bottom(page: Callable[[str], Any], walk: Any) -> None:
     walk.take(page("docs/getting_started.md"))
     assert walk.commands == 6

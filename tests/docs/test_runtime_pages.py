@@ -22,7 +22,7 @@ LATER = {"corrupt-journal-is-loud", "one-runner"}
 """Checks that rules name and that are not there yet; the page says so."""
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_the_guide_can_be_followed_from_pairs_to_the_runtime(
     page: Callable[[str], Any], walk: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:

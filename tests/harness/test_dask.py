@@ -65,7 +65,7 @@ def report(campaign: Campaign) -> str:
     return as_json(build([Outcome(campaign)], stable=True))
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_cluster_that_loses_a_worker_writes_the_report_that_one_process_writes(cluster: Cluster) -> None:
     story = scenario(NAME)
     settings = replace(story.settings, faults=2, runs_max=300)
@@ -91,7 +91,7 @@ def _elsewhere(world: Any) -> Any:
     return body(world)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_what_no_worker_can_run_is_an_error_that_says_why(cluster: Cluster) -> None:
     subject = subject_of_scenario(scenario(NAME))
     settings = Settings(faults=1, executor=cluster.url)

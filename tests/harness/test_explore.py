@@ -157,7 +157,7 @@ def all_plans(subject: Subject, settings: Settings) -> set[Plan]:
     tested: set[Plan] = set()
     with Watched(subject) as runner:
         while True:
-            pairs = itertools.combinations(sorted(universe), 2)
+            pairs = itertools.combinations(sorted(universe), 2) if settings.faults > 1 else ()
             found = [EMPTY, *(Plan.of(i) for i in universe), *(Plan.of(*p) for p in pairs if not overlap(*p))]
             plans = [plan for plan in found if plan not in tested]
             if not plans:
@@ -289,7 +289,7 @@ def same_findings(subject: Callable[[], Subject], **settings: Any) -> tuple[Camp
 
 
 @a_saga
-@pytest.mark.slow
+@pytest.mark.soak
 def test_the_reduction_loses_no_finding(subject: Callable[..., Subject], saga: Saga) -> None:
     full, reduced = same_findings(lambda: subject(saga))
     assert [row.reachable for row in rows(reduced)[:3]] == [row.reachable for row in rows(full)[:3]]
@@ -298,7 +298,10 @@ def test_the_reduction_loses_no_finding(subject: Callable[..., Subject], saga: S
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "families"),
-    [("order-pairs", ("outage", "lost answer")), ("credit-mail-first", ("outage", "lost answer"))],
+    [
+        ("order-pairs", ("outage", "lost answer")),
+        pytest.param("credit-mail-first", ("outage", "lost answer"), marks=pytest.mark.soak),
+    ],
 )
 def test_the_reduction_loses_no_finding_of_a_bundled_scenario(name: str, families: tuple[str, ...]) -> None:
     scenario = scenarios()[name]

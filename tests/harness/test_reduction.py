@@ -278,7 +278,9 @@ def tries_for_tea(world: Any) -> str:
     return "completed"
 
 
-@pytest.mark.parametrize("families", [("rejection", "store"), ("crash", "outage", "store")])
+@pytest.mark.parametrize(
+    "families", [("rejection", "store"), pytest.param(("crash", "outage", "store"), marks=pytest.mark.soak)]
+)
 def test_what_looked_alike_is_told_apart_where_a_process_dies(
     explored: Explored, families: tuple[str, ...]
 ) -> None:
@@ -288,6 +290,7 @@ def test_what_looked_alike_is_told_apart_where_a_process_dies(
     assert campaign.levels[2].mismatched == 0
 
 
+@pytest.mark.soak
 def test_a_check_that_is_violated_anyhow_is_no_evidence_that_two_faults_are_alike() -> None:
     one = scenario("credit-rerun")
     reads = tuple(Exclusion(writes, "*", "reads do") for writes in ("mail.*", "billing.*", "crm.set_*"))
@@ -310,7 +313,11 @@ def test_an_agent_that_comes_again_under_a_new_id_has_other_states() -> None:
 
 
 @pytest.mark.parametrize(
-    ("bug", "families"), [("M28", ("outage", "rejection")), ("M12", ("outage", "lost answer"))]
+    ("bug", "families"),
+    [
+        ("M28", ("outage", "rejection")),
+        pytest.param("M12", ("outage", "lost answer"), marks=pytest.mark.soak),
+    ],
 )
 def test_a_planted_bug_has_the_same_findings_with_and_without(bug: str, families: tuple[str, ...]) -> None:
     (one,) = planted((bug,))
@@ -353,15 +360,21 @@ def test_a_new_process_looks_alike_whatever_number_of_calls_the_dead_one_made(on
 @pytest.mark.parametrize(
     ("bug", "faults"),
     [
-        pytest.param("A05", {"503", "timeout"}, id="a pivot that ends in silence"),
-        pytest.param("A05", {"crash-before", "crash-after", "422"}, id="a death in the pivot"),
+        pytest.param("A05", {"503", "timeout"}, id="a pivot that ends in silence", marks=pytest.mark.soak),
+        pytest.param(
+            "A05", {"crash-before", "crash-after", "422"}, id="a death in the pivot", marks=pytest.mark.soak
+        ),
         pytest.param("M30", {"refused", "422", "401"}, id="a call that comes again"),
         pytest.param("M38", {"lost", "no-ref", "503"}, id="a poor answer is no error"),
         pytest.param("M14", {"crash-before", "crash-after", "422", "meddled"}, id="what a death leaves"),
-        pytest.param("M16", {"soft-error", "lost", "429"}, id="a step that begins anew"),
+        pytest.param(
+            "M16", {"soft-error", "lost", "429"}, id="a step that begins anew", marks=pytest.mark.soak
+        ),
         pytest.param("M36", {"slow", "503"}, id="a deadline"),
         pytest.param("M37", {"503", "no-ref", "422", "removed", "lost"}, id="an echo that is new"),
-        pytest.param("M50", {"503", "timeout", "lost", "torn"}, id="errors with the same words"),
+        pytest.param(
+            "M50", {"503", "timeout", "lost", "torn"}, id="errors with the same words", marks=pytest.mark.soak
+        ),
         pytest.param("REF-looks", {"lost", "500-applied", "outage-30s"}, id="timeouts during an outage"),
     ],
 )

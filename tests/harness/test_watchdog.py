@@ -518,7 +518,7 @@ def test_an_alarm_that_the_user_took_over_in_a_run_stays_theirs() -> None:
         signal.signal(signal.SIGALRM, signal.SIG_DFL)
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_it_works_in_a_worker_of_xdist(pytester: pytest.Pytester) -> None:
     pytest.importorskip("xdist", reason="needs pytest-xdist")
     pytester.makepyfile(

@@ -132,11 +132,15 @@ class Example:
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_text(textwrap.dedent(text).lstrip("\n"), encoding="utf-8")
 
-    def run(self, *args: str, apart: bool = False) -> Ran:
-        """Run pytest with this plugin alone, or `apart`: in its own process, with all that is installed."""
+    def run(self, *args: str, apart: bool = False, all_plugins: bool = False) -> Ran:
+        """Run pytest with this plugin alone, or `apart`: in its own process, beside the installed plugins.
+
+        Plugins that are slow to import and that no test here uses are loaded only with `all_plugins`.
+        """
         if apart:
             self._monkeypatch.delenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", raising=False)
-            result = self.pytester.runpytest_subprocess(*_AMONG_OTHERS, *args)
+            blocked = () if all_plugins else _BLOCKED
+            result = self.pytester.runpytest_subprocess(*_AMONG_OTHERS, *blocked, *args)
         else:
             self.pytester.syspathinsert()
             result = self.pytester.runpytest_inprocess(*_ALONE, *args)
@@ -144,13 +148,16 @@ class Example:
 
     def command(self, *args: str) -> Ran:
         """Run the command `sagaproof`, in a process of its own."""
-        self._monkeypatch.setenv("PYTEST_ADDOPTS", " ".join(_AMONG_OTHERS))
+        self._monkeypatch.setenv("PYTEST_ADDOPTS", " ".join(_AMONG_OTHERS + _BLOCKED))
         self._monkeypatch.delenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", raising=False)
         command = Path(sys.executable).with_name("sagaproof")
         return Ran(self.pytester.run(command, *args), self.path)
 
 
 _AMONG_OTHERS = ("-p", "no:cacheprovider", "-o", "asyncio_default_fixture_loop_scope=function")
+_BLOCKED = tuple(
+    f"-pno:{name}" for name in ("anyio", "faker", "pytest_httpx", "requests_mock", "respx", "time_machine")
+)
 _ALONE = (
     *("-p", "no:cacheprovider", "-p", "_sagaproof_pytest"),
     *("-W", "ignore:Module already imported:pytest.PytestAssertRewriteWarning"),

@@ -75,6 +75,7 @@ def test_alone_it_measures_by_itself_and_leaves_no_file(example: Any) -> None:
     assert not [path for path in ran.folder.iterdir() if path.name.startswith(".coverage")]
 
 
+@pytest.mark.integration
 def test_beside_pytest_cov_its_report_is_what_it_was(example: Any) -> None:
     made = example({"saga": SAGA, "test_it": TESTS})
     options = ("--cov=saga", "--cov-branch", "--cov-context=test", "--cov-report=json")
@@ -90,6 +91,7 @@ def test_beside_pytest_cov_its_report_is_what_it_was(example: Any) -> None:
     assert measured[1][1]["covered_branches"] > 0
 
 
+@pytest.mark.integration
 def test_what_killed_processes_ran_is_in_it(example: Any) -> None:
     ran = example({"saga": SAGA, "test_it": CRASHES.replace("reason=", "strict=False, reason=")}).run(
         "--saga-coverage", "--saga-report=out", "--saga-faults=1", "-p", "no:cov", apart=True
@@ -101,6 +103,7 @@ def test_what_killed_processes_ran_is_in_it(example: Any) -> None:
     assert {fault for line in tidy["lines"] for fault in line["faults"]} >= {"crash-after"}
 
 
+@pytest.mark.integration
 def test_without_the_option_nothing_is_told_of_it(example: Any) -> None:
     ran = example({"saga": SAGA, "test_it": TESTS}).run("--saga-report=out", "-p", "no:cov", apart=True)
 
@@ -108,6 +111,7 @@ def test_without_the_option_nothing_is_told_of_it(example: Any) -> None:
     assert code(ran) is None
 
 
+@pytest.mark.integration
 def test_the_project_can_ask_for_it(example: Any) -> None:
     settings = "[tool.sagaproof]\ncoverage = true\n"
 

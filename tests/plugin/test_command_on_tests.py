@@ -52,6 +52,7 @@ def test_a_plan_is_replayed(example: Any) -> None:
     ran.says("findings in the replay of shop.place.2=lost")
 
 
+@pytest.mark.integration
 def test_an_unknown_operation_ends_with_3(example: Any) -> None:
     ran = example({"test_it": TESTS}).command("replay", "test_it.py::test_wrong", "shop.plase.2=lost")
 
@@ -59,6 +60,7 @@ def test_an_unknown_operation_ends_with_3(example: Any) -> None:
     ran.says("Did you mean 'shop.place'?")
 
 
+@pytest.mark.integration
 def test_a_file_without_explored_tests_ends_with_3(example: Any) -> None:
     ran = example({"test_it": TESTS}).command("run", "test_it.py::test_plain")
 
@@ -66,6 +68,7 @@ def test_a_file_without_explored_tests_ends_with_3(example: Any) -> None:
     ran.says("error: no explored test ran in test_it.py::test_plain")
 
 
+@pytest.mark.integration
 def test_a_misspelt_test_gets_a_suggestion(example: Any) -> None:
     ran = example({"test_it": TESTS}).command("run", "test_it.py::test_rihgt")
 
@@ -73,12 +76,14 @@ def test_a_misspelt_test_gets_a_suggestion(example: Any) -> None:
     ran.says("(pytest ended with 4). Did you mean 'test_right'?")
 
 
+@pytest.mark.integration
 def test_the_users_workers_are_not_used(example: Any) -> None:
     made = example({"test_it": TESTS, "pytest.ini": "[pytest]\naddopts = -n2\n"})
 
     assert made.command("run", "test_it.py::test_right").result.ret == 0
 
 
+@pytest.mark.integration
 def test_a_report_is_written(example: Any) -> None:
     ran = example({"test_it": TESTS}).command("run", "test_it.py", "--report", "out", "--stable")
 

@@ -38,7 +38,7 @@ def explored(pytester: pytest.Pytester, *options: str) -> tuple[Any, str]:
     return scenario, str(scenario.pop("notes"))
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_threads_and_processes_find_what_one_process_finds(pytester: pytest.Pytester) -> None:
     shutil.copytree(EXAMPLES, pytester.path, dirs_exist_ok=True, ignore=shutil.ignore_patterns("__pycache__"))
     pytester.makepyfile(pools=POOLS)

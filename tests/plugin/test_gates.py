@@ -134,7 +134,7 @@ def test_the_summary_of_a_step_on_github_is_appended_to(made: Any, monkeypatch: 
     assert (made.path / "step.md").read_text(encoding="utf-8").startswith("before\n## sagaproof: no finding")
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_workers_come_together_in_one_report(made: Any) -> None:
     pytest.importorskip("xdist", reason="needs pytest-xdist")
 

@@ -6,6 +6,8 @@ import json
 from collections.abc import Callable
 from typing import Any
 
+import pytest
+
 TESTS = """
     from hypothesis import settings
     from sagaproof import AgentMachine
@@ -55,6 +57,7 @@ LOST = """
 """
 
 
+@pytest.mark.integration
 def test_a_host_that_nobody_answers_is_told_in_a_line_and_can_be_named(example: Callable[..., Any]) -> None:
     ran = example({"test_it": LOST.replace("HOSTS", "")}).run("-p", "no:cov", apart=True).came_to(1, failed=1)
 

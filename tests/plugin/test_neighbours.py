@@ -32,7 +32,7 @@ def scenarios(ran: Any) -> list[tuple[str, str]]:
 
 @pytest.mark.slow
 def test_workers_of_xdist_hand_findings_and_parts_to_the_first_process(example: Any) -> None:
-    ran = example({"test_it": TESTS}).run("-n2", "--saga-report=out", "-v", apart=True)
+    ran = example({"test_it": TESTS}).run("-n2", "--saga-report=out", "-v", apart=True, all_plugins=True)
 
     ran.came_to(1, passed=2, failed=1)
     ran.says(
@@ -45,7 +45,7 @@ def test_workers_of_xdist_hand_findings_and_parts_to_the_first_process(example: 
     assert not list((ran.folder / "out").glob(".*"))
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_shards_of_workers_make_the_report_of_one_process(example: Any) -> None:
     project = example({"test_it": TESTS.replace("faults=1", "faults=2")})
     arguments = ("--saga-stable", "-k", "right")
@@ -81,7 +81,7 @@ CRASH = (
 )
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_what_was_found_before_a_worker_crashed_is_in_the_report(example: Any) -> None:
     ran = example({"test_it": CRASH}).run("-n1", "--saga-report=out", apart=True)
 
@@ -89,7 +89,7 @@ def test_what_was_found_before_a_worker_crashed_is_in_the_report(example: Any) -
     assert scenarios(ran) == [("test_it.py::test_right", "clean"), ("test_it.py::test_wrong", "findings")]
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_a_slip_in_the_settings_reaches_the_user_through_a_worker(example: Any) -> None:
     toml = "[tool.sagaproof]\nfault = 2\n"
     ran = example({"test_it": TESTS, "pyproject.toml": toml}).run("-n2", apart=True)
@@ -98,7 +98,7 @@ def test_a_slip_in_the_settings_reaches_the_user_through_a_worker(example: Any) 
     assert ran.result.ret != 0
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 def test_coverage_sees_the_body_of_an_explored_test(example: Any) -> None:
     ran = example({"test_it": TESTS}).run("--cov=shop", "--cov=test_it", "--cov-report=term", apart=True)
 
@@ -147,7 +147,7 @@ def test_folders_of_the_user_with_our_names_do_no_harm(example: Any) -> None:
                 return read_only()
         """,
     }
-    example(files).run(apart=True).came_to(0, passed=1)
+    example(files).run(apart=True, all_plugins=True).came_to(0, passed=1)
 
 
 @pytest.mark.slow

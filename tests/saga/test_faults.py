@@ -211,7 +211,7 @@ def singles(play: Play) -> Iterator[tuple[int, str, Run]]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("resumes", [False, True], ids=["gives-up-after-restart", "resumes"])
-@pytest.mark.parametrize("length", [2, 4])
+@pytest.mark.parametrize("length", [2, pytest.param(4, marks=pytest.mark.soak)])
 @pytest.mark.parametrize("build", BUILDS)
 def test_no_pair_of_faults_leaves_the_world_other_than_told(play: Play, resumes: bool) -> None:
     for first, fault, single in singles(play):

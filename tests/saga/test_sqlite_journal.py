@@ -177,7 +177,7 @@ def test_of_many_threads_one_gets_each_number(journal: SqliteJournal) -> None:
     assert [(n, record.body["by"]) for n, record in enumerate(journal.read("a"), start=1)] == sorted(won)
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 def test_a_hundred_thousand_records_are_all_there() -> None:
     with SqliteJournal(":memory:") as journal:
         for saga in range(1000):

@@ -39,7 +39,7 @@ def test_every_check_is_reached_on_the_runtime_and_none_finds_anything() -> None
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["goodwill-parallel", "order-runtime"])
+@pytest.mark.parametrize("name", [pytest.param("goodwill-parallel", marks=pytest.mark.soak), "order-runtime"])
 def test_single_faults_find_nothing(name: str) -> None:
     campaign = campaign_of(name)
     assert (campaign.findings, campaign.errors, campaign.incomplete) == ([], [], [])
@@ -54,10 +54,7 @@ def test_single_faults_find_nothing_after_the_pivot() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "name",
-    [
-        pytest.param(name, marks=() if name in {"goodwill-parallel", "order-runtime"} else pytest.mark.soak)
-        for name in ON_RUNTIME
-    ],
+    [pytest.param(name, marks=() if name == "order-runtime" else pytest.mark.soak) for name in ON_RUNTIME],
 )
 def test_the_process_was_killed_everywhere_on_the_runtime(name: str) -> None:
     campaign = campaign_of(name)

@@ -107,7 +107,13 @@ def careful(world: Any) -> str:
     return Careful(world).run()
 
 
-@pytest.mark.slow
+def test_the_careful_saga_is_clean_under_single_faults(systems: Systems) -> None:
+    campaign = explore(Subject("careful", CallableDriver(careful), systems(), ALL), Settings(faults=1))
+
+    assert (campaign.errors, campaign.findings, campaign.status) == ([], [], Status.CLEAN)
+
+
+@pytest.mark.soak
 def test_the_careful_saga_is_clean_under_any_pair_of_faults_and_reaches_every_check(systems: Systems) -> None:
     campaign = explore(Subject("careful", CallableDriver(careful), systems(), ALL), Settings(faults=2))
 

@@ -152,8 +152,9 @@ def found(campaign: Campaign, check: str) -> set[str]:
 
 
 @pytest.mark.slow
-def test_the_runtime_is_right_through_any_pair_of_crashes(systems: Any) -> None:
-    campaign = explored(systems(), lambda journal: journal, 2)
+@pytest.mark.parametrize("faults", [1, pytest.param(2, marks=pytest.mark.soak)])
+def test_the_runtime_is_right_through_any_crashes(systems: Any, faults: int) -> None:
+    campaign = explored(systems(), lambda journal: journal, faults)
 
     assert campaign.errors == []
     assert [(str(f.plan), f.script.name, f.check, f.says) for f in campaign.findings] == []

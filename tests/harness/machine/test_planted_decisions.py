@@ -6,6 +6,7 @@ from statistics import median
 
 import pytest
 from tests.harness.machine.playing import Play, play
+from tests.seeds import seed_or
 
 from sagaproof.planted import Planted
 from sagaproof_scenarios.planted.deciding import DECIDING
@@ -26,13 +27,20 @@ def test_each_is_found_within_a_thousand_examples(planted: Planted) -> None:
     assert played(planted, examples=1000, seeded=1).first
 
 
-def test_the_right_dispatcher_is_not_complained_of() -> None:
-    right = played(RIGHT, examples=300, seeded=1)
+@pytest.mark.parametrize("examples", [100, pytest.param(300, marks=pytest.mark.soak)])
+def test_the_right_dispatcher_is_not_complained_of(examples: int) -> None:
+    right = played(RIGHT, examples=examples, seeded=1)
     assert right.first is None
     assert right.result.session.tables.effects > 100
 
 
-@pytest.mark.slow
+@pytest.mark.soak
+@pytest.mark.seeded
+def test_the_right_dispatcher_is_not_complained_of_with_a_fresh_seed() -> None:
+    assert played(RIGHT, examples=1000, seeded=seed_or(2)).first is None
+
+
+@pytest.mark.soak
 @pytest.mark.parametrize("planted", BUGS, ids=lambda planted: planted.id)
 def test_each_is_found_whatever_the_seed_and_small(planted: Planted) -> None:
     plays = [played(planted, examples=1000, seeded=seeded) for seeded in SEEDS]

@@ -20,6 +20,7 @@ from sagaproof.machine import IfFailed, OtherWrite, Wait
 from sagaproof_scenarios.planted.deciding import DECIDING
 
 BY_ID = {planted.id: planted for planted in DECIDING}
+few_and_many = pytest.mark.parametrize("examples", [20, pytest.param(150, marks=pytest.mark.soak)])
 
 
 def machine_of(name: str, seeded: int = 1) -> type[AgentMachine]:
@@ -49,9 +50,10 @@ def failure_of(machine: type[AgentMachine], examples: int = 150) -> str:
 
 
 @pytest.mark.parametrize("named", ["the machine", "its scenario"])
-def test_what_is_printed_can_be_pasted_and_shows_it_again(named: str) -> None:
+@few_and_many
+def test_what_is_printed_can_be_pasted_and_shows_it_again(named: str, examples: int) -> None:
     machine = machine_of("A05")
-    text = failure_of(machine)
+    text = failure_of(machine, examples)
     there = ModuleType("pasted_machine")
     there.__dict__["PASTED"] = machine if named == "the machine" else machine.scenario
     machine.__module__ = "pasted_machine"
@@ -107,10 +109,11 @@ def test_each_kind_of_finding_has_a_class_of_its_own() -> None:
     assert type(one.error("")) is not type(other.error(""))
 
 
-def test_the_same_seed_plays_the_same() -> None:
+@few_and_many
+def test_the_same_seed_plays_the_same(examples: int) -> None:
     scripts = []
     for _ in range(2):
-        failure_of(machine_of("A06", seeded=7))
+        failure_of(machine_of("A06", seeded=7), examples)
         scripts.append([(repr(t.script), str(t.plan)) for t in RESULTS[-1].session.found.values()])
     assert scripts[0] == scripts[1]
 
@@ -135,8 +138,9 @@ def test_a_machine_to_which_nothing_happens_fails_with_the_reason() -> None:
         Nothing.run(quick(20))
 
 
-def test_the_tables_count_rules_and_steps() -> None:
-    failure_of(machine_of("A05"))
+@few_and_many
+def test_the_tables_count_rules_and_steps(examples: int) -> None:
+    failure_of(machine_of("A05"), examples)
     told = RESULTS[-1].as_json()
     assert {finding["check"] for finding in told["findings"]}
     assert told["rules"]["call_a_tool"]["drawn"] > 0

@@ -12,7 +12,7 @@ from sagaproof._machine.draft import Draft
 from sagaproof._machine.session import Session
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 def test_most_examples_are_unlike_all_others(monkeypatch: pytest.MonkeyPatch) -> None:
     drafts: list[str] = []
     take = Session.take

@@ -11,6 +11,13 @@ from tests.saga.power.machine import Machine
 pytestmark = pytest.mark.slow
 
 
+def test_a_hundred_power_losses_lose_nothing_that_was_kept_and_double_nothing() -> None:
+    tally = lose(100)
+    assert tally.findings == []
+    assert max(place for place, _ in tally.after) > 4 * len(STEPS), "also in the unwind"
+
+
+@pytest.mark.soak
 def test_a_thousand_power_losses_lose_nothing_that_was_kept_and_double_nothing() -> None:
     tally = lose(1_000)
     assert tally.findings == []

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import pytest
 from playwright.sync_api import expect
 from tests.harness.report.browser.conftest import Open
 from tests.harness.report.browser.made import made
 
 from sagaproof._report.schema import FindingPart
+
+pytestmark = pytest.mark.integration
 
 
 def cards(wanted: str, **fields: str) -> int:

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import pytest
 from playwright.sync_api import expect
 from tests.harness.report.browser.conftest import Open
+
+pytestmark = pytest.mark.integration
 
 
 def test_each_link_leads_to_something_on_the_page(open_page: Open) -> None:

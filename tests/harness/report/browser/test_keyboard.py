@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import pytest
 from playwright.sync_api import expect
 from tests.harness.report.browser.conftest import Open
+
+pytestmark = pytest.mark.integration
 
 
 def test_j_and_k_walk_the_findings_and_enter_opens_them(open_page: Open) -> None:

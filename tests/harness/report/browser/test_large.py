@@ -10,6 +10,8 @@ from tests.harness.report.browser.made import FAULT_NAMES, made
 
 from sagaproof._report.schema import Report
 
+pytestmark = pytest.mark.integration
+
 BYTES_MAX: Final = 5_000_000
 OPENS_MS_MAX: Final = 2_000
 OPENED: Final = (

@@ -10,6 +10,8 @@ from playwright.sync_api import Page
 from tests.harness.report.browser.conftest import Open, Opened
 from tests.harness.report.browser.made import made
 
+pytestmark = pytest.mark.integration
+
 SMALL: Final = made(scenarios=1, rows=4, findings=3)
 
 
