@@ -8,6 +8,7 @@ It asserts nothing, so PYTEST_DONT_REWRITE.
 
 from __future__ import annotations
 
+import inspect
 import os
 import sys
 from collections.abc import Generator, Iterator
@@ -106,6 +107,17 @@ def pytest_configure(config: pytest.Config) -> None:
         _session(config)
 
 
+@pytest.hookimpl(tryfirst=True)
+def pytest_pycollect_makeitem(collector: pytest.Collector, obj: object) -> None:
+    """Request anyio's backend for an explored async test, as anyio does for a plain one."""
+    exploration = vars(obj).get("sagaproof_exploration") if inspect.isfunction(obj) else None
+    if exploration is None or not inspect.iscoroutinefunction(exploration.body):
+        return
+    marks = [*collector.iter_markers(), *getattr(obj, "pytestmark", ())]
+    if exploration.saga is not None and any(mark.name == "anyio" for mark in marks):
+        pytest.mark.usefixtures("anyio_backend")(obj)
+
+
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Read the settings, and keep the tests that a plan to replay belongs to."""
@@ -162,7 +174,7 @@ class _Listener:
 def world(request: pytest.FixtureRequest) -> Iterator[WorldHandle | None]:
     """The fake systems of this test: `world.crm`, `world.billing`, `world.mail`, ..., all empty.
 
-    Calls of httpx clients to their hosts reach them; a connection to any other host but loopback fails.
+    Calls of HTTP clients to their hosts reach them; a connection to any other host but loopback fails.
     Under `@explore` every run gets the world anew; in other tests no fault is injected.
     """
     with _session(request.config).world(request.node) as handle:

@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from sagaproof._search.scenario import Scenario
     from sagaproof._taps.direct import ToolError
     from sagaproof._taps.handle import WorldHandle as World
+    from sagaproof._wire.declarations import observed, write
     from sagaproof._world.operation import Refusal, invariant, operation
     from sagaproof._world.system import System
     from sagaproof._world.table import Table
@@ -52,7 +53,9 @@ _WHERE = {
     "World": "_taps.handle",
     "explore": "_doors.explore",
     "invariant": "_world.operation",
+    "observed": "_wire.declarations",
     "operation": "_world.operation",
+    "write": "_wire.declarations",
 }
 
 __all__ = [
@@ -79,8 +82,10 @@ __all__ = [
     "World",
     "explore",
     "invariant",
+    "observed",
     "operation",
     "violated",
+    "write",
 ]
 
 

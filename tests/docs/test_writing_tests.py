@@ -7,9 +7,9 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
+from sagaproof._doors.pytest_fixtures import _ADVICE
 
 from sagaproof import Claim
-from sagaproof._doors.pytest_fixtures import _ADVICE
 
 PAGE = "docs/writing_tests.md"
 OPTION = re.compile(r"^\| `(?P<name>\w+)` \| `(?P<default>[^`]+)` \|", re.MULTILINE)

@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from sagaproof._taps.arguments import Misfit
-from sagaproof._taps.hosts import Hosts
-from sagaproof._taps.routes import Match, Routes, delivery
+from sagaproof._wire.arguments import Misfit
+from sagaproof._wire.hosts import Hosts
+from sagaproof._wire.routes import Match, Routes, delivery
 from sagaproof._world.delivery import Delivery
 from sagaproof._world.operation import operation
 from sagaproof._world.system import System
@@ -58,8 +58,7 @@ def call(
     if isinstance(match, Misfit):
         return match
     content = body if isinstance(body, bytes) else b"" if body is None else json.dumps(body).encode()
-    raw = [(name.encode(), value.encode()) for name, value in (headers or {}).items()]
-    return delivery(match, query, raw, content)
+    return delivery(match, query, (headers or {}).items(), content)
 
 
 def status(found: object) -> int:
@@ -226,10 +225,12 @@ class Other(Shop):
 
 
 def reached(hosts: Hosts, host: str, path: str, port: int = 443) -> tuple[str, str | int] | None:
-    found = hosts.find(host, port, "GET", path)
+    found = hosts.find(host, port, path)
     if found is None:
         return None
-    match = found.match
+    if isinstance(found, Misfit):
+        return "", found.status
+    match = found.dialect.find("GET", found.path)
     return found.system.name, match.status if isinstance(match, Misfit) else match.args["order_id"]
 
 

@@ -57,7 +57,7 @@ def said(history: History) -> str:
         return "the saga did not end"
     if history.claim is Claim.RAISED:
         errors = history.ending.errors
-        return f"raised {errors[0].type}" if errors else "raised"
+        return f"raised {errors[0].type}" if errors else "reported a failure"
     return f"said '{history.claim}'"
 
 

@@ -10,10 +10,11 @@ from typing import Any
 from sagaproof._doors.exploration import Exploration
 from sagaproof._doors.failure import CampaignFailed
 from sagaproof._doors.late_names import late_names, require_recovery
-from sagaproof._doors.options import FileOptions, settings_of
+from sagaproof._doors.options import FileOptions
 from sagaproof._doors.subjects import subject_of_test, systems_of_test
 from sagaproof._doors.user_checks import breakages
 from sagaproof._doors.verdict import verdict
+from sagaproof._drivers.hosted import DirectCall
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import Script
 from sagaproof._report.build import build_scenario
@@ -104,11 +105,15 @@ def explore_directly(exploration: Exploration, args: tuple[Any, ...], kwargs: di
     arguments = dict(inspect.signature(exploration.body).bind_partial(*args, **kwargs).arguments)
     world = arguments.pop("world", None)
     options = FileOptions()
-    settings = exploration.conditioned(settings_of([exploration.options]))
+    settings = exploration.settings()
     try:
         if not isinstance(world, WorldHandle):
             world = WorldHandle(systems_of_test(exploration, options))
-        subject = subject_of_test(exploration, exploration.name, arguments, world, options)
+        takes_world = "world" in inspect.signature(exploration.body).parameters
+        runs = DirectCall({**arguments, "world": world} if takes_world else arguments)
+        subject = subject_of_test(
+            exploration, exploration.name, arguments, world, options, runs=runs if exploration.saga else None
+        )
     except SagaproofError as error:
         campaign = broken(exploration.name, settings, error)
     else:

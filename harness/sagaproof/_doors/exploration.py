@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from types import FunctionType
 from typing import Any
 
 from sagaproof._checks.campaign_check import CampaignCheck, Check
@@ -19,6 +20,7 @@ from sagaproof._model.script import Script
 from sagaproof._search.settings import Settings
 from sagaproof._sometimes.sometimes import Sometimes
 from sagaproof._taps.handle import WorldHandle
+from sagaproof._wire.declarations import Route
 from sagaproof.errors import UsageError
 
 __all__ = ["MARK", "Exploration", "exploration_of"]
@@ -32,6 +34,7 @@ class Exploration:
     """A body and its options; see `explore` for what they mean."""
 
     body: Callable[..., Any]
+    saga: FunctionType | Route | None = None
     options: Options = field(default_factory=Options)
     claim: Callable[[Any], object] | None = None
     invariants: tuple[Callable[[WorldHandle], object], ...] = ()
@@ -55,6 +58,12 @@ class Exploration:
                 "scripts= and agent= belong together",
                 where=self.name,
                 advice="agent= makes what is fed the calls of scripts=. Without both, the body is the saga.",
+            )
+        if self.agent is not None and self.saga is not None:
+            raise UsageError(
+                "saga= and agent= cannot be combined",
+                where=self.name,
+                advice="With saga= the test calls the saga; with agent= the scripts do.",
             )
         if self.agent is not None and inspect.iscoroutinefunction(self.body):
             raise UsageError(
@@ -84,6 +93,11 @@ class Exploration:
     def name(self) -> str:
         """The module and name of the body."""
         return f"{self.body.__module__}::{self.body.__qualname__}"
+
+    def settings(self, *, below: Sequence[Options] = (), above: Sequence[Options] = ()) -> Settings:
+        """The settings of the test between other layers of options. `saga=` starts with one passing fault."""
+        defaults = Options() if self.saga is None else Options(faults=1, durations=("once",))
+        return self.conditioned(settings_of([defaults, *below, self.options, *above]))
 
     def conditioned(self, settings: Settings) -> Settings:
         """These settings, with faults on certain calls only as `when=` says."""

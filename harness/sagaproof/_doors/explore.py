@@ -11,9 +11,11 @@ from sagaproof._checks.campaign_check import Check
 from sagaproof._doors.exploration import MARK, Exploration
 from sagaproof._doors.options import Options, read
 from sagaproof._doors.registry import SystemSpec
+from sagaproof._drivers.entry_point import saga_of
 from sagaproof._drivers.fed import FedSaga
 from sagaproof._model.event import Called
 from sagaproof._model.script import Script
+from sagaproof._plugin.items import current_call
 from sagaproof._sometimes.sometimes import Sometimes
 from sagaproof._taps.handle import WorldHandle
 from sagaproof.errors import UsageError
@@ -28,6 +30,7 @@ def explore(body: Callable[P, object], /) -> Callable[P, None]: ...
 @overload
 def explore(
     *,
+    saga: Callable[..., Any] | str | None = None,
     faults: int | None = None,
     statuses: str | None = None,
     durations: Sequence[str] | None = None,
@@ -59,6 +62,7 @@ def explore(
     body: Callable[..., object] | None = None,
     /,
     *,
+    saga: Callable[..., Any] | str | None = None,
     claim: Callable[[Any], object] | None = None,
     invariants: Iterable[Callable[[WorldHandle], object]] = (),
     independent: Iterable[tuple[str, str]] = (),
@@ -78,9 +82,14 @@ def explore(
 ) -> Any:
     """Run the saga of a test under every plan of faults, and fail where the world is left wrong.
 
-    The body gets the fixture `world`, sets it up, runs the saga and returns its claim: None or "completed",
-    "compensated", "escalated", "refused", or an object whose `.status` is one. It may be `async def`; each
-    run has a fresh world and a fresh event loop, and waits in virtual time.
+    With `saga`, the test is an ordinary one, and faults are injected while it calls this function or method.
+    Returning means success and raising means failure. For a web handler, or a route such as
+    "POST /checkout", the saga is the request of the test client and its status decides. The assertions of the
+    test apply to the fault-free run. `faults` then defaults to 1 and `durations` to "once".
+
+    Without `saga`, the body gets the fixture `world`, sets it up, runs the saga and returns its claim: None
+    or "completed", "compensated", "escalated", "refused", or an object whose `.status` is one. It may be
+    `async def`; each run has a fresh world and a fresh event loop, and waits in virtual time.
 
     How far (pytest's command line wins over these, and these win over `[tool.sagaproof]`): `faults` is the
     most faults in one run (2). `statuses` is "representative" or "all"; `durations` are of "once", "twice",
@@ -89,7 +98,8 @@ def explore(
     only: a call has `args`, `key`, `phase` and `point`. `runs` and `seconds` (real time) bound it; what is
     cut off makes the test incomplete. `seed` chooses what is audited.
 
-    What is judged: `claim` translates what the body returns. `invariants` are functions of the world that
+    What is judged: `claim` translates the result into a claim, or into True for success and False for
+    failure. `invariants` are functions of the world that
     return a bool or a sentence, or assert. `independent` are pairs of globs on operations whose undos may
     come in any order. `attempts={"billing.*": 4}` says how often a call is to be tried in all, by globs on
     operations, of which the first that fits counts. `checks` are your own, besides the built-in ones;
@@ -97,10 +107,11 @@ def explore(
     run should reach, made of `sagaproof.sometimes.Sometimes`; `require_sometimes` makes the test incomplete
     if one was not: True for all that apply, or slugs, also of the built-in ones.
 
-    The world: `systems` are registered names, `module:Class`, classes or instances (all registered ones).
+    The world: `systems` are registered names, `module:Class`, classes, instances or `observed(...)` services
+    (all registered ones).
     `hosts={"billing": "https://billing.acme.test/api"}` says where your clients expect them; `allow_hosts`
-    may be reached for real. `allow_fixtures` lets other function-scoped fixtures be shared by all runs: True
-    or their names.
+    may be reached for real. Function-scoped fixtures are rebuilt for each run; `allow_fixtures` shares them
+    between runs instead: True or their names.
 
     With `agent` and `scripts` the body is only the set-up of each run: `agent(world)`, or `agent()`, then
     makes a dispatcher that is fed the tool calls of each script, also cut short after each of them.
@@ -125,6 +136,7 @@ def explore(
     )
     given = {name: value for name, value in options.items() if value is not None}
     kept: dict[str, Any] = {
+        "saga": None if saga is None else saga_of(saga),
         "options": read(Options, given, "the arguments of @explore"),
         "claim": claim,
         "invariants": tuple(invariants),
@@ -171,6 +183,11 @@ def _explored(exploration: Exploration) -> Callable[..., None]:
     @functools.wraps(body)
     def explored(*args: Any, **kwargs: Any) -> None:
         # Not async whatever the body is: no other plugin is to put a loop around all its runs.
+        __tracebackhide__ = True
+        call = current_call(body)
+        if call is not None:
+            call(args, kwargs)
+            return
         from sagaproof._doors.campaigns import explore_directly  # noqa: PLC0415  # only where pytest does not
 
         explore_directly(exploration, args, kwargs)

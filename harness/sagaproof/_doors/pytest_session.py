@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Callable, Generator, Iterator
 from contextlib import contextmanager
+from functools import partial
 from typing import Any
 
 import pytest
@@ -15,7 +16,6 @@ from sagaproof._doors.exploration import Exploration, exploration_of
 from sagaproof._doors.failure import CampaignFailed
 from sagaproof._doors.options import hosts_for
 from sagaproof._doors.pytest_end import End
-from sagaproof._doors.pytest_fixtures import check_fixtures
 from sagaproof._doors.pytest_reports import Reports
 from sagaproof._doors.pytest_repr import as_it_is
 from sagaproof._doors.pytest_selection import those_for
@@ -25,6 +25,7 @@ from sagaproof._doors.pytest_ticker import ticking
 from sagaproof._doors.pytest_world import PlainWorld
 from sagaproof._doors.subjects import subject_of_test, systems_of_test
 from sagaproof._doors.verdict import first_line, verdict
+from sagaproof._plugin.items import ItemRuns, is_copy, per_test_fixtures, uses_our_world
 from sagaproof._report.build import build
 from sagaproof._report.json_file import as_json
 from sagaproof._report.schema import Report
@@ -62,6 +63,7 @@ class PytestSession:
         self._error: SagaproofError | None = None
         self._reports: Reports | None = None
         self._worlds: dict[str, PlainWorld] = {}
+        self._running: WorldHandle | None = None
         self._made: dict[str, Heard] = {}
         self._heard: dict[str, Heard] = {}
         self._replayed_in = 0
@@ -121,6 +123,9 @@ class PytestSession:
     @contextmanager
     def world(self, item: pytest.Item) -> Iterator[WorldHandle | None]:
         """The world of a test. Of an explored one, None if it cannot be made: its campaign will tell why."""
+        if is_copy(item):
+            yield self._running
+            return
         exploration = exploration_of(getattr(item, "obj", None))
         if exploration is not None:
             yield self._explored_world(exploration)
@@ -152,37 +157,70 @@ class PytestSession:
     # Explored tests -------------------------------------------------------------------------------------
 
     @pytest.hookimpl(tryfirst=True)
+    def pytest_runtest_setup(self, item: pytest.Item) -> None:
+        exploration = exploration_of(getattr(item, "obj", None))
+        if exploration is None or is_copy(item) or not isinstance(item, pytest.Function):
+            return
+        per_test, allowed = per_test_fixtures(item), exploration.allow_fixtures
+        shared = set(per_test) if allowed is True else set(allowed or ())
+        if exploration.saga is not None or self._rebuilds(item, exploration, set(per_test) - shared):
+            runs = ItemRuns(item, exploration.body, shared | ({"world"} if uses_our_world(item) else set()))
+            runs.take_over(partial(self._explore, item, exploration, runs))
+
+    def _rebuilds(self, item: pytest.Function, exploration: Exploration, fixtures: set[str]) -> bool:
+        """Whether a test without `saga=` has anything to rebuild for each run."""
+        if self._settings is not None and self._settings.of(exploration).executor:
+            # Other machines cannot run pytest's fixtures, so those that come unasked are shared.
+            return not fixtures.isdisjoint(inspect.signature(exploration.body).parameters)
+        return bool(fixtures) or (item.cls is not None and exploration.allow_fixtures is not True)
+
+    @pytest.hookimpl(tryfirst=True)
     def pytest_pyfunc_call(self, pyfuncitem: pytest.Function) -> object:
         exploration = exploration_of(pyfuncitem.obj)
         if exploration is None:
             return None
-        campaign = self._campaign(pyfuncitem, exploration)
-        if self._replayed_in > 1 and _did_not_fit(campaign):
-            pytest.skip(f"the plan does not fit: {campaign.errors[0]}")
-        self._conclude(pyfuncitem, campaign)
+        self._explore(pyfuncitem, exploration, None)
         return True
 
-    def _campaign(self, item: pytest.Function, exploration: Exploration) -> Campaign:
+    def _explore(self, item: pytest.Function, exploration: Exploration, runs: ItemRuns | None) -> None:
+        __tracebackhide__ = True
+        campaign = self._campaign(item, exploration, runs)
+        if self._replayed_in > 1 and _did_not_fit(campaign):
+            pytest.skip(f"the plan does not fit: {campaign.errors[0]}")
+        self._conclude(item, campaign)
+
+    def _campaign(self, item: pytest.Function, exploration: Exploration, runs: ItemRuns | None) -> Campaign:
         settings = Settings()
         try:
             known = self._known
             settings = known.of(exploration)
-            check_fixtures(item, exploration)
+            if runs is not None and settings.executor:
+                raise UsageError(
+                    "an executor cannot rebuild the fixtures of a test",
+                    where=item.nodeid,
+                    advice="Use workers= instead; without saga=, allow_fixtures= can share them.",
+                )
             names = inspect.signature(exploration.body).parameters.keys() - {"world"}
             arguments = {name: value for name, value in item.funcargs.items() if name in names}
-            world: Any = item.funcargs.get("world") or WorldHandle(systems_of_test(exploration, known.file))
+            world = item.funcargs.get("world")
+            if not isinstance(world, WorldHandle):
+                world = WorldHandle(systems_of_test(exploration, known.file))
             body = (
                 exploration.body.__get__(item.obj.__self__)
-                if inspect.ismethod(item.obj)
+                if inspect.ismethod(item.obj) and runs is None
                 else exploration.body
             )
-            subject = subject_of_test(exploration, item.nodeid, arguments, world, known.file, body=body)
+            subject = subject_of_test(
+                exploration, item.nodeid, arguments, world, known.file, body=body, runs=runs
+            )
         except SagaproofError as error:
             return broken(item.nodeid, settings, error)
+        self._running = world
         try:
             with ticking(self._config) as ticker:
                 campaign = run(subject, settings, known.wanted, world=world, on_progress=ticker)
         finally:
+            self._running = None
             world.close()
         campaign.notes.extend(exploration.notes)
         return campaign
@@ -211,7 +249,7 @@ class PytestSession:
         self, item: pytest.Item, call: pytest.CallInfo[None]
     ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
         report = yield
-        if call.when != "call" or item.nodeid not in self._made:
+        if call.when != "call" or is_copy(item) or item.nodeid not in self._made:
             return report
         report.sagaproof = self._made.pop(item.nodeid)  # type: ignore[attr-defined]  # travels with the report
         error = None if call.excinfo is None else call.excinfo.value

@@ -43,7 +43,7 @@ class PytestSettings:
 
     def of(self, exploration: Exploration) -> Settings:
         """The settings of a test."""
-        return exploration.conditioned(settings_of([self.file, exploration.options, self._line]))
+        return exploration.settings(below=[self.file], above=[self._line])
 
 
 def _on_the_line(config: pytest.Config) -> Options:

@@ -7,11 +7,11 @@ from contextlib import contextmanager
 
 import pytest
 
+from sagaproof._intercept.dispatcher import Dispatcher
+from sagaproof._intercept.leaks import LeakGuard
 from sagaproof._model.plan import EMPTY
 from sagaproof._taps.gate import Gate
 from sagaproof._taps.handle import WorldHandle
-from sagaproof._taps.httpx import HttpxTap
-from sagaproof._taps.leaks import LeakGuard
 from sagaproof._world.system import System
 
 __all__ = ["PlainWorld"]
@@ -29,7 +29,7 @@ class PlainWorld:
         allow_hosts: tuple[str, ...],
     ) -> None:
         self.handle = WorldHandle(systems)
-        self._tap = HttpxTap(self.handle.state.systems, lambda: self.handle.gate, hosts)
+        self._tap = Dispatcher(self.handle.state.systems, lambda: self.handle.gate, hosts, allow_hosts)
         self._guard = LeakGuard(allow_hosts=allow_hosts, sites=self._tap.passed, faked=self._tap.faked)
 
     @contextmanager

@@ -9,6 +9,8 @@ from typing import Any, TypeAlias, TypeVar
 
 from sagaproof._search.planted import Planted
 from sagaproof._search.scenario import Scenario
+from sagaproof._wire.declarations import Observed
+from sagaproof._wire.observed import ObservedSystem
 from sagaproof._world.system import System
 from sagaproof.errors import UsageError, suggest
 
@@ -20,8 +22,8 @@ PLANTED = "sagaproof.planted"
 
 One = TypeVar("One", Planted, Scenario)
 
-SystemSpec: TypeAlias = "str | type[System] | System"
-"""A registered name, a `module:Class`, a class or an instance."""
+SystemSpec: TypeAlias = "str | type[System] | System | Observed"
+"""A registered name, a `module:Class`, a class, an instance or an observed service."""
 
 
 def systems(specs: Iterable[SystemSpec] | None = None) -> dict[str, System]:
@@ -36,7 +38,8 @@ def systems(specs: Iterable[SystemSpec] | None = None) -> dict[str, System]:
         system = _system(spec, points)
         if system.name in found:
             raise UsageError(
-                f"two systems are called {system.name!r}", advice="Give one of them another name."
+                f"two systems are called {system.name!r}",
+                advice="Give one of them another name; observed() takes name=.",
             )
         found[system.name] = system
     return found
@@ -54,9 +57,12 @@ def _system(spec: SystemSpec, points: dict[str, EntryPoint]) -> System:
             raise UsageError(f"no system is registered as {spec!r}", advice=suggest(spec, points))
         made, where = _load(points[spec]), f"entry point {points[spec].value!r}"
     system = made() if isinstance(made, type) and issubclass(made, System) else made
+    if isinstance(made, Observed):
+        system = ObservedSystem(made)
     if not isinstance(system, System):
         raise UsageError(
-            f"{where} is {made!r}, which is no System", advice="Name a subclass of sagaproof.System."
+            f"{where} is {made!r}, which is no System",
+            advice="Name a subclass of sagaproof.System, or use observed().",
         )
     if isinstance(spec, str) and ":" not in spec and system.name != spec:
         raise UsageError(

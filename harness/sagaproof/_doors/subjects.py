@@ -17,6 +17,7 @@ from sagaproof._doors.registry import systems
 from sagaproof._doors.user_checks import of_user
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._drivers.fed import FedDriver
+from sagaproof._drivers.hosted import HostedBody, HostedSaga, HostedTest, TestRuns
 from sagaproof._drivers.protocol import Driver
 from sagaproof._model.script import OPAQUE, Script
 from sagaproof._search.scenario import Scenario
@@ -44,23 +45,40 @@ def subject_of_test(
     options: FileOptions,
     *,
     body: Callable[..., Any] | None = None,
+    runs: TestRuns | None = None,
 ) -> Subject:
-    """The subject of an explored test. `arguments` are the other fixtures; `body` is a bound one."""
-    run = _body(exploration.body if body is None else body, arguments)
+    """The subject of an explored test. `arguments` are the other fixtures; `body` is a bound one.
+
+    With `runs`, the test is set up anew for each run and gets its arguments from there.
+    """
+    body = exploration.body if body is None else body
+    host: HostedTest | None = None
+    claim = exploration.claim
+    saga: Any = exploration.saga
+    driver: Driver
+    if runs is None:
+        driver = _driver(exploration, _body(body, arguments))
+    elif saga is None:
+        host = hosted = HostedBody(body, runs)
+        driver = _driver(exploration, functools.wraps(body)(lambda _: hosted.call_body()))
+    else:
+        host = HostedSaga(body, runs, saga, claim, _recovery(exploration))
+        driver, claim = host.driver, host.claim
     known = world.state.systems
     _check_hosts(exploration, known)
     _check_patterns(exploration, world)
     return Subject(
         name,
-        _driver(exploration, run),
+        driver,
         {system: known[system] for system in known if system != "tools"},
         _checks(exploration),
         scripts=exploration.scripts or (OPAQUE,),
-        claim=exploration.claim,
+        claim=claim,
         invariants=exploration.invariants,
         hosts=hosts_for(known, options.hosts, exploration.hosts) or None,
         allow_hosts=(*options.allow_hosts, *exploration.allow_hosts),
         sometimes=_sometimes(exploration.sometimes, exploration.scripts),
+        host=host,
     )
 
 

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from types import TracebackType
 from typing import Any, Final
 
-from sagaproof._model.claim import Claim, ErrorLink
+from sagaproof._model.claim import CALL_HEADER, Claim, ErrorLink
 from sagaproof.errors import SagaproofError, UsageError
 
 __all__ = ["error_links", "read_claim"]
@@ -17,12 +17,16 @@ _WORDS: Final = f"one of {', '.join(Claim)}"
 def read_claim(value: object, claim: Callable[[Any], object] | None = None) -> Claim:
     """The claim in a returned value: a `Claim`, its name, an object whose `.status` is one, or None.
 
-    None means completed. `claim` translates other values first. Raises `UsageError` for anything else, for
+    None means completed. `claim` translates other values first, and may return a bool.
+
+    Raises `UsageError` for anything else, for
     a translation that raises, and for one that has no word for what was returned.
     """
     said = value if claim is None else _translated(value, claim)
     if said is None:
         return Claim.COMPLETED
+    if claim is not None and isinstance(said, bool):
+        return Claim.COMPLETED if said else Claim.RAISED
     named = getattr(said, "status", said)
     named = getattr(named, "value", named)
     if isinstance(named, str):
@@ -89,7 +93,8 @@ def _call_of(error: BaseException) -> int | None:
     marked = getattr(error, "sagaproof_call", None)
     if isinstance(marked, int):
         return marked
-    carried = _mark_of(getattr(error, "response", None))
+    response = getattr(error, "response", None)
+    carried = next((mark for one in (response, error) if (mark := _mark_of(one)) is not None), None)
     return _call_read_by(error.__traceback__) if carried is None else carried
 
 
@@ -97,7 +102,18 @@ def _mark_of(response: object) -> int | None:
     """The mark that a tap left on a response, if this is one."""
     extensions = getattr(response, "extensions", None)
     found = extensions.get("sagaproof_call") if isinstance(extensions, dict) else None
-    return found if isinstance(found, int) else None
+    return found if isinstance(found, int) else _mark_in_headers(response)
+
+
+def _mark_in_headers(owner: object) -> int | None:
+    """Return the call number in the headers of a response, or of an exception that carries them."""
+    try:
+        untyped: Any = owner
+        headers = owner["ResponseMetadata"]["HTTPHeaders"] if isinstance(owner, dict) else untyped.headers
+        mark = headers.get(CALL_HEADER)
+        return int(mark) if isinstance(mark, str) else None
+    except Exception:  # noqa: BLE001  # any object may be asked, and most have no headers
+        return None
 
 
 def _call_read_by(trace: TracebackType | None) -> int | None:

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from enum import StrEnum
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
-__all__ = ["Claim", "Ending", "ErrorLink"]
+__all__ = ["CALL_HEADER", "Claim", "Ending", "ErrorLink"]
+
+CALL_HEADER: Final = "x-sagaproof-call"
+"""The header of an error response that holds the number of its call; it links an exception to that call."""
 
 
 class Claim(StrEnum):

@@ -10,6 +10,8 @@ from sagaproof._model.point import Phase
 
 __all__ = [
     "CALLS",
+    "FORWARDED",
+    "NO_HTTP",
     "Applied",
     "Fault",
     "Harm",
@@ -17,6 +19,7 @@ __all__ = [
     "Learnt",
     "Scope",
     "applicable",
+    "can_forward",
     "says_not_applied",
 ]
 
@@ -185,7 +188,31 @@ def applicable(fault: Fault, operation: Operation, phase: Phase) -> bool:
         or (fault.learnt is Learnt.STALE and "primary" in operation.traits)
         # In the unwind it is called `again`.
         or (fault.name.startswith("duplicate") and phase is Phase.UNDO)
+        or not can_forward(fault, operation)
     )
+
+
+def can_forward(fault: Fault, operation: Operation) -> bool:
+    """Whether the fault is possible without knowing more about an observed service than its declaration."""
+    if FORWARDED not in operation.traits:
+        return True
+    if NO_HTTP in operation.traits and fault.learnt in {Learnt.TORN, Learnt.GARBAGE, Learnt.EMPTY}:
+        return False
+    return fault.learnt not in _API_SPECIFIC and fault.applied is not Applied.TWICE_CHANGED
+
+
+FORWARDED = "forwarded"
+"""The trait of an operation that the user's own backend carries out."""
+
+NO_HTTP = "no-http"
+"""The trait of an operation whose caller gets a result object instead of an HTTP body."""
+
+_API_SPECIFIC = frozenset(
+    {
+        *(Learnt.SOFT, Learnt.ACCEPTED, Learnt.STALE, Learnt.BARE, Learnt.RENAMED, Learnt.NULLS),
+        *(Learnt.OTHER_REF, Learnt.OTHER_AMOUNT),
+    }
+)
 
 
 _SINK = "sink"

@@ -136,7 +136,7 @@ def _long(seconds: float) -> str:
 
 def _ending(ending: Ending) -> str:
     if ending.claim is not None and ending.how == "returned":
-        return f"said '{ending.claim.value}'"
+        return "reported a failure" if ending.claim.value == "raised" else f"said '{ending.claim.value}'"
     where = f" at {ending.where}" if ending.where else ""
     if not ending.errors:
         return f"{ending.how}{where}"

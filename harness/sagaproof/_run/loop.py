@@ -10,14 +10,16 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple, TypeVar
 
+from sagaproof._intercept.bridge import wait
 from sagaproof._run.virtual_loop import VirtualLoop
 from sagaproof._run.virtual_time import SECONDS_MAX, OnSleep
 from sagaproof._run.where import site_of_task
+from sagaproof._taps.site import is_foreign
 from sagaproof._taps.stopped import SagaStopped
 from sagaproof._world.clock import Clock
 from sagaproof.errors import UsageError
 
-__all__ = ["LeftTask", "LoopReport", "VirtualLoop", "run_async"]
+__all__ = ["LeftTask", "LoopReport", "VirtualLoop", "run_async", "run_on_current_loop"]
 
 T = TypeVar("T")
 
@@ -77,6 +79,25 @@ def run_async(
         return result
     finally:
         loop.close()
+
+
+def run_on_current_loop(main: Awaitable[T], report: LoopReport) -> T:
+    """Run an awaitable as a task of the running loop, from below `bridged`.
+
+    The loop belongs to the test, so the tasks that the saga leaves behind are only noted.
+    """
+    before = asyncio.all_tasks()
+    result = wait(asyncio.ensure_future(_start(main)))
+    caller = asyncio.current_task()
+    if caller is not None and caller.cancelling():
+        raise SagaStopped("did not end before its event loop was interrupted")
+    report.left.extend(_described({task for task in asyncio.all_tasks() - before if _is_of_user(task)}))
+    return result
+
+
+def _is_of_user(task: asyncio.Task[Any]) -> bool:
+    code = getattr(task.get_coro(), "cr_code", None)
+    return code is not None and not is_foreign(code.co_filename)
 
 
 def _run(loop: VirtualLoop, main: Awaitable[T] | Callable[[], Awaitable[T]]) -> T:

@@ -27,6 +27,9 @@ class Randomness:
         self._state: Any = None
         self._source: random.Random | None = None
         self._running = False
+        self.variant = 0
+        """Selects another sequence for the runs that follow."""
+        self._seed = _SEED
 
     def __enter__(self) -> Self:
         self._urandom = os.urandom
@@ -41,12 +44,16 @@ class Randomness:
         random._urandom = self._urandom  # type: ignore[attr-defined]  # noqa: SLF001  # as above
         random.setstate(self._state)
 
-    def begin(self, *, anew: bool = True) -> None:
-        """A run begins; not `anew`: another process goes on in it, and must not draw the same once more."""
+    def begin(self, *, anew: bool = True, set_up: bool = False) -> None:
+        """A run begins; not `anew`: another process goes on in it, and must not draw the same once more.
+
+        The `set_up` of a run has a sequence of its own, so that its ids differ from those of the saga.
+        """
         self._running = True
         if anew:
             self._source = None
-            random.seed(_SEED)
+            self._seed = _SEED + 2 * self.variant + set_up
+            random.seed(self._seed)
 
     def state(self) -> object:
         """How far the sequences have come."""
@@ -69,5 +76,5 @@ class Randomness:
         if not self._running:
             return self._urandom(size)
         if self._source is None:
-            self._source = random.Random(_SEED)  # noqa: S311  # the same bytes each time are the point
+            self._source = random.Random(self._seed)  # noqa: S311  # the same bytes each time are the point
         return self._source.randbytes(size)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from types import FrameType
 from typing import Final, NamedTuple
 
@@ -49,9 +50,11 @@ class WaitSampler:
         """
         # The id, not the frame itself: to hold it would keep the user's objects alive.
         share = share_of(thread)
-        look = _Look(run, id(frame), frame.f_lasti, at, sum(share))
+        # Waiting for a worker thread or a loopback server that is at work is no idle wait.
+        others = (share_of(one.ident) for one in threading.enumerate() if one.ident and one.ident != thread)
+        look = _Look(run, id(frame), frame.f_lasti, at, sum(share) + sum(map(sum, others)))
         last, self._last = self._last, look
-        is_asleep = look[:3] == last[:3] and look.used - last.used < _ASLEEP * (look.at - last.at)
+        is_asleep = look[:3] == last[:3] and 0 <= look.used - last.used < _ASLEEP * (look.at - last.at)
         if is_asleep and not _is_for_engine(frame, until):
             self.found.setdefault(RealWait(site_of_frame(frame, until), _called_by_user(frame, until)))
         return share

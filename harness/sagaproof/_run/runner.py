@@ -12,19 +12,21 @@ from functools import partial
 from typing import Any, Final, Self
 
 from sagaproof._drivers.claims import read_claim
+from sagaproof._drivers.hosted import HostedTest
 from sagaproof._drivers.journal import Journals
 from sagaproof._drivers.protocol import Driver
+from sagaproof._intercept.bridge import is_bridged
 from sagaproof._model.claim import Claim, Ending
 from sagaproof._model.event import Broke, Called, Ended, Event, Heard, Noted, Rested, Sent, Slept, Wrote
 from sagaproof._model.fault import Learnt
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.history import History
-from sagaproof._model.plan import Injection, Plan
+from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.script import Script
 from sagaproof._run.as_played import Twins
 from sagaproof._run.crash_state import crash_state
 from sagaproof._run.drive import drive, drive_on, recover_only
-from sagaproof._run.loop import LoopReport, run_async
+from sagaproof._run.loop import LoopReport, run_async, run_on_current_loop
 from sagaproof._run.real_crash import Apart, RealCrash
 from sagaproof._run.standstill import Standstill
 from sagaproof._run.steps import finish_sync
@@ -38,6 +40,8 @@ from sagaproof.errors import NotInjected, SagaproofError, UsageError, suggest
 __all__ = ["Limits", "Runner"]
 
 _LIMITS: Final = Limits()
+_OTHER_TIME_S: Final = 90_061.5
+"""A day, an hour, a minute and a second and a half: every part of a timestamp changes."""
 
 Begin = Callable[..., Coroutine[Any, Any, Ending]]
 """Makes the steps of one process: `drive`, or `drive_on`."""
@@ -48,6 +52,7 @@ class Runner:
 
     `invariants` are looked at once all is at rest, `turn_invariants` also after each turn of a script, as the
     world is then. With `real`, the process of a plan that kills it is one of its own, and is killed for real.
+    With `host`, each run takes place inside a test that is set up for it.
     """
 
     def __init__(
@@ -63,6 +68,7 @@ class Runner:
         allow_hosts: Iterable[str] = (),
         sites: bool = True,
         real: bool = False,
+        host: HostedTest | None = None,
     ) -> None:
         self.world = world
         self.driver = driver
@@ -75,11 +81,35 @@ class Runner:
         self._twins = Twins()
         self._journals = Journals()
         self._real = RealCrash(world, self._around, self._journals) if real else None
+        self._host = host
+        self._sampled: set[str] = set()
         world.provide("journal", self._journals)
+        if real and (self._around.dispatcher.observed or (host is not None and host.is_strict)):
+            raise UsageError(
+                'crash="real" does not work with saga= or observed services',
+                advice='The state of mocks would die with the process. Use crash="simulated".',
+            )
 
     def __enter__(self) -> Self:
         self._around.__enter__()
+        try:
+            if self._host is not None:
+                self._prepare(self._host)
+        except BaseException:
+            self.__exit__()
+            raise
         return self
+
+    def _prepare(self, host: HostedTest) -> None:
+        __tracebackhide__ = True
+        for system in self._around.dispatcher.observed:
+            system.fixture_value = host.runs.fixture
+        self._begin(EMPTY)
+        try:
+            with self._around.setting_up():
+                host.prepare(self._around.adopt_thread)
+        finally:
+            self._around.raise_leak()
 
     def __exit__(self, *exc_info: object) -> None:
         self._around.__exit__(*exc_info)
@@ -109,31 +139,79 @@ class Runner:
     @contextmanager
     def aloud(self) -> Iterator[None]:
         """Let what the saga prints and logs be seen; a campaign would repeat it, and keeps it quiet."""
-        self._around.quiet.aloud = True
+        before, self._around.quiet.aloud = self._around.quiet.aloud, True
         try:
             yield
         finally:
-            self._around.quiet.aloud = False
+            self._around.quiet.aloud = before
 
     def run(self, script: Script, plan: Plan, twin: History | None = None) -> History:
         """One run. Raises `NotInjected` if a planned fault never met its point; errors name the plan."""
         try:
-            return self._run(script, plan, twin)
+            if not plan and self._around.dispatcher.observed and script.name not in self._sampled:
+                self._find_varying_fields(script)
+            history = self._run(script, self._begin(plan), twin)
+            return self._twins.beside(history, self.run) if script.tolerates and twin is not None else history
         except SagaproofError as error:
             error.under(script.name, str(plan), opaque=script.opaque)
             raise
 
-    def _run(self, script: Script, plan: Plan, twin: History | None) -> History:
-        world = self.world
+    def _find_varying_fields(self, script: Script) -> None:
+        """Compare two fault-free runs, one at another time and with other random values."""
+        self._sampled.add(script.name)
+        normalizer = self._around.dispatcher.normalizer
+        first, gate = normalizer.start_sample(), self._begin(EMPTY)
+        self.world.clock.skew = _OTHER_TIME_S
+        with self._around.other_randomness():
+            self._run(script, gate, None)
+        second = normalizer.start_sample()
+        self._run(script, self._begin(EMPTY), None)
+        normalizer.learn(first, second)
+
+    def _begin(self, plan: Plan) -> Gate:
+        """Reset the world for a run."""
         gate = self._gate(plan)
         gate.events.listeners.read_claim = self._word
         if self._turn_invariants:
             gate.after_turn = partial(self._look, gate, self._turn_invariants)
-        world.begin(gate)
+        self.world.begin(gate)
         self._journals.begin()
-        with self._crash(plan) as apart:
+        return gate
+
+    def _run(self, script: Script, gate: Gate, twin: History | None) -> History:
+        host, world = self._host, self.world
+        if host is None:
+            return self._run_saga(script, gate, twin)
+        histories = []
+
+        def saga() -> None:
+            gate.arm()
+            try:
+                # The assertions of the test may be about what the saga prints or logs.
+                with self.aloud() if not gate.plan or host.runs.reads_output else nullcontext():
+                    histories.append(self._run_saga(script, gate, twin))
+            finally:
+                world.gate, world.state.log = world.fresh_gate(), []
+
+        gate.heal()
+        try:
+            with self._around.setting_up():
+                host.run(saga, fault_free=not gate.plan)
+        finally:
+            self._around.raise_leak()
+        for note in host.notes:
+            self._around.note(note)
+        return histories[0]
+
+    def _run_saga(self, script: Script, gate: Gate, twin: History | None) -> History:
+        world, plan, host, dispatcher = self.world, gate.plan, self._host, self._around.dispatcher
+        strict, entry = (False, None) if host is None else (host.is_strict, host.address)
+        with dispatcher.observing(strict=strict, entry=entry), self._crash(plan) as apart:
             self._live(script, gate, apart)
             self._rest(gate, apart)
+        for system in dispatcher.observed:
+            for note in system.notes:
+                self._around.note(note)
         log = world.state.log
         if not plan:
             self._note_errors_of_handlers(log)
@@ -142,7 +220,7 @@ class Runner:
         missed = [injection for injection, met in gate.injected.items() if not met]
         if missed:
             raise _not_injected(plan, missed, script, world)
-        history = History(
+        return History(
             script,
             plan,
             log,
@@ -155,7 +233,6 @@ class Runner:
             dated=world.state.clock.asked or self._kills(plan),
             timed=world.state.clock.timed,
         )
-        return self._twins.beside(history, self.run) if script.tolerates and twin is not None else history
 
     def _gate(self, plan: Plan) -> Gate:
         """What the calls of a run go through."""
@@ -243,6 +320,8 @@ class Runner:
         try:
             if not self.driver.asynchronous:
                 return finish_sync(_told_of_events(steps, gate))
+            if is_bridged():
+                return run_on_current_loop(_as_root(steps, gate), loop or LoopReport())
             return run_async(
                 _as_root(steps, gate),
                 self.world.clock,

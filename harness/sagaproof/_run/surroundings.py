@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterable, Mapping
-from contextlib import ExitStack
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from typing import Any, Protocol, Self
 
+from sagaproof._intercept.dispatcher import Dispatcher
+from sagaproof._intercept.leaks import LeakGuard
 from sagaproof._run.loop import LoopReport
 from sagaproof._run.quiet import Quiet
 from sagaproof._run.randomness import Randomness
@@ -15,8 +17,6 @@ from sagaproof._run.stragglers import ThreadsOfRun
 from sagaproof._run.virtual_time import SECONDS_MAX, VirtualTime
 from sagaproof._run.watchdog import Watchdog
 from sagaproof._taps.handle import WorldHandle
-from sagaproof._taps.httpx import HttpxTap
-from sagaproof._taps.leaks import LeakGuard
 from sagaproof.errors import LeakError
 
 __all__ = ["Companion", "Limits", "Surroundings"]
@@ -64,7 +64,8 @@ class Surroundings:
         allow_hosts: Iterable[str],
     ) -> None:
         self._world = world
-        self._tap = HttpxTap(world.state.systems, lambda: world.gate, hosts)
+        allow_hosts = allow_hosts if isinstance(allow_hosts, str) else tuple(allow_hosts)
+        self._tap = Dispatcher(world.state.systems, lambda: world.gate, hosts, allow_hosts)
         self._leaks = LeakGuard(allow_hosts=allow_hosts, sites=self._tap.passed, faked=self._tap.faked)
         self._time = VirtualTime(seconds_max=limits.virtual_s_max)
         self._randomness = Randomness()
@@ -76,6 +77,7 @@ class Surroundings:
         self._hangs = 0
         self._noted: dict[str, None] = {}
         self._kept_chance: object = None
+        self._is_setting_up = False
 
     def __enter__(self) -> Self:
         with ExitStack() as stack:
@@ -86,6 +88,42 @@ class Surroundings:
 
     def __exit__(self, *exc_info: object) -> None:
         self._stack.close()
+
+    @property
+    def dispatcher(self) -> Dispatcher:
+        """Handles the intercepted requests."""
+        return self._tap
+
+    @contextmanager
+    def setting_up(self) -> Iterator[None]:
+        """Enclose a whole test. Outside its saga, it reads the virtual wall clock but waits in real time.
+
+        Its random ids are seeded only for fakes: observed services mask them, and a shared database may need
+        them to be unique.
+        """
+        self._is_setting_up = True
+        self._time.prepare(self._world.clock)
+        if len(self._tap.observed) < len(self._world.state.systems.keys() - {"tools"}):
+            self._randomness.begin(set_up=True)
+        try:
+            yield
+        finally:
+            self._is_setting_up = False
+            self._time.pause()
+            self._randomness.pause()
+
+    @contextmanager
+    def other_randomness(self) -> Iterator[None]:
+        """Give the runs inside other random values than usual."""
+        self._randomness.variant = 1
+        try:
+            yield
+        finally:
+            self._randomness.variant = 0
+
+    def adopt_thread(self) -> None:
+        """Give the calling thread virtual time although it is older than the run."""
+        self._time.adopt()
 
     def begin(self, on_sleep: Callable[[float], None], *, anew: bool = True) -> None:
         """The saga's part of a run begins; not `anew`: it goes on in another process."""
@@ -108,7 +146,10 @@ class Surroundings:
             self._hangs += 1
             if self._hangs >= _HANGS_PATIENT:
                 self._watchdog.limit_s = min(self._watchdog.limit_s, _IMPATIENT_S)
-        self._time.pause()
+        if self._is_setting_up:
+            self._time.prepare(self._world.clock)
+        else:
+            self._time.pause()
         self._randomness.pause()
         self.quiet.end()
         stragglers = self._threads.end()
@@ -138,6 +179,9 @@ class Surroundings:
         said += [f"a client without a timeout would wait for ever at {site}" for site in self._tap.would_hang]
         said += [f"no operation answers {request}" for request in self._tap.unrouted]
         said += [f"waits in real time: {wait}" for wait in self._watchdog.real_waits]
+        for system in self._tap.observed:
+            if uncalled := ", ".join(map(str, system.uncalled())):
+                said.append(f"declared for {system.name} but never called: {uncalled}")
         return said[:_NOTES_MAX]
 
     def said(self) -> tuple[Any, ...]:

@@ -11,13 +11,13 @@ from itertools import islice
 from math import ceil
 from typing import Any, Final, Protocol, TypeAlias
 
+from sagaproof._intercept.leaks import unguarded
 from sagaproof._model.script import Script
 from sagaproof._search.audit import Ask
 from sagaproof._search.comparison import Pair
 from sagaproof._search.hands import Compared, Here
 from sagaproof._search.portion import Returned
 from sagaproof._search.shown import Errand
-from sagaproof._taps.leaks import unguarded
 from sagaproof.errors import WorkerDied
 
 __all__ = ["Batch", "Crew", "Lost", "Pool"]

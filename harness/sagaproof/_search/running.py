@@ -37,6 +37,7 @@ def runner_of(
             allow_hosts=subject.allow_hosts,
             sites=sites,
             real=settings.crash == "real",
+            host=subject.host,
         ) as runner:
             yield runner
     finally:

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from sagaproof._checks.campaign_check import Check
+from sagaproof._drivers.hosted import HostedTest
 from sagaproof._drivers.protocol import Driver
 from sagaproof._model.script import OPAQUE, Script
 from sagaproof._sometimes.sometimes import Sometimes
@@ -30,6 +31,7 @@ class Subject:
     hosts: Mapping[str, tuple[str, ...]] | None = None
     allow_hosts: tuple[str, ...] = ()
     sometimes: Sequence[Sometimes] = ()
+    host: HostedTest | None = None
 
     def all_scripts(self) -> Iterator[Script]:
         """Each script, then given up after each of its calls."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from sagaproof._model.fault import Fault
+from sagaproof._model.fault import Fault, can_forward
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.operation import Operation
 from sagaproof._model.point import Point
@@ -16,6 +16,11 @@ _STORE = "store"
 
 def require_fit(fault: Fault, point: Point, operation: Operation) -> None:
     """Raise `UsageError` for a fault of events at anything else, and for any other fault at an event."""
+    if not can_forward(fault, operation):
+        raise UsageError(
+            f"{fault.name!r} cannot be injected at {point}, a call to an observed service",
+            advice="It needs a fake that knows the API. Choose another fault, or write a System.",
+        )
     if fault.family == _STORE:
         _require_store(fault, point, operation)
     if (fault.trait == _EVENT) == (_EVENT in operation.traits):

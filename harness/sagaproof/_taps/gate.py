@@ -194,7 +194,7 @@ class Gate:
     def _tell(self, reply: Reply) -> None:
         self.process.refuse_the_dead()
         world = self.world
-        call, point, phase, learnt, ok, status, body, _ = reply
+        call, point, phase, learnt, ok, status, body, _, _ = reply
         if ok:
             self._logical.learnt(call)
         elif phase is Phase.ESCALATE:
@@ -251,6 +251,14 @@ class Gate:
         """Be dead from here on, and lose with it what was only said to be kept."""
         self.harms.settle()
         self.process.die(point)
+
+    def arm(self) -> None:
+        """Start the saga after a set-up that ran healed: its calls are forgotten, and faults apply again."""
+        self.world.end_set_up()
+        self._logical = LogicalCalls()
+        self._arrivals = 0
+        self._writes = {}
+        self._faulty = bool(self.plan)
 
     def heal(self) -> None:
         """Put no more faults on anything: the saga has ended, and what it left undone can be looked at."""

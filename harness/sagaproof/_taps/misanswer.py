@@ -41,11 +41,12 @@ def misanswer(fault: Fault, admission: Admission, handled: Handled | None, world
         told = answer(admission, handled)._replace(learnt=learnt, ok=learnt in _TAKEN_FOR_TRUE, body=body)
         return told if told.body != handled.body else answer(admission, handled)
     status = fault.status if learnt in {Learnt.STATUS, Learnt.ACCEPTED} else _STATUS_OF.get(learnt)
-    body = handled.body if learnt is Learnt.TORN and handled is not None else error_of(fault)
+    torn = handled if learnt is Learnt.TORN else None
+    body, wire = (error_of(fault), None) if torn is None else (torn.body, torn.wire)
     logical = admission.logical
     return Reply(
         logical.index, admission.point, logical.phase, learnt, ok=False, status=status, body=body,
-        retry_after=_retry_after(fault, world),
+        retry_after=_retry_after(fault, world), wire=wire,
     )  # fmt: skip
 
 

@@ -26,6 +26,7 @@ class Reply(NamedTuple):
     status: int | None
     body: Any
     retry_after: str | None = None
+    wire: Any = None
 
 
 class Admission(NamedTuple):
@@ -61,7 +62,9 @@ def answer(admission: Admission, handled: Handled) -> Reply:
     logical, status = admission.logical, handled.status
     ok = status < 400
     learnt = Learnt.ANSWER if ok else Learnt.STATUS
-    return Reply(logical.index, admission.point, logical.phase, learnt, ok, status, handled.body)
+    return Reply(
+        logical.index, admission.point, logical.phase, learnt, ok, status, handled.body, None, handled.wire
+    )
 
 
 def silent(reply: Reply) -> Reply:

@@ -8,6 +8,8 @@ from pathlib import Path
 from types import FrameType
 from typing import Final
 
+from greenlet import getcurrent
+
 __all__ = ["caller_site", "is_foreign"]
 
 _HERE: Final = str(Path(__file__).resolve().parent.parent)
@@ -27,7 +29,7 @@ def caller_site(above: int = 0) -> str:
     sagaproof's, and are not looked at.
     """
     frame: FrameType | None = sys._getframe(1 + above)  # noqa: SLF001  # made for this
-    place = ""
+    stack, place = getcurrent(), ""
     while frame is not None:
         if not _verdicts[frame.f_globals.get("__file__")]:
             file = frame.f_code.co_filename
@@ -39,6 +41,9 @@ def caller_site(above: int = 0) -> str:
         elif place:
             return place  # called back by a library: who started that is another story
         frame = frame.f_back
+        if frame is None and stack.parent is not None:  # a greenlet's stack continues in its parent
+            stack = stack.parent
+            frame = stack.gr_frame
     return place
 
 

@@ -14,6 +14,7 @@ class Delivery(NamedTuple):
     """One call as it arrives at a service.
 
     With `target_key` it means 'undo whatever came, or may still come, under that key', and `args` is empty.
+    `request` is the original request, for a system that forwards it.
     """
 
     operation: str
@@ -21,6 +22,7 @@ class Delivery(NamedTuple):
     key: str | None = None
     if_match: str | None = None
     target_key: str | None = None
+    request: Any = None
 
 
 class Emission(NamedTuple):
@@ -33,7 +35,8 @@ class Emission(NamedTuple):
 class Handled(NamedTuple):
     """What a service did with a delivery. `changes` is empty for reads, refusals and replays.
 
-    `events` are those that it sends of it.
+    `events` are those that it sends of it. `wire` is what its dialect needs for the response besides status
+    and body; it is not part of the history.
     """
 
     status: int
@@ -42,6 +45,7 @@ class Handled(NamedTuple):
     code: str = ""
     replayed: bool = False
     events: tuple[Emission, ...] = ()
+    wire: Any = None
 
     @property
     def ok(self) -> bool:
@@ -61,7 +65,7 @@ def from_memory(entry: Remembered, delivery: Delivery) -> Handled:
         )
     if entry.state == "in-flight":
         return refused(409, "key_in_use", f"the first call under key {key!r} is still being worked on")
-    return Handled(entry.status, entry.body, replayed=True)
+    return Handled(entry.status, entry.body, replayed=True, wire=entry.wire)
 
 
 def refused(status: int, code: str, message: str) -> Handled:

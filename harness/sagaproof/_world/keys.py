@@ -22,6 +22,7 @@ class Remembered(NamedTuple):
     body: Any
     changes: tuple[Change, ...]
     at: float
+    wire: Any = None
 
 
 class KeyMemory:
@@ -55,9 +56,10 @@ class KeyMemory:
         *,
         changes: tuple[Change, ...],
         now: float,
+        wire: Any = None,
     ) -> None:
         """Keep status and body of the first call for its repetitions, an error of the server included."""
-        self.entries[key] = Remembered("done", operation, args, status, body, changes, now)
+        self.entries[key] = Remembered("done", operation, args, status, body, changes, now, wire)
 
     def fence(self, key: str, operation: str, now: float) -> None:
         """Refuse whatever still arrives under this key."""

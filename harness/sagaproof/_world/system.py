@@ -6,6 +6,7 @@ changes, whole or not at all; keys, fences, undo by key and lookup come with it.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import Any, ClassVar, NamedTuple
@@ -23,6 +24,8 @@ from sagaproof._world.table import Rows, Table
 from sagaproof.errors import UsageError, suggest
 
 __all__ = ["Snapshot", "System"]
+
+_HEADER_NAME = re.compile(r"[\w!#$%&'*+.^`|~-]+", re.ASCII)
 
 
 class Snapshot(NamedTuple):
@@ -64,6 +67,7 @@ class System:
         self.on_outside_event: Callable[[Emission], None] = _ignore
         self._writes: list[Change] | None = None
         self._emitted: list[Emission] = []
+        self._response_headers: tuple[tuple[str, str], ...] = ()
         self.tables: tuple[Table, ...] = tuple(self._bind_tables())
         self._table_by_name = {table.name: table for table in self.tables}
         self._invariant_methods = tuple((name, getattr(self, name)) for name in self._invariants)
@@ -133,24 +137,29 @@ class System:
                 handled.body,
                 changes=handled.changes,
                 now=self.clock.now(),
+                wire=handled.wire,
             )
         return handled
 
     def _execute(self, known: Declared, delivery: Delivery) -> Handled:
         outer, self._writes = self._writes, []  # a tool may call another one
         outer_events, self._emitted = self._emitted, []
+        outer_headers, self._response_headers = self._response_headers, ()
         try:
             body = self._answer(known, delivery)
             events = tuple(self._emitted)
-            return Handled(known.status, body, tuple(self._writes), "", False, events)  # noqa: FBT003
+            return Handled(
+                known.status, body, tuple(self._writes), events=events, wire=self._response_headers
+            )
         except Refusal as refusal:
             self._roll_back()
-            return refused(refusal.status, refusal.code, refusal.message)
+            handled = refused(refusal.status, refusal.code, refusal.message)
+            return handled._replace(wire=self._response_headers)
         except BaseException:
             self._roll_back()
             raise
         finally:
-            self._writes, self._emitted = outer, outer_events
+            self._writes, self._emitted, self._response_headers = outer, outer_events, outer_headers
 
     def _answer(self, known: Declared, delivery: Delivery) -> Any:
         if delivery.target_key is not None:
@@ -237,6 +246,16 @@ class System:
             self.on_outside_event(emission)
         else:
             self._emitted.append(emission)
+
+    def set_header(self, name: str, value: object) -> None:
+        """Add a header to the HTTP response of the running operation, also if it then raises `Refusal`."""
+        text = str(value)
+        if not _HEADER_NAME.fullmatch(name) or not (text.isascii() and text.isprintable()):
+            raise UsageError(
+                f"{self.name} set the invalid header {name!r}: {text!r}",
+                advice="Use printable ASCII, and percent-encode anything else.",
+            )
+        self._response_headers += ((name, text),)
 
     def broken(self) -> Iterator[tuple[str, str]]:
         """Each invariant that does not hold now, with the sentence that says why."""

@@ -77,6 +77,19 @@ class World:
         for system in self.systems.values():
             system.reset()
 
+    def end_set_up(self) -> None:
+        """Keep what earlier calls wrote as the initial state, and drop the calls from the log."""
+        log: list[Event] = []
+        for event in self.log:
+            if isinstance(event, Applied):
+                log += (Wrote(0.0, event.effect.system, change) for change in event.effect.changes)
+            elif isinstance(event, Wrote):
+                log.append(event._replace(at=0.0))
+        self.log = log
+        self.standing = Standing()
+        self.outbox = []
+        self.clock.elapsed = 0.0
+
     def deliver(
         self,
         system: System,

@@ -9,7 +9,7 @@ from typing import Final
 
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._taps.handle import WorldHandle
-from sagaproof._taps.routes import Routes
+from sagaproof._wire.routes import Routes
 from sagaproof._world.operation import Declared, undo_of
 from sagaproof._world.system import System
 from sagaproof.errors import UsageError

@@ -9,12 +9,12 @@ from typing import Any, ClassVar
 import httpx
 import pytest
 
+from sagaproof._intercept.dispatcher import Dispatcher
 from sagaproof._model.effect import Effect
 from sagaproof._model.plan import Plan
 from sagaproof._taps.direct import ToolError
 from sagaproof._taps.gate import Gate
 from sagaproof._taps.handle import WorldHandle
-from sagaproof._taps.httpx import HttpxTap
 from sagaproof._taps.stopped import ProcessDied
 from sagaproof._world.operation import Refusal, operation
 from sagaproof._world.system import System
@@ -139,7 +139,7 @@ def over_http(world: WorldHandle, operation: str, key: str | None = None, **args
     method, path = route.format(**args).split(" ")
     left = {name: value for name, value in args.items() if f"{{{name}}}" not in route}
     headers = {} if key is None else {"Idempotency-Key": key}
-    tap = HttpxTap(world.state.systems, lambda: world.gate)
+    tap = Dispatcher(world.state.systems, lambda: world.gate)
     try:
         with tap, httpx.Client(base_url="https://depot.test", headers=headers) as client:
             answer = client.request(method, path, json=left or None)

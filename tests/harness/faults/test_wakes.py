@@ -8,12 +8,12 @@ from email.utils import parsedate_to_datetime
 import httpx
 import pytest
 
+from sagaproof._intercept.dispatcher import Dispatcher
 from sagaproof._model.event import Applied, Called, Landed, Meddled, Rejected
 from sagaproof._model.fault import CALLS, Learnt
 from sagaproof._model.faults import FAULTS
 from sagaproof._taps.direct import ToolError
 from sagaproof._taps.handle import WorldHandle
-from sagaproof._taps.httpx import HttpxTap
 
 Under = Callable[[str], WorldHandle]
 Call = Callable[..., object]
@@ -320,7 +320,7 @@ def test_a_slow_answer_comes_just_before_its_caller_gives_up(
 @pytest.mark.parametrize("name", ["429", "429-date", "429-bare", "429-huge"])
 def test_a_rate_limit_says_in_its_header_for_how_long(under: Under, name: str) -> None:
     world = under(f"depot.keep.1={name}")
-    with HttpxTap(world.state.systems, lambda: world.gate), httpx.Client() as client:
+    with Dispatcher(world.state.systems, lambda: world.gate), httpx.Client() as client:
         answer = client.post("https://depot.test/items", json={"name": "tea"})
     header = answer.headers.get("retry-after")
     assert answer.status_code == 429

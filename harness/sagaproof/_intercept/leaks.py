@@ -16,7 +16,8 @@ from types import MappingProxyType
 from typing import Any, Final, NamedTuple, Self
 from unittest import mock
 
-from sagaproof._taps.audit_targets import WATCHED, is_loopback, normal
+from sagaproof._intercept.audit_targets import WATCHED, is_loopback, normal
+from sagaproof._intercept.forwarding import refuse_remote
 from sagaproof._taps.site import caller_site
 from sagaproof.errors import LeakError, UsageError
 
@@ -40,7 +41,7 @@ class LeakGuard:
     `allow_hosts` are names, patterns (`*.acme.test`) or addresses that may be reached all the same; an
     allowed name must be resolved through `socket.getaddrinfo`, as clients written in Python do. `sites`
     tells, by host, the place of a connection that a thread of a library makes, where none of the user's
-    code is at work (`HttpxTap.passed` is such a mapping). `faked` are the hosts for which a system answers:
+    code is at work (`Dispatcher.passed` is such a mapping). `faked` are the hosts for which a system answers:
     whoever connects to one of them all the same is no client that the taps see.
 
     `leaks` keeps each attempt, so that one whose error was swallowed is not lost. One guard at a time:
@@ -88,6 +89,8 @@ class LeakGuard:
     def watch(self, event: str, args: tuple[Any, ...]) -> None:
         """Judge one of the `WATCHED` audit events; raises `LeakError` if it leaves the world."""
         target = WATCHED[event](args)
+        if target is not None and target.host not in self._own_names:
+            refuse_remote(target.host)
         if target is None or self._stays(target.host):
             return
         leak = Leak(*target, caller_site() or self._sites.get(target.host, ""))
@@ -99,8 +102,8 @@ class LeakGuard:
         """What to do about it."""
         if leak.host in self._faked and leak.host not in self._sites:
             return (
-                "A system answers there, but only to httpx, and this is another client (requests, urllib, "
-                "aiohttp, ...). Send it by httpx, or put world.tool(...) around the function that sends it."
+                "A system answers there, but this client is not intercepted. Use httpx, requests, urllib3, "
+                "urllib, aiohttp or botocore, or declare the client object with observed(...)."
             )
         return (
             f"Fake it: add a system with hosts = ({leak.host!r},), or say by hosts= which one it is. "

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import importlib
 from http import HTTPStatus
 from http.cookiejar import CookieJar
@@ -12,8 +11,7 @@ from typing import Any
 import httpx
 import pytest
 
-from sagaproof._taps.httpx_kept import Kept
-from sagaproof._taps.httpx_private import WholeResponse
+from sagaproof._intercept.httpx_kept import Kept
 
 URLS = (
     "https://billing.acme.test/credits/cr_1?expand=lines&expand=taxes#top",
@@ -158,10 +156,3 @@ def test_a_request_is_built_once_and_what_a_caller_does_to_it_stays_with_that_on
         with pytest.raises(TypeError, match="auth"):
             client.build_request("POST", URLS[0], json=[1], auth=None)  # type: ignore[call-arg]
     assert len(bodies) == 1
-
-
-def test_an_answer_that_was_read_is_still_closed_only_in_the_way_of_its_client() -> None:
-    transport = httpx.MockTransport(lambda _: WholeResponse(200, httpx.Headers(), b"{}", 0))
-    response = httpx.Client(transport=transport).get(URLS[0])
-    with pytest.raises(RuntimeError, match="sync stream"):
-        asyncio.run(response.aclose())

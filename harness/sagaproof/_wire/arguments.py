@@ -36,11 +36,11 @@ class Misfit(NamedTuple):
 
 
 _INTEGER: Final = re.compile(r"-?[0-9]{1,18}")
-_THAT_COUNT: Final = frozenset({b"content-type", b"idempotency-key", b"if-match"})
+_THAT_COUNT: Final = frozenset({"content-type", "idempotency-key", "if-match"})
 _FORM: Final = "application/x-www-form-urlencoded"
 
 
-def headers_that_count(headers: Iterable[tuple[bytes, bytes]]) -> Headers:
+def headers_that_count(headers: Iterable[tuple[str, str]]) -> Headers:
     """Content type, idempotency key and version condition.
 
     A key may stand in quotes, as draft-ietf-httpapi-idempotency-key-header has it, or bare, as most
@@ -51,17 +51,17 @@ def headers_that_count(headers: Iterable[tuple[bytes, bytes]]) -> Headers:
         name = written.lower()
         if name not in _THAT_COUNT:
             continue
-        if name == b"content-type":
-            content_type = value.decode("latin-1").strip().lower()
-        elif name == b"idempotency-key":
+        if name == "content-type":
+            content_type = value.strip().lower()
+        elif name == "idempotency-key":
             key = _unquoted(value)
         else:
-            if_match = _unquoted(value.removeprefix(b"W/"))
+            if_match = _unquoted(value.removeprefix("W/"))
     return Headers(content_type, key, if_match)
 
 
-def _unquoted(value: bytes) -> str | None:
-    text = value.decode("latin-1").strip()
+def _unquoted(value: str) -> str | None:
+    text = value.strip()
     if len(text) > 1 and text[0] == text[-1] == '"':
         text = text[1:-1]
     return text or None

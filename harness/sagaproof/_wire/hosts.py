@@ -1,4 +1,4 @@
-"""Which system answers for which host, port and path prefix, and with which of its operations."""
+"""Which system answers for which host, port and path prefix, and in which dialect."""
 
 from __future__ import annotations
 
@@ -7,8 +7,9 @@ from functools import lru_cache
 from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
-from sagaproof._taps.arguments import Misfit
-from sagaproof._taps.routes import Match, Routes
+from sagaproof._wire.arguments import Misfit
+from sagaproof._wire.dialect import Dialect
+from sagaproof._wire.routes import NativeDialect
 from sagaproof._world.system import System
 from sagaproof.errors import HostClash, UsageError, suggest
 
@@ -19,10 +20,11 @@ _PATHS_MAX: Final = 4096
 
 
 class Found(NamedTuple):
-    """The system that a request reaches, and the operation of it, or why it means none."""
+    """The system that a request reaches, its dialect, and the path below its prefix."""
 
     system: System
-    match: Match | Misfit
+    dialect: Dialect
+    path: str
 
 
 class _Place(NamedTuple):
@@ -31,7 +33,7 @@ class _Place(NamedTuple):
     port: int | None
     prefix: str
     system: System
-    routes: Routes
+    dialect: Dialect
 
 
 class Hosts:
@@ -57,42 +59,35 @@ class Hosts:
             given = overrides.get(name, system.hosts)
             written = (given,) if isinstance(given, str) else tuple(given)
             if written:
-                self._add(system, Routes(system), written)
+                self._add(system, NativeDialect(system), written)
         for places in self._places.values():
             places.sort(key=lambda place: (-len(place.prefix), place.port is None))
         self.find = lru_cache(maxsize=_PATHS_MAX)(self._find)
-        """By host, port, method and path: what a request reaches; None if its host is none of ours."""
+        """By host, port and path: what a request reaches; None if its host is none of ours."""
 
     @property
     def names(self) -> frozenset[str]:
         """The hosts at which a system answers, on whatever port and path."""
         return frozenset(self._places)
 
-    def whole(self) -> frozenset[str]:
-        """The hosts that belong to one system on every port and path."""
-        return frozenset(
-            host for host, (place, *more) in self._places.items() if not (more or place.port or place.prefix)
-        )
-
-    def _find(self, host: str, port: int, method: str, path: str) -> Found | None:
+    def _find(self, host: str, port: int, path: str) -> Found | Misfit | None:
         here = [place for place in self._places.get(host, ()) if place.port in {None, port}]
         for place in here:
             rest = path.removeprefix(place.prefix)
             if path.startswith(place.prefix) and rest[:1] in {"/", ""}:
-                return Found(place.system, place.routes.find(method, rest or "/"))
+                return Found(place.system, place.dialect, rest or "/")
         if not here:
             return None
         known = ", ".join(place.prefix for place in here)
-        message = f"{host} has nothing at {path}; its prefixes are {known}"
-        return Found(here[0].system, Misfit.of(404, "no_such_route", message))
+        return Misfit.of(404, "no_such_route", f"{host} has nothing at {path}; its prefixes are {known}")
 
-    def _add(self, system: System, routes: Routes, written: Iterable[str]) -> None:
+    def _add(self, system: System, dialect: Dialect, written: Iterable[str]) -> None:
         for text in written:
             host, port, prefix = _read(text, system.name)
             places = self._places.setdefault(host, [])
             taken = next((p for p in places if (p.port, p.prefix) == (port, prefix)), None)
             if taken is None:
-                places.append(_Place(port, prefix, system, routes))
+                places.append(_Place(port, prefix, system, dialect))
             elif taken.system is not system:
                 raise HostClash(
                     f"{text!r} belongs to both {taken.system.name!r} and {system.name!r}",

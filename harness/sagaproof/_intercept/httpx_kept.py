@@ -17,8 +17,7 @@ from unittest import mock
 
 import httpx
 
-from sagaproof._taps.httpx_private import WholeResponse
-from sagaproof._taps.httpx_requests import built_once
+from sagaproof._intercept.httpx_requests import built_once
 
 __all__ = ["Kept"]
 
@@ -91,6 +90,4 @@ def _unless_none(extract: Callable[[httpx.Cookies, httpx.Response], None]) -> Ca
 
 
 def _sets_cookies(response: httpx.Response) -> bool:
-    if response.__class__ is WholeResponse:
-        return False
     return "set-cookie" in response.headers or "set-cookie2" in response.headers

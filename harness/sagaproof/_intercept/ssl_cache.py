@@ -5,12 +5,9 @@ from __future__ import annotations
 import os
 import ssl
 from collections.abc import Callable
+from types import ModuleType
 from typing import Any, TypeAlias
 from unittest import mock
-
-import httpx
-
-from sagaproof._taps.httpx_private import transports
 
 __all__ = ["SslCache"]
 
@@ -26,12 +23,12 @@ class SslCache:
 
     _contexts: dict[_Key, ssl.SSLContext] = {}  # noqa: RUF012  # of the whole process: a campaign is short
 
-    def __init__(self) -> None:
-        self._create: Callable[..., ssl.SSLContext] = httpx.create_ssl_context
+    def __init__(self, transports: ModuleType) -> None:
+        self._library = transports.__name__
+        self._create: Callable[..., ssl.SSLContext] = transports.create_ssl_context
         self._patch = mock.patch.object(transports, "create_ssl_context", self._cached)
 
     def __enter__(self) -> None:
-        self._create = vars(transports)["create_ssl_context"]
         self._patch.start()
 
     def __exit__(self, *exc: object) -> None:
@@ -41,7 +38,7 @@ class SslCache:
         if args or kwargs.get("cert") is not None or not isinstance(kwargs.get("verify", True), bool):
             return self._create(*args, **kwargs)
         where = os.environ.get("SSL_CERT_FILE"), os.environ.get("SSL_CERT_DIR")
-        key = (*where, *sorted(kwargs.items()))
+        key = (self._library, *where, *sorted(kwargs.items()))
         context = self._contexts.get(key)
         if context is None:
             context = self._contexts[key] = self._create(**kwargs)

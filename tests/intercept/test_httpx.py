@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import importlib
 import json
 import threading
 from collections.abc import Callable, Iterator, MutableMapping
@@ -15,13 +14,12 @@ import certifi
 import httpx
 import pytest
 import respx
-from respx.mocks import HTTPXMocker
 
+from sagaproof._intercept import httpx_client
+from sagaproof._intercept.dispatcher import Dispatcher
 from sagaproof._model.event import Called, Event, Told
 from sagaproof._model.plan import EMPTY, Plan
-from sagaproof._taps import httpx_private
 from sagaproof._taps.gate import Gate
-from sagaproof._taps.httpx import HttpxTap
 from sagaproof._taps.stopped import SagaStopped
 from sagaproof._world.operation import operation
 from sagaproof._world.system import System
@@ -65,7 +63,7 @@ class Stage:
         self.billing = Billing()
         self.world = World([self.billing])
         self.gate = Gate(self.world)
-        self.tap = HttpxTap(self.world.systems, lambda: self.gate)
+        self.tap = Dispatcher(self.world.systems, lambda: self.gate)
 
     def under(self, plan: str, *, calls_max: int = 500) -> None:
         self.world.reset()
@@ -314,7 +312,7 @@ def test_threads_may_call_at_once(stage: Stage) -> None:
 def test_hosts_can_be_given_with_scheme_and_prefix(send: Send) -> None:
     stage = Stage()
     hosts = {"billing": ("https://acme.test/api", "localhost:8001")}
-    with HttpxTap(stage.world.systems, lambda: stage.gate, hosts):
+    with Dispatcher(stage.world.systems, lambda: stage.gate, hosts):
         assert send("GET", "https://acme.test/api/credits/cr_1").status_code == 200
         assert send("GET", "https://acme.test/credits/cr_1").status_code == 404
         assert send("GET", "http://localhost:8001/credits/cr_1").status_code == 200
@@ -325,7 +323,7 @@ def test_two_systems_on_one_host_clash() -> None:
         name = "other"
 
     with pytest.raises(HostClash, match=r"'billing\.acme\.test' belongs to both"):
-        HttpxTap({"billing": Billing(), "other": Other()}, lambda: Gate(World([])))
+        Dispatcher({"billing": Billing(), "other": Other()}, lambda: Gate(World([])))
 
 
 # Beside what else the user has ------------------------------------------------------------------------------
@@ -399,14 +397,16 @@ def test_a_strict_router_of_the_user_still_refuses_what_it_does_not_know(send: S
 
 
 def test_nothing_is_left_of_the_tap_when_it_is_left() -> None:
-    before = httpx.Client._transport_for_url, vars(httpx_private.transports)["create_ssl_context"]
+    def patched():
+        context = httpx._transports.default.create_ssl_context
+        return httpx.Client.send, httpx.HTTPTransport.handle_request, context
+
+    before = patched()
     stage = Stage()
     for _ in range(2):
         with stage.tap:
             assert send_sync("GET", f"{URL}/credits/cr_1").status_code == 200
-    after = httpx.Client._transport_for_url, vars(httpx_private.transports)["create_ssl_context"]
-    assert after == before
-    assert HTTPXMocker.routers == []
+    assert patched() == before
 
 
 def test_the_tap_is_left_as_well_when_the_body_raises() -> None:
@@ -420,7 +420,7 @@ def test_the_tap_is_left_as_well_when_the_body_raises() -> None:
 def test_calls_are_not_piled_up_by_the_router(stage: Stage) -> None:
     for _ in range(5):
         send_sync("GET", f"{URL}/credits/cr_1")
-    assert HTTPXMocker.routers[0].calls.call_count == 0
+    assert httpx_client._ROUTER.calls.call_count == 0
     assert len(stage.events(Called)) == 5
 
 
@@ -471,25 +471,15 @@ def test_outside_of_the_tap_each_client_has_its_own_context() -> None:
 # Names that are not promised --------------------------------------------------------------------------------
 
 
-def test_a_respx_without_its_mocker_is_one_clear_error(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delattr("respx.mocks.HTTPXMocker")
-    try:
-        with pytest.raises(InternalError, match=r"changed inside.*HTTPXMocker.*Install respx"):
-            importlib.reload(httpx_private)
-    finally:
-        monkeypatch.undo()
-        importlib.reload(httpx_private)
-
-
 @pytest.mark.parametrize(
-    "name", ["respx.mocks.HTTPXMocker.routers", "httpx._transports.default.create_ssl_context"]
+    "name", ["httpx.Client._transport_for_url", "httpx._transports.default.create_ssl_context"]
 )
-def test_a_name_that_has_gone_is_reported_before_anything_is_patched(
-    monkeypatch: pytest.MonkeyPatch, name: str
-) -> None:
+def test_a_private_name_that_has_moved_is_reported_and_nothing_stays_patched(monkeypatch, name):
+    send = httpx.Client.send
     monkeypatch.delattr(name)
-    with pytest.raises(InternalError, match=f"{name} is not there"):
+    with pytest.raises(InternalError, match=rf"httpx .* is not supported: .*{name.rpartition('.')[2]} has"):
         Stage().tap.__enter__()
     monkeypatch.undo()
+    assert httpx.Client.send is send
     with Stage().tap:
         assert send_sync("GET", f"{URL}/credits/cr_1").status_code == 200

@@ -1,4 +1,4 @@
-"""The routes of one system: from a request to the delivery that it means.
+"""The native dialect: the routes that the operations of a system declare, with JSON bodies.
 
 It knows nothing of hosts, of faults, or of the library that carries the request.
 """
@@ -7,18 +7,41 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import lru_cache
 from typing import Any, Final, NamedTuple
 from urllib.parse import unquote
 
-from sagaproof._taps.arguments import Misfit, Types, arguments, headers_that_count, typed
+from sagaproof._taps.reply import Reply
+from sagaproof._wire.arguments import Misfit, Types, arguments, headers_that_count, typed
+from sagaproof._wire.dialect import json_response
+from sagaproof._wire.messages import Request, Response
 from sagaproof._world.delivery import Delivery
 from sagaproof._world.system import System
 from sagaproof.errors import UsageError, suggest
 
-__all__ = ["Match", "Routes", "delivery"]
+__all__ = ["Match", "NativeDialect", "Routes", "delivery"]
 
 _ROUTE: Final = re.compile(r"([A-Z]+) ((?:/(?:\{[a-z_][a-z0-9_]*\}|[^/{}?#\s]+))+|/)")
+_PATHS_MAX: Final = 4096
 _UNDO: Final = "POST /operations/{operation}/{key}/undo"
+
+
+class NativeDialect:
+    """The dialect of the bundled fakes and of custom systems."""
+
+    def __init__(self, system: System) -> None:
+        self.find = lru_cache(maxsize=_PATHS_MAX)(Routes(system).find)
+
+    def decode(self, request: Request, path: str) -> Delivery | Misfit:
+        """Translate a request into a call, or into the error for an invalid request."""
+        match = self.find(request.target.method, path)
+        if isinstance(match, Misfit):
+            return match
+        return delivery(match, request.query, request.headers, request.body)
+
+    def encode(self, reply: Reply) -> Response:
+        """Return the result as JSON, with the headers that the operation set."""
+        return json_response(reply.status or 200, reply.body, reply.wire or ())
 
 
 class Match(NamedTuple):
@@ -30,9 +53,7 @@ class Match(NamedTuple):
     target_key: str | None = None
 
 
-def delivery(
-    match: Match, query: str, headers: Iterable[tuple[bytes, bytes]], body: bytes
-) -> Delivery | Misfit:
+def delivery(match: Match, query: str, headers: Iterable[tuple[str, str]], body: bytes) -> Delivery | Misfit:
     """The call that a request is, or the answer to one that is none (400, 415)."""
     if match.target_key is not None:
         return Delivery(match.operation, {}, target_key=match.target_key)

@@ -1,0 +1,244 @@
+"""Find the call that `saga=` names while a test body runs: a function, or a request of a test client."""
+
+from __future__ import annotations
+
+import inspect
+import sys
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from functools import partial
+from types import FrameType, FunctionType
+from typing import Any, Final, Protocol
+
+from sagaproof._intercept.patching import Patches, hooked
+from sagaproof._taps.site import is_foreign
+from sagaproof._wire.declarations import Route
+from sagaproof.errors import UsageError
+
+__all__ = ["EntryPoint", "called_by_framework", "request_line", "saga_of", "watching_test_clients"]
+
+_TEST_CLIENTS: Final = (
+    ("httpx", "Client", "send"),  # also Starlette's and FastAPI's TestClient
+    ("httpx", "AsyncClient", "send"),
+    ("httpx2", "Client", "send"),
+    ("httpx2", "AsyncClient", "send"),
+    ("werkzeug.test", "Client", "open"),
+    ("django.test.client", "Client", "request"),
+    ("django.test.client", "AsyncClient", "request"),
+)
+_FRAMEWORKS: Final = frozenset(
+    {"anyio", "asgiref", "django", "fastapi", "flask", "rest_framework", "starlette"}
+)
+
+
+class _Runs(Protocol):
+    """Runs the saga when the test reaches it, and returns its result to the test."""
+
+    def enter(self, call: Callable[[], Any]) -> Any: ...
+
+    async def enter_async(self, call: Callable[[], Awaitable[Any]]) -> Any: ...
+
+    def adopt_thread(self) -> None: ...
+
+
+def saga_of(saga: object) -> FunctionType | Route:
+    """Return the function or the route that `saga=` names. Raises `UsageError`."""
+    if isinstance(saga, str):
+        if " /" not in saga:
+            raise UsageError(
+                f"saga={saga!r} is neither a function nor a route",
+                advice='Pass the function itself, or a route such as "POST /checkout".',
+            )
+        return Route.parse(saga)
+    found: Any = saga
+    while not isinstance(found, FunctionType) or _hides_coroutine(found):
+        inner = (getattr(found, name, None) for name in ("__func__", "__wrapped__", "func"))
+        call = None if inspect.isclass(found) else getattr(type(found), "__call__", None)  # noqa: B004
+        found = next(filter(callable, inner), call if isinstance(call, FunctionType) else None)
+        if found is None:
+            raise UsageError(
+                f"saga={saga!r} is not a Python function",
+                advice='Pass a function, a method such as Checkout.run, or a route such as "POST /checkout".',
+            )
+    if inspect.isgeneratorfunction(found) or inspect.isasyncgenfunction(found):
+        raise UsageError(
+            f"saga={found.__qualname__} is a generator", advice="Pass the function that consumes it."
+        )
+    return found
+
+
+def _hides_coroutine(function: FunctionType) -> bool:
+    """Whether a synchronous decorator returns the coroutine of the function that it wraps."""
+    return not inspect.iscoroutinefunction(function) and inspect.iscoroutinefunction(inspect.unwrap(function))
+
+
+class EntryPoint:
+    """The first call of the saga in a test body.
+
+    A handler's outcome is the response, and its work may go on after it returns. For a handler, the saga is
+    therefore the whole request of the test client. `discovering` finds out which request that is.
+    """
+
+    def __init__(self, saga: FunctionType | Route) -> None:
+        self.name = str(saga) if isinstance(saga, Route) else saga.__qualname__
+        self.is_async = inspect.iscoroutinefunction(saga)
+        self.calls = 0
+        self.address: tuple[str, int] | None = None
+        self._saga = saga
+        self._request: int | None = None
+
+    @property
+    def is_request(self) -> bool:
+        """Whether the saga is a request of a test client."""
+        return self._request is not None
+
+    @contextmanager
+    def discovering(self) -> Iterator[None]:
+        """Watch a plain run of the test body."""
+        saga, requests = self._saga, _Requests()
+
+        def found(*, as_request: bool) -> None:
+            self.calls += 1
+            if self.calls == 1 and as_request:
+                self._request, self.is_async, self.address = (
+                    requests.index,
+                    requests.is_async,
+                    requests.address,
+                )
+
+        def on_response(response: Any) -> None:
+            if isinstance(saga, Route) and saga.match(*request_line(response)) is not None:
+                found(as_request=True)
+
+        def on_call(original: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+            assert isinstance(saga, FunctionType)
+            found(as_request=requests.is_open and called_by_framework(sys._getframe(1), saga))  # noqa: SLF001
+            return original(*args, **kwargs)
+
+        requests.on_response = on_response
+        with ExitStack() as stack:
+            stack.enter_context(watching_test_clients(requests.send, requests.send_async))
+            if isinstance(saga, FunctionType):
+                stack.enter_context(hooked(saga, on_call))
+            yield
+
+    @contextmanager
+    def entering(self, runs: _Runs) -> Iterator[None]:
+        """Hand the first call of the saga to `runs`."""
+        is_pending = [True]
+
+        def on_call(original: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+            if self.is_request:
+                runs.adopt_thread()
+            elif is_pending:
+                is_pending.clear()
+                return (runs.enter_async if self.is_async else runs.enter)(partial(original, *args, **kwargs))
+            return original(*args, **kwargs)
+
+        def on_request(index: int, client: Any, send: Callable[[], Any]) -> Any:
+            if index != self._request:
+                return send()
+            self.address = requests.address
+            return runs.enter_async(send) if self.is_async else runs.enter(partial(in_portal, client, send))
+
+        def in_portal(client: Any, send: Callable[[], Any]) -> Any:
+            # Starlette's client runs the application in a thread that a fixture may have started.
+            if getattr(client, "portal", None) is not None:
+                client.portal.call(runs.adopt_thread)
+            return send()
+
+        requests = _Requests(on_request)
+        with ExitStack() as stack:
+            if self.is_request:
+                stack.enter_context(watching_test_clients(requests.send, requests.send_async))
+            if isinstance(self._saga, FunctionType):
+                stack.enter_context(hooked(self._saga, on_call))
+            yield
+
+
+class _Requests:
+    """Numbers the requests that a test body makes, without those made while one is being handled."""
+
+    def __init__(self, on_request: Callable[[int, Any, Callable[[], Any]], Any] | None = None) -> None:
+        self.index = -1
+        self.is_open = self.is_async = False
+        self.address: tuple[str, int] | None = None
+        self.on_response: Callable[[Any], None] = lambda _: None
+        self._on_request = on_request or (lambda _index, _client, send: send())
+
+    def send(self, original: Callable[..., Any], client: Any, /, *args: Any, **kwargs: Any) -> Any:
+        send = partial(original, client, *args, **kwargs)
+        if self.is_open:
+            return send()
+        with self._open(args, is_async=False):
+            response = self._on_request(self.index, client, send)
+        self.on_response(response)
+        return response
+
+    async def send_async(
+        self, original: Callable[..., Any], client: Any, /, *args: Any, **kwargs: Any
+    ) -> Any:
+        send = partial(original, client, *args, **kwargs)
+        if self.is_open:
+            return await send()
+        with self._open(args, is_async=True):
+            response = await self._on_request(self.index, client, send)
+        self.on_response(response)
+        return response
+
+    @contextmanager
+    def _open(self, args: tuple[Any, ...], *, is_async: bool) -> Iterator[None]:
+        url = getattr(args[0], "url", None) if args else None
+        has_host = hasattr(url, "host")
+        self.address = (
+            (url.host, url.port or (443 if url.scheme == "https" else 80)) if url and has_host else None
+        )
+        self.index, self.is_open, self.is_async = self.index + 1, True, is_async
+        try:
+            yield
+        finally:
+            self.is_open = False
+
+
+@contextmanager
+def watching_test_clients(around: Callable[..., Any], around_async: Callable[..., Any]) -> Iterator[None]:
+    """Wrap the method that sends a request in each test client that is loaded."""
+    patches = Patches()
+    try:
+        for module, name, method in _TEST_CLIENTS:
+            if module in sys.modules:
+                patches.wrap(
+                    getattr(sys.modules[module], name), method, around_async if "Async" in name else around
+                )
+        yield
+    finally:
+        patches.restore()
+
+
+def request_line(response: Any) -> tuple[str, str]:
+    """Return the method and the path of the request that led to a test client's response."""
+    request = (getattr(response, "history", None) or [response])[0].request
+    if isinstance(request, dict):  # Django's WSGI environment or ASGI scope
+        return request.get("REQUEST_METHOD") or request["method"], request.get("PATH_INFO") or request["path"]
+    return request.method, request.path if hasattr(request, "path") else request.url.path
+
+
+def called_by_framework(frame: FrameType | None, function: FunctionType) -> bool:
+    """Whether a web framework called a function, directly or through its decorators."""
+    inner = {id(function)}
+    while frame is not None:
+        if str(frame.f_globals.get("__name__")).partition(".")[0] in _FRAMEWORKS:
+            return True
+        if not is_foreign(frame.f_code.co_filename):
+            # A decorator holds the function that it wraps in its closure.
+            closure = (frame.f_locals.get(name) for name in frame.f_code.co_freevars)
+            if not any(id(_innermost(value, inner)) in inner for value in closure):
+                return False
+        frame = frame.f_back
+    return False
+
+
+def _innermost(value: object, known: set[int]) -> object:
+    return (
+        inspect.unwrap(value, stop=lambda one: id(one) in known) if isinstance(value, FunctionType) else value
+    )

@@ -1,0 +1,320 @@
+"""Run the saga inside a test whose fixtures are rebuilt for each run.
+
+The runner does its work where the test reaches the saga. Late calls, recovery and invariants therefore see
+the test's fixtures and mocks while they are still active.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import traceback
+from collections.abc import Awaitable, Callable, Mapping
+from contextlib import AbstractContextManager, suppress
+from types import FunctionType
+from typing import Any, Protocol
+
+from sagaproof._drivers.callable import CallableDriver
+from sagaproof._drivers.entry_point import EntryPoint
+from sagaproof._intercept.bridge import bridged
+from sagaproof._model.claim import Claim
+from sagaproof._taps.handle import WorldHandle
+from sagaproof._taps.site import is_foreign
+from sagaproof._wire.declarations import Route
+from sagaproof.errors import SagaproofError, UsageError
+
+__all__ = ["DirectCall", "HostedBody", "HostedSaga", "HostedTest", "TestCall", "TestRuns"]
+
+TestCall = Callable[[tuple[Any, ...], dict[str, Any]], None]
+"""Is called in place of the test function, with its arguments."""
+
+
+class TestRuns(Protocol):
+    """Sets a test up and tears it down, any number of times."""
+
+    @property
+    def reads_output(self) -> bool:
+        """Whether the test looks at what is printed or logged."""
+
+    def run(self, call: TestCall) -> None:
+        """Set up, `call`, and tear down. Raises the first error of these."""
+
+    def fixture(self, name: str) -> Any:
+        """Return the value of a fixture in the current run."""
+
+    def loop(self) -> asyncio.AbstractEventLoop | None:
+        """Return the event loop of the async fixtures, if there are any."""
+
+
+class DirectCall:
+    """A test that is called as a function, so that all runs share its arguments."""
+
+    reads_output = False
+
+    def __init__(self, arguments: Mapping[str, Any]) -> None:
+        self._arguments = arguments
+
+    def run(self, call: TestCall) -> None:
+        """Call the test."""
+        call((), dict(self._arguments))
+
+    def fixture(self, name: str) -> Any:
+        """Return an argument."""
+        if name not in self._arguments:
+            raise UsageError(f"the test has no argument {name!r}", advice="Run it with pytest, or pass one.")
+        return self._arguments[name]
+
+    def loop(self) -> None:
+        """There are no fixtures."""
+
+
+class _RunFinished(Exception):
+    """Skips the rest of the test body once a run with faults is over."""
+
+
+class HostedTest:
+    """A test that the runner sets up for each run."""
+
+    is_strict = False
+    """Whether a write to a host that is not observed is an error."""
+
+    def __init__(self, body: Callable[..., Any], runs: TestRuns) -> None:
+        self.runs = runs
+        self.notes: dict[str, None] = {}
+        self._body = body
+        self._call: Callable[[], Any] = lambda: None
+        self._saga: Callable[[], None] | None = None
+        self._error: BaseException | None = None
+        self._has_passed = self._fault_free = False
+
+    @property
+    def address(self) -> tuple[str, int] | None:
+        """The host and port of the application under test, if it is called over HTTP."""
+        return None
+
+    def prepare(self, adopt_thread: Callable[[], None]) -> None:
+        """Do what is needed once before the first run."""
+
+    def run(self, saga: Callable[[], None], *, fault_free: bool) -> None:
+        """Run the test, calling `saga` where it reaches the saga. Under faults its own outcome is ignored."""
+        self._saga, self._error, self._fault_free = saga, None, fault_free
+        failure = _failure_of(lambda: self.runs.run(self._call_test))
+        reached, self._saga, self._call = self._saga is None, None, lambda: None
+        if self._error is not None:
+            raise self._error
+        if failure is not None and (not reached or self._fault_free):
+            if not self._has_passed or isinstance(failure, SagaproofError):
+                raise failure
+            raise _not_repeatable(f"failed with {_described(failure)}") from failure
+        if not reached:
+            raise _not_repeatable("did not call the saga")
+        self._has_passed = True
+
+    def _call_test(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
+        raise NotImplementedError
+
+    def _run_saga(self, call: Callable[[], Any]) -> None:
+        """Hand over to the runner. Its errors are kept aside, because the test might catch them."""
+        saga, self._saga, self._call = self._saga, None, call
+        assert saga is not None
+        try:
+            saga()
+        except BaseException as error:  # noqa: BLE001  # raised again once the test is torn down
+            self._error = error
+
+
+class HostedBody(HostedTest):
+    """A test whose whole body is the saga."""
+
+    def call_body(self) -> Any:
+        """Call the body with the fixtures of the current run."""
+        return self._call()
+
+    def _call_test(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
+        def run() -> None:
+            self._run_saga(lambda: self._body(*args, **kwargs))
+
+        loop = self.runs.loop() if inspect.iscoroutinefunction(inspect.unwrap(self._body)) else None
+        if loop is None:
+            run()
+        else:
+            _complete(bridged(run), loop)
+
+
+class HostedSaga(HostedTest):
+    """A test that calls the saga which `saga=` names."""
+
+    is_strict = True
+
+    def __init__(
+        self,
+        body: Callable[..., Any],
+        runs: TestRuns,
+        saga: FunctionType | Route,
+        claim: Callable[[Any], object] | None,
+        recover: Callable[[WorldHandle], Any] | None,
+    ) -> None:
+        super().__init__(body, runs)
+        self.driver = CallableDriver(self._call_saga, recover)
+        self.adopt_thread: Callable[[], None] = lambda: None
+        self._entry = EntryPoint(saga)
+        self._claim = claim
+        self._outcome: Callable[[], Any] | None = None
+        self._usual_status: object = None
+
+    @property
+    def address(self) -> tuple[str, int] | None:
+        """The host and port that the test client sends to."""
+        return self._entry.address
+
+    def prepare(self, adopt_thread: Callable[[], None]) -> None:
+        """Run the test as it is, to see that it passes and how it calls the saga."""
+        self.adopt_thread = adopt_thread
+        entry = self._entry
+        self.runs.run(lambda args, kwargs: self._call_body(entry.discovering(), args, kwargs))
+        self._has_passed = True
+        self.driver.asynchronous = entry.is_async
+        if not entry.calls:
+            raise UsageError(
+                f"the test never calls the saga {entry.name}",
+                advice="Name a function that the test body calls, or a route that its test client requests.",
+            )
+        if entry.calls > 1:
+            self.notes.setdefault(
+                f"the test calls {entry.name} {entry.calls} times and only the first call was explored; "
+                "to explore them together, pass a function that makes all of them as saga="
+            )
+
+    def claim(self, result: Any) -> object:
+        """Return the outcome that a result reports."""
+        is_own_result = self._outcome is not None
+        if self._claim is not None and is_own_result:
+            return self._claim(result)
+        if self._entry.is_request and is_own_result:
+            return bool(result.status_code < 400)
+        status = _status_of(result)
+        if self._fault_free:
+            self._usual_status = status
+        with suppress(ValueError):
+            return Claim(str(status))
+        if status != self._usual_status and is_own_result:
+            self.notes.setdefault(
+                f"under faults the saga returned {status!r} instead of {self._usual_status!r}, "
+                "which also counts as success; pass claim= if it means failure"
+            )
+        return Claim.COMPLETED
+
+    def enter(self, call: Callable[[], Any]) -> Any:
+        """Run a synchronous saga."""
+        self._outcome = None
+        self._run_saga(call)
+        return self._continue_test()
+
+    async def enter_async(self, call: Callable[[], Awaitable[Any]]) -> Any:
+        """Run an async saga on the event loop of its caller."""
+        self._outcome = None
+        await bridged(lambda: self._run_saga(call))
+        return self._continue_test()
+
+    def _continue_test(self) -> Any:
+        outcome, self._outcome = self._outcome, None
+        if outcome is None or self._error is not None or not self._fault_free:
+            self._fault_free = False  # the rest of the test says nothing about a saga that was stopped
+            raise _RunFinished
+        return outcome()
+
+    def _call_saga(self, _world: WorldHandle) -> Any:
+        return self._call_async() if self._entry.is_async else self._call_sync()
+
+    def _call_sync(self) -> Any:
+        try:
+            result = self._call()
+        except Exception as error:
+            self._outcome = _raiser(error)
+            raise
+        self._outcome = lambda: result
+        return result
+
+    async def _call_async(self) -> Any:
+        try:
+            result = await self._call()
+        except Exception as error:
+            self._outcome = _raiser(error)
+            raise
+        self._outcome = lambda: result
+        return result
+
+    def _call_test(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
+        self._call_body(self._entry.entering(self), args, kwargs)
+
+    def _call_body(
+        self, hook: AbstractContextManager[None], args: tuple[Any, ...], kwargs: dict[str, Any]
+    ) -> None:
+        __tracebackhide__ = True
+        with hook:
+            result = self._body(*args, **kwargs)
+            if inspect.isawaitable(result):
+                _complete(result, self.runs.loop())
+
+
+def _complete(test: Awaitable[Any], loop: asyncio.AbstractEventLoop | None) -> None:
+    """Run an async test on the loop of its fixtures, or on a new one."""
+    __tracebackhide__ = True
+
+    async def main() -> None:
+        __tracebackhide__ = True
+        await test
+
+    if loop is None:
+        with asyncio.Runner(loop_factory=asyncio.new_event_loop) as runner:
+            runner.run(main())
+        return
+    task = loop.create_task(main())
+    try:
+        loop.run_until_complete(task)
+    finally:
+        if not task.done():  # the loop was interrupted, and the runner has yet to end the run
+            task.cancel()
+            loop.run_until_complete(asyncio.gather(task, return_exceptions=True))
+
+
+def _failure_of(test: Callable[[], None]) -> BaseException | None:
+    try:
+        test()
+    except (KeyboardInterrupt, GeneratorExit):
+        raise
+    except BaseException as error:  # noqa: BLE001  # pytest's outcomes and a stopped saga are no Exception
+        return error
+    return None
+
+
+def _raiser(error: Exception) -> Callable[[], Any]:
+    def raise_again() -> None:
+        raise error
+
+    return raise_again
+
+
+def _status_of(result: object) -> object:
+    """Return the part of a result that probably says how it went."""
+    if isinstance(result, Mapping):
+        result = next((result[name] for name in ("status", "ok", "success") if name in result), "a result")
+    elif isinstance(result, str):
+        return result if result in set(Claim) else "a result"
+    else:
+        result = getattr(result, "status", result)
+    result = getattr(result, "value", result)
+    return result if result is None or isinstance(result, str | bool) else "a result"
+
+
+def _described(error: BaseException) -> str:
+    frames = [one for one in traceback.extract_tb(error.__traceback__) if not is_foreign(one.filename)]
+    place = f" at {frames[-1].filename}:{frames[-1].lineno}" if frames else ""
+    return f"{type(error).__name__}: {next(iter(str(error).splitlines()), '')}{place}"
+
+
+def _not_repeatable(what: str) -> UsageError:
+    return UsageError(
+        f"the test passed at first, but when it was run again it {what}",
+        advice="Only function-scoped fixtures are rebuilt for each run. Reset other state in one of them.",
+    )

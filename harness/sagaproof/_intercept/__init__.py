@@ -1,0 +1,1 @@
+"""Interceptors: one module per client library, and the dispatcher that connects them to the gate."""

@@ -1,0 +1,73 @@
+"""Let synchronous code await.
+
+The gate and the runner are synchronous, but an async backend or saga must run on the caller's event loop.
+`bridged` runs synchronous code in a greenlet, from which `wait` suspends the calling task.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+import types
+from collections.abc import Awaitable, Callable, Generator
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any, TypeVar
+
+from greenlet import getcurrent, greenlet
+
+__all__ = ["bridged", "is_bridged", "wait"]
+
+T = TypeVar("T")
+
+
+class _Bridge(greenlet):
+    """A greenlet in which `wait` can suspend the task that started it."""
+
+
+@types.coroutine
+def _drive(function: Callable[[], T]) -> Generator[Any, Any, T]:
+    child = _Bridge(function)
+    child.gr_context = getcurrent().gr_context
+    value = child.switch()
+    while not child.dead:
+        try:
+            sent = yield value
+        except BaseException as error:  # noqa: BLE001  # passed on, cancellation included
+            value = child.throw(error)
+        else:
+            value = child.switch(sent)
+    return value  # type: ignore[no-any-return]
+
+
+async def bridged(function: Callable[[], T]) -> T:
+    """Call a synchronous function that may use `wait`."""
+    return await _drive(function)
+
+
+def is_bridged() -> bool:
+    """Whether the caller runs below `bridged`."""
+    return isinstance(getcurrent(), _Bridge)
+
+
+def wait(awaitable: Awaitable[T]) -> T:
+    """Await from synchronous code: in the calling task below `bridged`, else in a new loop and thread."""
+    parent = getcurrent().parent
+    if parent is None or not is_bridged():
+        with ThreadPoolExecutor(1) as pool:
+            return pool.submit(contextvars.copy_context().run, asyncio.run, _result_of(awaitable)).result()
+    steps = awaitable.__await__()
+    resume: Callable[[Any], Any] = steps.send
+    argument: Any = None
+    while True:
+        try:
+            suspended = resume(argument)
+        except StopIteration as stop:
+            return stop.value  # type: ignore[no-any-return]
+        try:
+            resume, argument = steps.send, parent.switch(suspended)
+        except BaseException as error:  # noqa: BLE001  # passed on, cancellation included
+            resume, argument = steps.throw, error
+
+
+async def _result_of(awaitable: Awaitable[T]) -> T:
+    return await awaitable

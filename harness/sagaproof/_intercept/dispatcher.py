@@ -1,0 +1,293 @@
+"""Connect intercepted requests to the systems of a world, through the gate."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import ExitStack, contextmanager
+from fnmatch import fnmatchcase
+from functools import partial
+from typing import Final, NamedTuple, Self
+
+from sagaproof._intercept.audit_targets import is_loopback
+from sagaproof._intercept.bridge import bridged, wait
+from sagaproof._intercept.forwarding import forward, send_to_app
+from sagaproof._intercept.interceptors import Result, intercepting
+from sagaproof._intercept.methods import intercepting_methods
+from sagaproof._model.fault import Learnt
+from sagaproof._taps.cancelling import settle
+from sagaproof._taps.gate import Gate
+from sagaproof._taps.reply import Admission, Reply
+from sagaproof._taps.site import caller_site
+from sagaproof._wire.arguments import Misfit
+from sagaproof._wire.dialect import json_response, outcome_of
+from sagaproof._wire.hosts import Found, Hosts
+from sagaproof._wire.messages import Request, Target
+from sagaproof._wire.normalize import Normalizer
+from sagaproof._wire.observed import BackendFailed, NotMocked, ObservedSystem
+from sagaproof._wire.suggestions import advice_for_service, advice_for_write
+from sagaproof._world.delivery import Delivery
+from sagaproof._world.system import System
+from sagaproof.errors import UsageError
+
+__all__ = ["Dispatcher"]
+
+_NOTES_MAX: Final = 100
+
+
+class _Call(NamedTuple):
+    """A request that has been decoded."""
+
+    found: Found
+    delivery: Delivery
+    timeout_s: float | None
+
+
+class Dispatcher:
+    """While entered, requests to the hosts of `systems` are calls through `gate()`.
+
+    `hosts` gives systems other addresses, by name. Observed services are intercepted only inside `observing`;
+    outside, their requests reach the user's mocks directly.
+
+    For reports it keeps `would_hang`, the places where a client without a read timeout got no response;
+    `unrouted`, the requests that no operation answers; and `passed`, the other hosts that were contacted.
+    """
+
+    def __init__(
+        self,
+        systems: Mapping[str, System],
+        gate: Callable[[], Gate],
+        hosts: Mapping[str, Iterable[str]] | None = None,
+        allow_hosts: Iterable[str] = (),
+    ) -> None:
+        self.would_hang: list[str] = []
+        self.unrouted: list[str] = []
+        self.passed: dict[str, str] = {}
+        self.observed = [system for system in systems.values() if isinstance(system, ObservedSystem)]
+        self.normalizer = Normalizer()
+        hosts = dict(hosts or {})
+        for system in self.observed:
+            system.normalizer = self.normalizer
+            if system.name in hosts:
+                raise UsageError(
+                    f"hosts= names the observed service {system.name!r}", advice="Pass its URL to observed()."
+                )
+        self._gate = gate
+        self._hosts = Hosts(systems, hosts)
+        self._allowed = tuple(allow_hosts)
+        self._stack = ExitStack()
+        self._is_observing = self._is_strict = False
+        self._entry: tuple[str, int] | None = None
+        self._undeclared: dict[str, str] = {}
+        self._ports: dict[tuple[str, int], ObservedSystem] = {}
+        self._locks: dict[asyncio.AbstractEventLoop, asyncio.Lock] = {}
+
+    def __enter__(self) -> Self:
+        self._stack.enter_context(intercepting(self))
+        return self
+
+    def __exit__(self, *exc: object) -> None:
+        self._stack.close()
+
+    @property
+    def faked(self) -> frozenset[str]:
+        """The hosts of the bundled fakes and custom systems."""
+        return self._hosts.names
+
+    @contextmanager
+    def observing(self, *, strict: bool = False, entry: tuple[str, int] | None = None) -> Iterator[None]:
+        """Intercept the observed services for one run, and raise its usage errors at the end.
+
+        With `strict`, a write to any other host is an error too, except to `entry`, the host and port of the
+        application under test.
+        """
+        self._is_observing, self._is_strict, self._entry = True, strict, entry
+        self._undeclared, self._ports, self._locks = {}, {}, {}
+        try:
+            with ExitStack() as stack:
+                for system in self.observed:
+                    if system.spec.is_object:
+                        stack.enter_context(intercepting_methods(system, self))
+                yield
+        except UsageError:
+            if not self._undeclared:  # which explains it better
+                raise
+        finally:
+            self._is_observing = self._is_strict = False
+        if self._undeclared:
+            lines = "".join(f"\n  {what}\n    {advice}" for advice, what in self._undeclared.items())
+            raise UsageError("the saga made writes that are not declared", advice=f"Declare them:{lines}")
+        for system in self.observed:
+            if system.errors:
+                raise system.errors[0]
+
+    def undeclared(self, what: str, advice: str) -> None:
+        """Report a write that no declaration covers when the run ends."""
+        self._undeclared.setdefault(advice, what)
+
+    # Routing --------------------------------------------------------------------------------------------
+
+    def wants(self, target: Target, endpoint: str = "") -> bool:
+        """Whether a request goes to a system, or is a write that should have been declared."""
+        if (target.host, target.port) == self._entry or (endpoint and endpoint in self.faked):
+            return False
+        found = self._find(target)
+        if isinstance(found, Found) and isinstance(found.system, ObservedSystem):
+            return self._is_observing or found.system.spec.app is not None
+        if found is not None:
+            return True
+        is_allowed = any(fnmatchcase(endpoint or target.host, pattern) for pattern in self._allowed)
+        if self._is_strict and not target.is_read and not is_allowed:
+            return True
+        self.passed[target.host] = caller_site()
+        return False
+
+    def _find(self, target: Target) -> Found | Misfit | None:
+        """Find the system of a request. Services that share an address are told apart by their routes."""
+        candidates = [
+            (system, path)
+            for system in self.observed
+            if (self._is_observing or system.spec.app is not None)
+            and (address := system.address()) is not None
+            and (path := address.relative(target.host, target.port, target.path)) is not None
+        ]
+        if not candidates:
+            return self._hosts.find(target.host, target.port, target.path)
+        place = (target.host, target.port)
+        system, path = max(
+            candidates,
+            key=lambda one: (
+                one[0].declares(target.method, one[1]),
+                -len(one[1]),
+                one[0] is self._ports.get(place),
+            ),
+        )
+        self._ports[place] = system
+        return Found(system, system, path)
+
+    def _decode(self, request: Request) -> _Call | Request | Result:
+        """Return the call that a request is, a request to forward outside the gate, or an error response."""
+        found = self._find(request.target)
+        if found is None:
+            return self._undeclared_write(request, None)
+        if isinstance(found, Found) and isinstance(system := found.system, ObservedSystem):
+            app = (
+                system.fixture_value(system.spec.app) if isinstance(system.spec.app, str) else system.spec.app
+            )
+            if app is not None:
+                request = request._replace(send=partial(send_to_app, app))
+            if not self._is_observing:
+                return request
+            if not request.target.is_read and not system.declares(request.target.method, found.path):
+                return self._undeclared_write(request, found)
+            request = request._replace(send=partial(forward, request.send))
+        decoded = found if isinstance(found, Misfit) else found.dialect.decode(request, found.path)
+        if isinstance(decoded, Misfit):
+            self._gate().turn_away()
+            _note(self.unrouted, f"{decoded.status} {request.target.method} {request.url} ({caller_site()})")
+            allow = [("allow", decoded.allow)] if decoded.allow else []
+            return Result(json_response(decoded.status, decoded.body, allow))
+        assert isinstance(found, Found)
+        return _Call(found, decoded, request.timeout_s)
+
+    def _undeclared_write(self, request: Request, found: Found | None) -> Request:
+        """Note the write and let it through, so that one error lists all that are missing."""
+        gate = self._gate()
+        gate.turn_away()
+        if found is None:
+            advice = advice_for_service(request.target, is_loopback=is_loopback(request.target.host))
+        else:
+            assert isinstance(found.system, ObservedSystem)
+            advice = advice_for_write(request, found.path, found.system, after_fault=bool(gate.plan))
+        self.undeclared(f"{request.target} at {caller_site()}", advice)
+        return request
+
+    # Calls ----------------------------------------------------------------------------------------------
+
+    def handle(self, request: Request) -> Result:
+        """Handle the request of a synchronous client."""
+        call = self._decode(request)
+        if not isinstance(call, _Call):
+            return call if isinstance(call, Result) else _forwarded(call)
+        try:
+            return self._result(call, self._reply(call.found.system, call.delivery, call.timeout_s))
+        except BackendFailed as error:
+            return Result(error.failure)
+
+    async def handle_async(self, request: Request) -> Result:
+        """Handle the request of an asynchronous client."""
+        call = self._decode(request)
+        if not isinstance(call, _Call):
+            return call if isinstance(call, Result) else await bridged(partial(_forwarded, call))
+        try:
+            return self._result(
+                call, await self._reply_async(call.found.system, call.delivery, call.timeout_s)
+            )
+        except BackendFailed as error:
+            return Result(error.failure)
+
+    def call(self, system: ObservedSystem, request: Request) -> Reply:
+        """Call a method of an observed object."""
+        return self._reply(system, _method_call(system, request), None)
+
+    async def call_async(self, system: ObservedSystem, request: Request) -> Reply:
+        """Call an async method of an observed object."""
+        return await self._reply_async(system, _method_call(system, request), None)
+
+    def _result(self, call: _Call, reply: Reply) -> Result:
+        if reply.learnt is Learnt.TIMEOUT and call.timeout_s is None:
+            _note(self.would_hang, caller_site())
+        return Result(outcome_of(reply, call.found.dialect), reply.call)
+
+    def _reply(self, system: System, delivery: Delivery, timeout_s: float | None) -> Reply:
+        gate = self._gate()
+        if not isinstance(system, ObservedSystem):
+            return gate.call(system, delivery, timeout_s, blocks=True)
+        admission = gate.admit(system, delivery, timeout_s)
+        reply = gate.settle(admission, _resolve(gate, admission), blocks=True)
+        gate.pause_after(admission)
+        return reply
+
+    async def _reply_async(self, system: System, delivery: Delivery, timeout_s: float | None) -> Reply:
+        gate = self._gate()
+        if not self.observed:
+            admission = gate.admit(system, delivery, timeout_s)
+            return await settle(gate, admission, gate.resolve(admission))
+        # Any step may deliver a late call to an async backend.
+        return await bridged(lambda: wait(self._one_at_a_time(gate, system, delivery, timeout_s)))
+
+    async def _one_at_a_time(
+        self, gate: Gate, system: System, delivery: Delivery, timeout_s: float | None
+    ) -> Reply:
+        """Forward concurrent calls in order, so that the timing of sockets cannot change the history."""
+        lock = self._locks.setdefault(asyncio.get_running_loop(), asyncio.Lock())
+        async with lock:
+            admission = gate.admit(system, delivery, timeout_s)
+            reply = _resolve(gate, admission)
+        async with lock:  # the calls that are waiting go first
+            pass
+        return await settle(gate, admission, reply)
+
+
+def _resolve(gate: Gate, admission: Admission) -> Reply:
+    try:
+        return gate.resolve(admission)
+    except Exception as error:
+        gate.raised(admission, error)
+        raise
+
+
+def _method_call(system: ObservedSystem, request: Request) -> Delivery:
+    return system.decode(request._replace(send=partial(forward, request.send)), request.target.path)
+
+
+def _forwarded(request: Request) -> Result:
+    try:
+        return Result(forward(request.send, request))
+    except NotMocked as error:
+        raise UsageError(f"no mock responds to {request.target}") from error
+
+
+def _note(notes: list[str], text: str) -> None:
+    if text not in notes and len(notes) < _NOTES_MAX:
+        notes.append(text)

@@ -1,0 +1,92 @@
+"""Install an interceptor for each client library that the code under test imports."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from importlib import import_module
+from types import ModuleType
+from typing import Final, NamedTuple, Protocol, TypeVar
+
+from sagaproof._intercept.forwarding import is_forwarding
+from sagaproof._intercept.patching import ImportWatcher, Patches
+from sagaproof._wire.messages import Outcome, Request, Target
+from sagaproof.errors import UsageError
+
+__all__ = ["PATCHES", "Handler", "Result", "handler_for", "intercepting", "is_active", "tagged"]
+
+E = TypeVar("E", bound=BaseException)
+
+_INTERCEPTORS: Final = {
+    "httpx": "httpx_client",
+    "httpx2": "httpx_client",
+    "urllib.request": "urllib_client",
+    "urllib3": "urllib3_client",
+    "requests": "requests_client",
+    "aiohttp": "aiohttp_client",
+    "botocore.client": "botocore_client",
+}
+"""For each library, the module of this package whose `install(library, stack)` intercepts it."""
+
+PATCHES: Final = Patches()
+
+
+class Result(NamedTuple):
+    """The outcome of a request, and the number of its call if it is one in the history."""
+
+    outcome: Outcome
+    call: int | None = None
+
+
+class Handler(Protocol):
+    """Decides what happens to intercepted requests."""
+
+    def wants(self, target: Target, endpoint: str = "") -> bool:
+        """Whether to handle a request. `endpoint` is the host that an AWS operation is sent to."""
+
+    def handle(self, request: Request) -> Result:
+        """Handle the request of a synchronous client."""
+
+    async def handle_async(self, request: Request) -> Result:
+        """Handle the request of an asynchronous client."""
+
+
+_active: Final[list[Handler]] = []
+
+
+@contextmanager
+def intercepting(handler: Handler) -> Iterator[None]:
+    """Offer the requests of all supported clients to `handler`, including clients that already exist."""
+    if _active:
+        raise UsageError(
+            "requests are already being intercepted",
+            advice="There is one world per process: leave the first, or use a process for each.",
+        )
+    with ExitStack() as stack:
+
+        def install(library: ModuleType) -> None:
+            import_module(f"{__package__}.{_INTERCEPTORS[library.__name__]}").install(library, stack)
+
+        stack.callback(PATCHES.restore)
+        stack.enter_context(ImportWatcher(list(_INTERCEPTORS), install))
+        _active.append(handler)
+        stack.callback(_active.clear)
+        yield
+
+
+def is_active() -> bool:
+    """Whether requests are being intercepted."""
+    return bool(_active)
+
+
+def handler_for(target: Target, endpoint: str = "") -> Handler | None:
+    """Return the handler of a request, or None if the client is to send it as usual."""
+    if _active and not is_forwarding() and _active[0].wants(target, endpoint):
+        return _active[0]
+    return None
+
+
+def tagged(error: E, call: int | None) -> E:
+    """Link an exception to the call whose failure it is."""
+    error.sagaproof_call = call  # type: ignore[attr-defined]
+    return error

@@ -1,0 +1,1 @@
+"""HTTP without a client library: messages, dialects, and the declarations of observed services."""

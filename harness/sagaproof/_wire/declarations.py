@@ -1,0 +1,297 @@
+"""`observed` and `write`: declare what the calls to one of your own mocks, servers or objects mean."""
+
+from __future__ import annotations
+
+import inspect
+import re
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from ipaddress import ip_address
+from typing import Any, Final, NamedTuple
+from urllib.parse import unquote, urlsplit
+
+from sagaproof._wire.messages import AWS
+from sagaproof.errors import UsageError
+
+__all__ = ["Address", "Observed", "Route", "Write", "name_for", "observed", "write"]
+
+_HTTP_ROUTE: Final = re.compile(r"([A-Z]+) +(/[^\s?#]*)")
+_CALL_ROUTE: Final = re.compile(r"[^\W\d][\w-]*(\.\w+)*")
+_PARAMETER: Final = re.compile(r"\{([^\W\d]\w*)\}")
+_VARIABLE: Final = re.compile(r"\$(\w+)(/.*)?")
+_VERSION: Final = re.compile(r"v\d+(\.\d+)?|api|[\d.-]+")
+_NAME: Final = re.compile(r"[A-Za-z_]\w*", re.ASCII)
+_GENERIC_WORDS: Final = frozenset({"api", "www", "url", "uri", "base", "endpoint", "host", "fake", "mock"})
+
+
+@dataclass(frozen=True, slots=True)
+class Route:
+    """`METHOD /path/{parameter}`, or the name of a method or an AWS operation, which has no `method`."""
+
+    method: str
+    path: str
+    pattern: re.Pattern[str]
+
+    @classmethod
+    def parse(cls, text: object) -> Route:
+        """Parse a route. Raises `UsageError`."""
+        if isinstance(text, str) and _CALL_ROUTE.fullmatch(text):
+            return cls("", text, re.compile(re.escape(text)))
+        found = _HTTP_ROUTE.fullmatch(text.strip()) if isinstance(text, str) else None
+        parts = _PARAMETER.split(found[2].rstrip("/")) if found else []
+        literals, names = parts[::2], parts[1::2]
+        if not found or len(set(names)) < len(names) or re.search("[{}]", "".join(literals)):
+            raise UsageError(
+                f"{text!r} is not a valid route",
+                advice='Write "POST /orders/{order_id}/refunds" without host or query, '
+                'a method name such as "charge", or an AWS operation such as "s3.PutObject".',
+            )
+        regex = "".join(f"(?P<{part}>[^/]+)" if i % 2 else re.escape(part) for i, part in enumerate(parts))
+        return cls(found[1], found[2], re.compile(f"{regex}/?"))
+
+    @property
+    def parameters(self) -> list[str]:
+        """The names of the path parameters, in order."""
+        return list(self.pattern.groupindex)
+
+    @property
+    def name(self) -> str:
+        """The default name of the operation in plans and reports, such as `post_orders_refunds`."""
+        if not self.method:
+            return re.sub(r"\W", "_", self.path)
+        segments = [s for s in _PARAMETER.sub("", self.path).split("/") if not _VERSION.fullmatch(s)]
+        return "_".join([self.method.lower(), *re.findall(r"\w+", " ".join(segments))])
+
+    def match(self, method: str, path: str) -> dict[str, str] | None:
+        """Return the path parameters of a matching request, or None."""
+        found = self.pattern.fullmatch(path) if method == self.method else None
+        return None if found is None else {name: unquote(text) for name, text in found.groupdict().items()}
+
+    def __str__(self) -> str:
+        return f"{self.method} {self.path}".lstrip()
+
+
+class Address(NamedTuple):
+    """The base URL of a service. Without a `port` it matches every port."""
+
+    host: str
+    port: int | None
+    prefix: str
+
+    @classmethod
+    def parse(cls, url: str) -> Address:
+        """Parse a base URL. Raises `UsageError`."""
+        try:
+            parts = urlsplit(url if "://" in url else f"//{url}")
+            host, port = parts.hostname, parts.port
+        except ValueError:
+            host = None
+        if not host or parts.query or re.search(r"[\s*{}$]", host):
+            raise UsageError(
+                f"{url!r} is not the address of a service",
+                advice='Write a base URL such as "https://shop.test/api", or "$SHOP_URL" to read it from '
+                "the environment.",
+            )
+        return cls(host, port, parts.path.rstrip("/"))
+
+    def relative(self, host: str, port: int, path: str) -> str | None:
+        """Return the path below this address, or None if the request goes elsewhere."""
+        if host != self.host or self.port not in {None, port} or not path.startswith(self.prefix):
+            return None
+        rest = path[len(self.prefix) :]
+        return rest if not self.prefix or rest[:1] in {"", "/"} else None
+
+
+@dataclass(frozen=True, slots=True)
+class Write:
+    """A call that changes something. See `write`."""
+
+    route: Route
+    undo: Route | None
+    ref: str | Callable[[Any], object] | None
+    by: str | None
+    irreversible: bool
+    upsert: bool
+    alert: bool
+    key: str | bool | None
+    name: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class Observed:
+    """A service whose calls are observed. See `observed`."""
+
+    name: str
+    target: object
+    fixture: str | None
+    writes: tuple[Write, ...]
+    reads: tuple[Route, ...]
+    key: str | None
+    canned: bool
+    app: object
+    errors: Callable[[int], Exception] | None
+
+    @property
+    def routes(self) -> list[Route]:
+        """Every declared route."""
+        undos = [one.undo for one in self.writes if one.undo is not None]
+        return list(dict.fromkeys([*(one.route for one in self.writes), *undos, *self.reads]))
+
+    @property
+    def is_http(self) -> bool:
+        """Whether the service is reached by HTTP requests."""
+        if self.fixture is None:
+            return isinstance(self.target, str) and self.target != AWS
+        return any(route.method for route in self.routes)
+
+    @property
+    def is_object(self) -> bool:
+        """Whether the service is an object whose methods are called."""
+        return not self.is_http and not isinstance(self.target, str)
+
+    @property
+    def variable(self) -> tuple[str, str] | None:
+        """The environment variable that holds the address, and the path that follows it."""
+        found = _VARIABLE.fullmatch(self.target) if isinstance(self.target, str) else None
+        return None if found is None else (found[1], found[2] or "")
+
+
+def write(
+    route: str,
+    *,
+    undo: str | None = None,
+    ref: str | Callable[[Any], object] | None = None,
+    by: str | None = None,
+    irreversible: bool = False,
+    upsert: bool | None = None,
+    alert: bool = False,
+    key: str | bool | None = None,
+    name: str | None = None,
+) -> Write:
+    """Declare a call that changes something in an observed service.
+
+    `route` is `"POST /orders/{order_id}/holds"`, a method name, or an AWS operation (`"s3.PutObject"`).
+    `undo` is the route that compensates it, and `by` the field of that call which names the object; the
+    default is its last path parameter, or whichever field holds a known reference.
+
+    `ref` says where the reference of the created object is: a dotted path into the response or the request
+    (`"data.id"`; attributes and list indexes work too), a response header (`"Location"`), `"."` for the
+    whole result, or a function of the decoded result. The default is the field that the undo names, else
+    `id`.
+
+    `irreversible` marks the pivot, such as an email. `upsert` says that repeating the call changes nothing
+    more; that is the default for PUT and DELETE. `alert` marks a call that notifies a person. `key` replaces
+    the idempotency key of the service for this call, and `key=False` says that it has none. `name` is the
+    name of the operation in plans and reports.
+    """
+    parsed, inverse = Route.parse(route), None if undo is None else Route.parse(undo)
+    problems = {
+        "has an undo, so it is not irreversible": undo is not None and irreversible,
+        "is an alert, which has no undo and is not the pivot": alert and (undo is not None or irreversible),
+        "has by= but no undo=": by is not None and undo is None,
+        "is its own undo": parsed == inverse,
+        f"has ref={ref!r}, which is neither a path nor a function": not (
+            ref is None or callable(ref) or (type(ref) is str and ref)
+        ),
+    }
+    for problem, found in problems.items():
+        if found:
+            raise UsageError(f"write({route!r}) {problem}", advice="Remove or correct one of the options.")
+    _check_name(name)
+    upsert = parsed.method in {"PUT", "DELETE"} if upsert is None else upsert
+    return Write(parsed, inverse, ref, by, irreversible, upsert, alert, key, name)
+
+
+def observed(
+    target: object = None,
+    *,
+    writes: Iterable[Write] = (),
+    reads: Iterable[str] = (),
+    key: str | None = None,
+    canned: bool = False,
+    fixture: str | None = None,
+    app: object = None,
+    errors: Callable[[int], Exception] | None = None,
+    name: str | None = None,
+) -> Observed:
+    """Declare a service that your test already mocks or serves. Pass it to `@explore(systems=[...])`.
+
+    `target` is a base URL, `"$NAME"` for a base URL in an environment variable, `"aws"` for boto3, or an
+    object, class or module whose functions are the service. With `fixture`, the URL or the object is the
+    value of that fixture in each run.
+
+    `writes` are made with `write`. `reads` are calls that change nothing although they look like writes,
+    such as `"POST /search"`. `key` names the header or field in which the real service accepts an
+    idempotency key; a repeated key is then answered from memory. With `canned`, a declared undo or alert
+    that has no mock succeeds.
+
+    `app` is an ASGI or WSGI application, or the name of a fixture that returns one, that serves the URL for
+    every client. `errors` builds the exception that an object raises for a status such as 503. `name` is the
+    name of the system in plans and reports.
+    """
+    if (target is None) == (fixture is None):
+        raise UsageError(
+            "observed() needs either a target or fixture=",
+            advice='Write observed("https://shop.test", ...) or observed(fixture="shop", ...).',
+        )
+    if isinstance(reads, str) or isinstance(writes, str | Write):
+        raise UsageError("writes= and reads= of observed() are lists", advice="Put the value in brackets.")
+    _check_name(name)
+    name = name or name_for(fixture or target)
+    spec = Observed(
+        name, target, fixture, tuple(writes), tuple(map(Route.parse, reads)), key, canned, app, errors
+    )
+    _check(spec)
+    return spec
+
+
+def name_for(target: object) -> str:
+    """Derive the name of a system: `shop` from `https://api.shop.test`, `$SHOP_URL` or `FakeShop`."""
+    if not isinstance(target, str):
+        owner = target if inspect.isclass(target) or inspect.ismodule(target) else type(target)
+        words = re.findall(r"[A-Z]+(?![a-z])|[A-Z]?[a-z0-9]+", owner.__name__.rpartition(".")[2])
+    elif found := _VARIABLE.fullmatch(target) or re.fullmatch(r"([\w.]+)", target):
+        words = found[1].partition(".")[0].split("_")
+    else:
+        host = Address.parse(target).host
+        labels = ["local"] if host == "localhost" or _is_ip(host) else host.split(".")
+        words = [label for label in labels if label not in _GENERIC_WORDS][:1] or labels[:1]
+    kept = [word for word in map(str.lower, words) if word not in _GENERIC_WORDS] or words
+    name = re.sub(r"\W", "_", "_".join(kept).lower(), flags=re.ASCII)
+    return name if _NAME.fullmatch(name) and name != "tools" else f"service_{name}"
+
+
+def _is_ip(host: str) -> bool:
+    try:
+        ip_address(host)
+    except ValueError:
+        return False
+    return True
+
+
+def _check_name(name: object) -> None:
+    if name is not None and not (isinstance(name, str) and _NAME.fullmatch(name)):
+        raise UsageError(f"name={name!r} is not valid", advice="Use letters, digits and underscores.")
+
+
+def _check(spec: Observed) -> None:
+    where = f"observed service {spec.name!r}"
+    for one in spec.writes:
+        if not isinstance(one, Write):
+            raise UsageError(f"writes= holds {one!r}", where=where, advice=f"Write write({one!r}).")
+    if spec.is_http and isinstance(spec.target, str) and spec.variable is None:
+        Address.parse(spec.target)
+    for route in spec.routes:
+        if bool(route.method) != spec.is_http:
+            example = "POST /charges" if spec.is_http else "charge" if spec.is_object else "s3.PutObject"
+            raise UsageError(
+                f"the route {str(route)!r} does not fit this kind of service",
+                where=where,
+                advice=f"Its routes look like {example!r}.",
+            )
+    declared = [*(one.route for one in spec.writes), *spec.reads]
+    for route in declared:
+        if declared.count(route) > 1:
+            raise UsageError(f"{str(route)!r} is declared twice", where=where, advice="Remove one.")
+    if spec.app is not None and not spec.is_http:
+        raise UsageError("app= needs a URL to serve", where=where, advice="Pass a URL as the target.")

@@ -1,0 +1,85 @@
+"""Dialects translate between HTTP and a system; this module decides what a fault looks like on the wire."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Final, Protocol
+
+from sagaproof._model.claim import CALL_HEADER
+from sagaproof._model.fault import Learnt
+from sagaproof._taps.reply import Reply
+from sagaproof._wire.arguments import Misfit
+from sagaproof._wire.messages import Failure, Headers, Outcome, Request, Response, Truncated
+from sagaproof._world.delivery import Delivery
+from sagaproof.errors import UsageError
+
+__all__ = ["Dialect", "json_response", "outcome_of"]
+
+_FAILURES: Final = {
+    Learnt.REFUSED: Failure.REFUSED,
+    Learnt.TIMEOUT: Failure.TIMEOUT,
+    Learnt.RESET: Failure.RESET,
+    Learnt.RAISED: Failure.RESET,
+}
+_HTML_PAGE: Final = (
+    b"<!DOCTYPE html>\n<html><head><title>One moment, please</title></head>"
+    b"<body><h1>One moment, please</h1></body></html>\n"
+)
+
+
+class Dialect(Protocol):
+    """The API that a system speaks."""
+
+    def decode(self, request: Request, path: str) -> Delivery | Misfit:
+        """Translate a request into a call. `path` is relative to the address of the system."""
+
+    def encode(self, reply: Reply) -> Response:
+        """Translate a result or an error into a response."""
+
+
+def outcome_of(reply: Reply, dialect: Dialect) -> Outcome:
+    """Return what the client receives for a reply. Raises `CancelledError` if its task is cancelled."""
+    learnt = reply.learnt
+    if learnt is Learnt.ANSWER:
+        return dialect.encode(reply)
+    if learnt in _FAILURES:
+        return _FAILURES[learnt]
+    if learnt is Learnt.CANCELLED:
+        raise asyncio.CancelledError
+    if learnt is Learnt.TORN:
+        response = dialect.encode(reply)
+        return Truncated(response) if response.body else Failure.RESET
+    if learnt is Learnt.EMPTY:
+        response = Response(reply.status or 200)
+    elif learnt is Learnt.GARBAGE:
+        response = Response(reply.status or 200, [("content-type", "text/html; charset=utf-8")], _HTML_PAGE)
+    else:
+        response = dialect.encode(reply)
+    retry_after = [] if reply.retry_after is None else [("retry-after", reply.retry_after)]
+    return replace(response, headers=[*response.headers, *retry_after, (CALL_HEADER, str(reply.call))])
+
+
+def json_response(status: int, body: object, headers: Headers = ()) -> Response:
+    """Build a JSON response; 204 and 304 have no body. `headers` may replace the content type."""
+    if status in {204, 304}:
+        return Response(status, headers)
+    if not any(name.lower() == "content-type" for name, _ in headers):
+        headers = [("content-type", "application/json"), *headers]
+    return Response(status, headers, _encode(body).encode())
+
+
+def _plain(value: object) -> object:
+    if isinstance(value, Mapping):
+        return dict(value)
+    if isinstance(value, frozenset | set):
+        return sorted(value)
+    raise UsageError(
+        f"{value!r} in the answer of an operation is no JSON",
+        advice="Answer with dicts, lists, strings, integers, booleans and None.",
+    )
+
+
+_encode: Final = json.JSONEncoder(separators=(",", ":"), default=_plain).encode

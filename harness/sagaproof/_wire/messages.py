@@ -1,0 +1,181 @@
+"""Requests and their outcomes, independent of any client library."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from enum import Enum
+from http import HTTPStatus
+from typing import Any, Final, NamedTuple, TypeAlias
+from urllib.parse import parse_qsl
+
+__all__ = [
+    "AWS",
+    "Failure",
+    "Headers",
+    "Outcome",
+    "Request",
+    "Response",
+    "Target",
+    "Truncated",
+    "header",
+]
+
+Headers: TypeAlias = Sequence[tuple[str, str]]
+
+AWS: Final = "aws"
+"""The host of every botocore call, whichever endpoint it uses."""
+
+_DEFAULT_PORTS: Final = {"http": 80, "https": 443}
+_SAFE_METHODS: Final = frozenset({"GET", "HEAD", "OPTIONS", "TRACE", "QUERY"})
+_AWS_READS: Final = ("Get", "List", "Describe", "Head", "Query", "Scan", "BatchGet", "TransactGet", "Search")
+_FRAMING: Final = frozenset({"content-length", "transfer-encoding", "connection"})
+
+
+class Target(NamedTuple):
+    """The destination of a request.
+
+    A call that is not plain HTTP has no `method`, and its `path` is the name of the operation, such as
+    `s3.PutObject`.
+    """
+
+    method: str
+    scheme: str
+    host: str
+    port: int
+    path: str
+
+    @classmethod
+    def http(cls, method: str, scheme: str, host: str, port: int | None, path: str) -> Target:
+        """Build the target of an HTTP request. `path` is percent-encoded and has no query."""
+        port = port or _DEFAULT_PORTS.get(scheme, 80)
+        return cls(method.upper(), scheme, host.strip("[]").lower(), port, path or "/")
+
+    @classmethod
+    def call(cls, host: str, operation: str) -> Target:
+        """Build the target of an AWS operation or a method call."""
+        return cls("", "", host, 0, operation)
+
+    @property
+    def origin(self) -> str:
+        """Scheme, host and port, as in a URL."""
+        if not self.method:
+            return self.host
+        host = f"[{self.host}]" if ":" in self.host else self.host
+        port = "" if self.port == _DEFAULT_PORTS.get(self.scheme) else f":{self.port}"
+        return f"{self.scheme}://{host}{port}"
+
+    @property
+    def is_read(self) -> bool:
+        """Whether the HTTP method, or the name of the AWS operation, says that nothing is changed."""
+        if self.method:
+            return self.method in _SAFE_METHODS
+        return self.host == AWS and self.path.partition(".")[2].startswith(_AWS_READS)
+
+    def __str__(self) -> str:
+        return f"{self.method} {self.origin}{self.path}" if self.method else self.path
+
+
+@dataclass(frozen=True, slots=True)
+class Response:
+    """A complete response. `value` is the result of an AWS operation or a method call."""
+
+    status: int
+    headers: Headers = ()
+    body: bytes = b""
+    value: Any = None
+
+    @classmethod
+    def of_backend(cls, status: int, headers: Iterable[tuple[str, str]], body: bytes) -> Response:
+        """Build a response from a decoded body, dropping the headers that described its transfer."""
+        dropped = _FRAMING | {"content-encoding"}
+        return cls(status, [(name, value) for name, value in headers if name.lower() not in dropped], body)
+
+    @property
+    def reason(self) -> str:
+        """The reason phrase of the status."""
+        try:
+            return HTTPStatus(self.status).phrase
+        except ValueError:
+            return ""
+
+    def decoded(self) -> Any:
+        """Return `value`, else the body as JSON, else as text; None if it is empty."""
+        if self.value is not None or not self.body:
+            return self.value
+        try:
+            return json.loads(self.body)
+        except (ValueError, RecursionError):
+            return self.body.decode("utf-8", "replace")
+
+
+@dataclass(frozen=True, slots=True)
+class Truncated:
+    """A response whose connection closes halfway through the body."""
+
+    response: Response
+
+    @property
+    def received(self) -> bytes:
+        """The part of the body that arrives."""
+        return self.response.body[: len(self.response.body) // 2]
+
+
+class Failure(Enum):
+    """The ways in which a request gets no response."""
+
+    REFUSED = "refused"
+    RESET = "reset"
+    TIMEOUT = "timeout"
+
+
+Outcome: TypeAlias = Response | Truncated | Failure
+
+
+class Request(NamedTuple):
+    """An intercepted request.
+
+    `send` delivers it to the mock or server that it would have reached without interception, and can be
+    called again later. `params` holds the arguments of an AWS operation or a method call.
+    """
+
+    target: Target
+    send: Callable[[Request], Response | Failure]
+    query: str = ""
+    headers: Headers = ()
+    body: bytes = b""
+    timeout_s: float | None = None
+    params: Mapping[str, Any] | None = None
+
+    @property
+    def url(self) -> str:
+        """The absolute URL."""
+        return f"{self.target.origin}{self.target.path}{'?' if self.query else ''}{self.query}"
+
+    def fields(self) -> dict[str, Any]:
+        """Return the arguments in the query and the body. A body without fields is the field `body`."""
+        if self.params is not None:
+            return dict(self.params)
+        found = _form(self.query)
+        if not self.body:
+            return found
+        try:
+            body = json.loads(self.body)
+        except (ValueError, RecursionError):
+            is_form = "x-www-form-urlencoded" in (header(self.headers, "content-type") or "")
+            body = _form(self.body.decode("utf-8", "replace")) if is_form else self.body
+        return found | (body if isinstance(body, dict) else {"body": body})
+
+
+def header(headers: Headers, name: str) -> str | None:
+    """Return the value of a header, or None."""
+    name = name.lower()
+    return next((value for given, value in headers if given.lower() == name), None)
+
+
+def _form(text: str) -> dict[str, Any]:
+    values: dict[str, list[str]] = {}
+    for name, value in parse_qsl(text, keep_blank_values=True):
+        values.setdefault(name, []).append(value)
+    return {name: found[0] if len(found) == 1 else found for name, found in values.items()}

@@ -1,0 +1,181 @@
+"""Make the calls to observed services comparable between runs.
+
+Requests carry timestamps and random ids. Only the history is normalized: the backend receives each request
+as it was sent.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import hashlib
+import re
+from collections.abc import Iterator, Mapping
+from enum import Enum
+from typing import Any, Final, TypeAlias
+
+from sagaproof._model.steady import steady
+
+__all__ = ["Normalizer", "leaves", "plain", "prints_itself", "read_path"]
+
+Path: TypeAlias = tuple[str, ...]
+
+_VARIES: Final = "<varies>"
+_TIME: Final = "<time>"
+_REDACTED: Final = "<redacted>"
+_DEPTH_MAX: Final = 12
+_TEXT_MAX: Final = 2000
+_ALIAS_MIN: Final = 4
+_TIMESTAMP: Final = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:?\d\d)?")
+_TIME_FIELD: Final = re.compile(r"(^|_)(at|ts|time|timestamp|created|updated)$|[a-z]At$")
+_SECRET_FIELD: Final = re.compile(
+    r"passw(or)?d|secret|authorization|api[_-]?key|(^|(access|refresh|auth)[_-]?)token$", re.IGNORECASE
+)
+_EPOCH_MIN: Final = 1e9
+
+
+class Normalizer:
+    """Masks the fields that differ between fault-free runs, and numbers the references and keys that do.
+
+    One instance serves all observed services of a world, because one service's ids are sent to another.
+    """
+
+    def __init__(self) -> None:
+        self._varying: set[Path] = set()
+        self._samples: dict[Path, list[Any]] | None = None
+        self._aliases: dict[str, str] = {}
+
+    def reset(self) -> None:
+        """Forget the aliases of the previous run."""
+        self._aliases = {}
+
+    def start_sample(self) -> dict[Path, list[Any]]:
+        """Collect the values of the next run in the returned mapping."""
+        self._samples = {}
+        return self._samples
+
+    def learn(self, first: Mapping[Path, list[Any]], second: Mapping[Path, list[Any]]) -> None:
+        """Mask whatever differs between two samples from now on."""
+        self._samples = None
+        for path, values in first.items():
+            for one, other in zip(values, second.get(path, ()), strict=False):
+                self._varying.update(_differences(one, other, path))
+
+    def arguments(self, operation: str, fields: Mapping[str, Any], *, forward: bool) -> dict[str, Any]:
+        """Normalize the arguments of a call. Short ids are replaced only in undos and alerts."""
+        value = plain(fields)
+        self._sample((operation, "arguments"), value)
+        found = self._normal(value, (operation, "arguments"), _ALIAS_MIN if forward else 1)
+        return found if isinstance(found, dict) else {"arguments": found}
+
+    def identifier(self, operation: str, kind: str, value: object) -> str:
+        """Return a reference or key, or a numbered alias such as `<ref 1>` if it differs between runs."""
+        text = str(value)
+        self._sample((operation, kind), text)
+        if (operation, kind) in self._varying:
+            return self._aliases.setdefault(text, f"<{kind} {len(self._aliases) + 1}>")
+        return self._aliased(text, _ALIAS_MIN)
+
+    def known_as(self, value: object) -> str:
+        """Return the name that a reference has in the history."""
+        return self._aliases.get(str(value)) or self._aliased(str(value), _ALIAS_MIN)
+
+    def _sample(self, path: Path, value: object) -> None:
+        if self._samples is not None:
+            self._samples.setdefault(path, []).append(value)
+
+    def _normal(self, value: Any, path: Path, shortest: int) -> Any:
+        if path in self._varying:
+            return _VARIES
+        if isinstance(value, dict):
+            return {
+                name: _REDACTED
+                if _SECRET_FIELD.search(name)
+                else self._normal(inner, (*path, name), shortest)
+                for name, inner in value.items()
+            }
+        if isinstance(value, list):
+            return [self._normal(inner, (*path, "*"), shortest) for inner in value]
+        if isinstance(value, str):
+            return _TIMESTAMP.sub(_TIME, self._aliased(value, shortest))
+        if isinstance(value, int | float) and value >= _EPOCH_MIN and _TIME_FIELD.search(path[-1]):
+            return _TIME
+        return self._aliases.get(str(value), value) if shortest == 1 else value
+
+    def _aliased(self, text: str, shortest: int) -> str:
+        found = [raw for raw in self._aliases if len(raw) >= shortest and raw in text]
+        if not found:
+            return text
+        any_of = "|".join(map(re.escape, sorted(found, key=len, reverse=True)))
+        return re.sub(rf"(?<![^\W_])({any_of})(?![^\W_])", lambda match: self._aliases[match[0]], text)
+
+
+def _differences(one: Any, other: Any, path: Path) -> Iterator[Path]:
+    if isinstance(one, dict) and isinstance(other, dict) and one.keys() == other.keys():
+        for name in one:
+            yield from _differences(one[name], other[name], (*path, name))
+    elif isinstance(one, list) and isinstance(other, list) and len(one) == len(other):
+        for inner, counterpart in zip(one, other, strict=True):
+            yield from _differences(inner, counterpart, (*path, "*"))
+    elif one != other:
+        yield path
+
+
+def plain(value: Any, depth: int = _DEPTH_MAX) -> Any:  # noqa: PLR0911  # one for each kind of value
+    """Convert any value to JSON values, without memory addresses."""
+    if isinstance(value, Enum):
+        return plain(value.value, depth)
+    if value is None or isinstance(value, str | int):
+        return value
+    if isinstance(value, float):
+        return value if value == value else "nan"  # noqa: PLR0124  # NaN would differ from itself
+    if isinstance(value, bytes | bytearray):
+        return _bytes_as_text(bytes(value))
+    if not depth:
+        return "..."
+    if dataclasses.is_dataclass(value) and not isinstance(value, type):
+        value = {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
+    elif callable(getattr(type(value), "model_dump", None)):
+        value = value.model_dump()
+    if isinstance(value, Mapping):
+        return {str(name): plain(inner, depth - 1) for name, inner in value.items()}
+    if isinstance(value, list | tuple | set | frozenset):
+        items = [plain(inner, depth - 1) for inner in value]
+        return items if isinstance(value, list | tuple) else sorted(items, key=repr)
+    return str(value) if prints_itself(value) else repr(steady(value))
+
+
+def prints_itself(value: object) -> bool:
+    """Whether a value has a text of its own, as a UUID or a Decimal has."""
+    return any("__str__" in vars(base) for base in type(value).__mro__[:-1])
+
+
+def _bytes_as_text(data: bytes) -> str:
+    if len(data) <= _TEXT_MAX:
+        try:
+            return data.decode()
+        except UnicodeDecodeError:
+            pass
+    return f"<{len(data)} bytes, {hashlib.sha256(data).hexdigest()[:8]}>"
+
+
+def read_path(value: Any, path: str) -> Any:
+    """Follow a dotted path through keys, list indexes and attributes; return None if it leads nowhere."""
+    if isinstance(value, Mapping) and path in value:
+        return value[path]
+    for step in path.split("."):
+        if isinstance(value, Mapping):
+            value = value.get(step)
+        elif isinstance(value, list | tuple) and step.isdigit():
+            value = value[int(step)] if int(step) < len(value) else None
+        else:
+            value = None if isinstance(value, str | bytes | list) else getattr(value, step, None)
+    return value
+
+
+def leaves(value: Any, path: str = "") -> Iterator[tuple[str, str]]:
+    """Yield the dotted path and the text of every string and integer in a JSON value."""
+    if isinstance(value, dict | list):
+        for name, inner in value.items() if isinstance(value, dict) else enumerate(value):
+            yield from leaves(inner, f"{path}.{name}" if path else str(name))
+    elif isinstance(value, str | int) and not isinstance(value, bool):
+        yield path, str(value)

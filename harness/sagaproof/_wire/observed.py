@@ -1,0 +1,393 @@
+"""The system behind `observed(...)`: it forwards each call to the user's backend and records the effects."""
+
+from __future__ import annotations
+
+import os
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any, Final, NamedTuple
+
+from sagaproof._model.fault import FORWARDED, NO_HTTP
+from sagaproof._model.operation import EffectClass, Operation
+from sagaproof._taps.reply import Reply
+from sagaproof._wire.declarations import Address, Observed, Route, Write
+from sagaproof._wire.dialect import json_response
+from sagaproof._wire.messages import AWS, Failure, Request, Response, Target, header
+from sagaproof._wire.normalize import Normalizer, leaves, plain, prints_itself, read_path
+from sagaproof._world.delivery import Delivery, Handled
+from sagaproof._world.operation import Declared
+from sagaproof._world.system import System
+from sagaproof._world.table import Table
+from sagaproof.errors import UsageError
+
+__all__ = ["BackendFailed", "NotMocked", "ObservedSystem"]
+
+_READ: Final = "read"
+"""The operation of all reads that are not declared."""
+
+_REF: Final = "<ref>"
+"""The field that holds a reference; no request has a field of this name."""
+
+_NOT_APPLIED: Final = frozenset({307, 308})
+_CANNED: Final = {"id": "canned", "ok": True, "status": "succeeded", "data": {}}
+
+
+class NotMocked(Exception):
+    """A forwarded request matched no mock, or was about to leave this machine."""
+
+
+class BackendFailed(Exception):
+    """The backend itself gave no response."""
+
+    def __init__(self, failure: Failure) -> None:
+        self.failure = failure
+        super().__init__(f"connection {failure.value}")
+
+
+class _Endpoint(NamedTuple):
+    """A declared route: the write that it is, if any, and the writes that it compensates."""
+
+    route: Route
+    operation: Operation
+    write: Write | None
+    undoes: tuple[Write, ...]
+    key: str | None
+
+
+class _Forwarded(NamedTuple):
+    """A request on its way to the backend, with its arguments as they were sent."""
+
+    request: Request
+    fields: Mapping[str, Any]
+
+
+class ObservedSystem(System):
+    """A system and its dialect, compiled from a declaration.
+
+    `effects` has a row for each write that succeeded and was not compensated. `errors` keeps the usage errors
+    of the current run, because the code under test may catch them.
+    """
+
+    effects = Table(volatile=(_REF,))
+
+    def __init__(self, spec: Observed) -> None:
+        self.name = spec.name  # type: ignore[misc]  # each instance is a system of its own
+        super().__init__()
+        self.spec = spec
+        self.normalizer = Normalizer()
+        self.fixture_value: Callable[[str], Any] = _no_fixtures
+        self.errors: list[UsageError] = []
+        self.notes: dict[str, None] = {}
+        self.called: set[str] = set()
+        self._endpoints = {endpoint.operation.name: endpoint for endpoint in _endpoints(spec)}
+        operations = [endpoint.operation for endpoint in self._endpoints.values()]
+        operations.append(Operation(self.name, _READ, EffectClass.READ, keyed=False, traits=_traits(spec)))
+        self._declared = {
+            one.name: Declared(one, dict, "", 200, {}, frozenset(), takes_if_match=False)
+            for one in operations
+        }
+        self._by_specificity = sorted(self._endpoints.values(), key=lambda one: len(one.route.parameters))
+        self._references: dict[str, Write] = {}
+        self._last_responses: dict[tuple[str, str], Response] = {}
+        self._response = Response(200)
+
+    def reset(self) -> None:
+        """Forget the previous run."""
+        super().reset()
+        self.normalizer.reset()
+        self.errors = []
+        self._references = {}
+        self._last_responses = {}
+
+    # Matching requests ----------------------------------------------------------------------------------
+
+    def address(self) -> Address | None:
+        """Return where the service is in this run; None for an object, or while its variable is unset."""
+        spec = self.spec
+        if not spec.is_http:
+            return None if spec.is_object else Address(AWS, None, "")
+        if spec.fixture is not None:
+            return Address.parse(str(self.fixture_value(spec.fixture)))
+        if spec.variable is None:
+            return Address.parse(str(spec.target))
+        variable, path = spec.variable
+        return Address.parse(os.environ[variable].rstrip("/") + path) if os.environ.get(variable) else None
+
+    def declares(self, method: str, path: str) -> bool:
+        """Whether a request matches a declared route."""
+        return self._match(method, path) is not None
+
+    def created_by(self, value: str) -> Write | None:
+        """Return the write that returned this reference in the current run."""
+        return self._references.get(self.normalizer.known_as(value))
+
+    def uncalled(self) -> list[Route]:
+        """Return the declared writes that no run has called."""
+        return [
+            one.route
+            for name, one in self._endpoints.items()
+            if one.write is not None and not one.write.alert and name not in self.called
+        ]
+
+    def _match(self, method: str, path: str) -> tuple[_Endpoint, dict[str, str]] | None:
+        for endpoint in self._by_specificity:
+            parameters = endpoint.route.match(method, path)
+            if parameters is not None:
+                return endpoint, parameters
+        return None
+
+    # The dialect ----------------------------------------------------------------------------------------
+
+    def decode(self, request: Request, path: str) -> Delivery:
+        """Translate a request into a call. A request that matches no route is a read."""
+        matched = self._match(request.target.method, path)
+        fields = request.fields()
+        if matched is None:
+            self.called.add(_READ)
+            args = self.normalizer.arguments(f"{self.name}.{_READ}", {"path": path, **fields}, forward=True)
+            return Delivery(_READ, args, request=_Forwarded(request, fields))
+        endpoint, parameters = matched
+        operation = endpoint.operation
+        self.called.add(operation.name)
+        fields = {**fields, **parameters}
+        key = self._key(endpoint, request, fields)
+        forward = not (endpoint.undoes or operation.escalates)
+        unkeyed = {name: value for name, value in fields.items() if name != endpoint.key}
+        args = self.normalizer.arguments(operation.full, unkeyed, forward=forward)
+        if endpoint.undoes:
+            args[str(operation.ref)] = self._compensated(endpoint, fields)
+        return Delivery(operation.name, args, key, request=_Forwarded(request, fields))
+
+    def encode(self, reply: Reply) -> Response:
+        """Return the backend's own response, or an injected error as JSON."""
+        return (
+            reply.wire if isinstance(reply.wire, Response) else json_response(reply.status or 200, reply.body)
+        )
+
+    def _key(self, endpoint: _Endpoint, request: Request, fields: Mapping[str, Any]) -> str | None:
+        operation = endpoint.operation
+        if endpoint.key is None:
+            if self.spec.key is None and operation.writes and header(request.headers, "idempotency-key"):
+                self._note(
+                    f"calls to {self.name} carry an Idempotency-Key, which is ignored; "
+                    'pass key="Idempotency-Key" if the real service honours it'
+                )
+            return None
+        value = header(request.headers, endpoint.key) or read_path(fields, endpoint.key)
+        if not value:
+            return None
+        self._note(f"{self.name} is assumed to honour the idempotency key in {endpoint.key}, as declared")
+        key = self.normalizer.identifier(operation.full, "key", value)
+        # Many services scope keys by endpoint, so one key may serve several operations.
+        entry = self.keys.get(key, self.clock.now())
+        return key if entry is None or entry.operation == operation.name else f"{key} for {operation.name}"
+
+    def _compensated(self, endpoint: _Endpoint, fields: Mapping[str, Any]) -> str | None:
+        """Return the reference of the object that an undo names."""
+        links = [link for one in endpoint.undoes if (link := _link(one))]
+        if not links:
+            values = (text for _, text in leaves(plain(fields)))
+            return next(
+                (self.normalizer.known_as(v) for v in values if self.created_by(v) in endpoint.undoes), None
+            )
+        if not any(link in fields or read_path(fields, link) is not None for link in links):
+            raise self._error(
+                f"by={links[0]!r} is not a field of {endpoint.route}",
+                f"Name the field that holds the reference; the call has {_listed(fields)}.",
+            )
+        value = next((found for link in links if (found := read_path(fields, link)) is not None), None)
+        return None if value is None else self.normalizer.known_as(value)
+
+    # Forwarding -----------------------------------------------------------------------------------------
+
+    def _execute(self, known: Declared, delivery: Delivery) -> Handled:
+        response = self._forward(known.operation, delivery.request.request)
+        if response.status >= 400:
+            code = str(read_path(response.decoded(), "error.code") or "refused")
+            return Handled(response.status, {"error": {"code": code}}, code=code, wire=response)
+        self._response = response
+        return super()._execute(known, delivery)._replace(status=response.status, wire=response)
+
+    def _forward(self, operation: Operation, request: Request) -> Response:
+        endpoint = (request.target.method, request.target.path)
+        try:
+            outcome = request.send(request)
+        except NotMocked as error:
+            # Some mocks respond only once; a retry or a duplicate gets the same response.
+            if endpoint in self._last_responses:
+                return self._last_responses[endpoint]
+            if self.spec.canned and (operation.undoes or operation.escalates):
+                return json_response(200, _CANNED)
+            raise self._not_mocked(operation, request.target) from error
+        if isinstance(outcome, Failure):
+            raise BackendFailed(outcome)
+        self._last_responses[endpoint] = outcome
+        return outcome
+
+    def _not_mocked(self, operation: Operation, target: Target) -> UsageError:
+        advice = "Calls to observed services go to mocks and loopback servers only. Mock this one"
+        if operation.undoes or operation.escalates:
+            advice += ", or pass canned=True to observed()"
+        return self._error(
+            f"no mock responds to {target}",
+            f"{advice}. If the mock is set up in the test body, pass saga= so that late calls reach it.",
+        )
+
+    # Effects --------------------------------------------------------------------------------------------
+
+    def _answer(self, known: Declared, delivery: Delivery) -> Any:
+        endpoint = self._endpoints.get(known.operation.name)
+        if endpoint is None or not known.operation.writes or self._response.status in _NOT_APPLIED:
+            return None
+        if endpoint.undoes and self._compensate(endpoint, delivery):
+            return None
+        return None if endpoint.write is None else self._record(endpoint.write, known.operation, delivery)
+
+    def _record(self, write: Write, operation: Operation, delivery: Delivery) -> dict[str, str | None]:
+        value = None if write.alert else self._reference(write, delivery.request.fields)
+        ref = None if value is None else self.normalizer.identifier(operation.full, "ref", value)
+        row = {"operation": operation.name, _REF: ref, "arguments": delivery.args}
+        if ref is not None:
+            self._references[ref] = write
+        if write.upsert:
+            for key, other in self.effects.rows.items():
+                if other["operation"] == operation.name and other["arguments"] == delivery.args:
+                    self.effects.put(key, row)
+                    return {_REF: ref}
+        self.effects.put(self.ids.next(operation.name) if ref is None or ref in self.effects else ref, row)
+        return {_REF: ref}
+
+    def _compensate(self, endpoint: _Endpoint, delivery: Delivery) -> bool:
+        """Remove the row that an undo names; return whether it named an object of this run."""
+        operation = endpoint.operation
+        ref = delivery.args[str(operation.ref)]
+        rows = [
+            key
+            for key, row in self.effects.rows.items()
+            if row["operation"] in operation.undoes and row[_REF] == ref
+        ]
+        if rows:
+            self.effects.drop(rows[-1])
+            return True
+        if self._references.get(ref) not in endpoint.undoes:
+            if endpoint.write is None and any(
+                self.effects.where(operation=name) for name in operation.undoes
+            ):
+                self._note(
+                    f"{endpoint.route} named an object that no declared write returned; check ref= and by="
+                )
+            return False
+        # A second refund pays twice. Deleting or cancelling an object that the path names does not.
+        if endpoint.route.method == "POST" and not endpoint.route.parameters:
+            row = {"operation": operation.name, _REF: ref, "arguments": delivery.args}
+            self.effects.put(self.ids.next(operation.name), row)
+        return True
+
+    def _reference(self, write: Write, fields: Mapping[str, Any]) -> object:
+        """Read the reference of the object that a write created."""
+        response = self._response
+        result = response.decoded()
+        try:
+            found = next((one for one in _candidates(write, response, result, fields) if _is_id(one)), None)
+        except Exception as error:
+            problem = f"ref= of {write.route} raised {type(error).__name__}: {error}"
+            raise self._error(problem, "It receives the decoded response.") from error
+        if found is None and (write.ref is not None or _link(write)):
+            given = "no reference was found" if write.ref is None else f"ref={write.ref!r} reads nothing"
+            raise self._error(
+                f"{given} in the response to {write.route}",
+                f"Set ref= to the field that names the new object; the response has {_listed(result)}.",
+            )
+        return found
+
+    def _error(self, what: str, advice: str) -> UsageError:
+        self.errors.append(UsageError(what, where=f"observed service {self.name!r}", advice=advice))
+        return self.errors[-1]
+
+    def _note(self, text: str) -> None:
+        self.notes.setdefault(text)
+
+
+def _candidates(write: Write, response: Response, result: Any, fields: Mapping[str, Any]) -> Iterator[object]:
+    """Yield the values that may be the reference, the most likely first."""
+    if callable(write.ref):
+        yield write.ref(result)
+    elif write.ref == ".":
+        yield result
+    elif write.ref is not None:
+        yield read_path(result, write.ref)
+        yield read_path(fields, write.ref)
+        value = header(response.headers, write.ref)
+        yield value.rstrip("/").rpartition("/")[2] if value and write.ref.lower() == "location" else value
+    else:
+        link = _link(write)
+        if link:
+            yield read_path(fields, link)
+        for name in filter(None, (link, "id")):
+            yield read_path(result, name)
+            yield read_path(result, f"data.{name}")
+        if write.undo is not None:
+            yield result
+
+
+def _is_id(value: object) -> bool:
+    """Whether a value can name an object: a string, a number, or something that prints as one (a UUID)."""
+    if isinstance(value, str | int):
+        return not isinstance(value, bool) and value != ""
+    return prints_itself(value) and isinstance(plain(value), str | int)
+
+
+def _link(write: Write) -> str | None:
+    """Return the field of the undo that names the object, if the declaration says which."""
+    parameters = [] if write.undo is None else write.undo.parameters
+    return write.by or (parameters[-1] if parameters else None)
+
+
+def _listed(value: object) -> str:
+    return ", ".join([path for path, _ in leaves(plain(value)) if path][:12]) or "no fields"
+
+
+def _traits(spec: Observed) -> frozenset[str]:
+    return frozenset({FORWARDED} if spec.is_http else {FORWARDED, NO_HTTP})
+
+
+def _endpoints(spec: Observed) -> Iterator[_Endpoint]:
+    writes = {one.route: one for one in spec.writes}
+    names = _operation_names(spec.routes, writes)
+    for route, name in names.items():
+        write = writes.get(route)
+        undoes = tuple(one for one in spec.writes if one.undo == route)
+        cls = EffectClass.COMPENSABLE if write or undoes else EffectClass.READ
+        if write is not None and (write.alert or write.irreversible):
+            cls = EffectClass.CONVERGENT if write.alert else EffectClass.IRREVERSIBLE
+        own_key = None if write is None else write.key
+        key = own_key if isinstance(own_key, str) else spec.key
+        if own_key is False or cls is EffectClass.READ:
+            key = None
+        operation = Operation(
+            spec.name,
+            name,
+            cls,
+            ref=(_link(undoes[0]) if undoes else None) or _REF,
+            undoes=tuple(names[one.route] for one in undoes),
+            escalates=write is not None and write.alert,
+            keyed=key is not None,
+            traits=_traits(spec),
+            key_lifetime_s=System.key_lifetime_s,
+        )
+        yield _Endpoint(route, operation, write, undoes, key)
+
+
+def _operation_names(routes: list[Route], writes: Mapping[Route, Write]) -> dict[Route, str]:
+    """Name each route; routes that would share a name are numbered."""
+    seen = Counter({_READ: 1})
+    names = {}
+    for route in routes:
+        name = (writes[route].name if route in writes else None) or route.name
+        seen[name] += 1
+        names[route] = name if seen[name] == 1 else f"{name}_{seen[name]}"
+    return names
+
+
+def _no_fixtures(name: str) -> Any:
+    raise UsageError(f"fixture={name!r} needs pytest", advice="Run the test with pytest.")
