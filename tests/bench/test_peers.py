@@ -34,7 +34,7 @@ def test_what_was_measured_is_of_these_sagas_and_versions() -> None:
     assert all([*told["bugs"]] == [*BUGS] for told in KEPT.values() if not told["problem"])
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 @pytest.mark.parametrize("bug", BUGS)
 def test_sagaproof_complains_of_what_one_fault_shows_and_of_nothing_else(bug: str) -> None:
     campaign = explored(BUGS[bug].saga, Settings(faults=1, families=_plain(bug)))

@@ -116,7 +116,10 @@ def killed() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("deed", "how"), [(killed, "SIGKILL"), (lambda: os._exit(7), "exit code 7")])
+@pytest.mark.parametrize(
+    ("deed", "how"),
+    [(killed, "SIGKILL"), pytest.param(lambda: os._exit(7), "exit code 7", marks=pytest.mark.integration)],
+)
 def test_what_a_dead_worker_had_in_hand_is_run_again_and_it_is_named(
     deed: Deed, how: str, tmp_path: Path
 ) -> None:

@@ -104,6 +104,7 @@ def test_a_plan_of_an_explored_test_is_kept(project: Any) -> None:
     project.run("test_one.py", apart=True).came_to(0, passed=1)
 
 
+@pytest.mark.integration
 def test_nothing_saved_is_said(project: Any) -> None:
     nothing = project.command("keep", "test_machine.py")
     assert nothing.result.ret == 3

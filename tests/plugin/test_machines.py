@@ -21,6 +21,7 @@ TESTS = """
 """
 
 
+@pytest.mark.integration
 def test_a_finding_is_told_and_kept_as_a_test_that_fails(example: Callable[..., Any]) -> None:
     made = example({"test_it": TESTS})
     ran = made.run("-n1", "--saga-keep=test_kept.py", "--saga-report=out", "--hypothesis-seed=1", apart=True)

@@ -212,7 +212,9 @@ def singles(play: Play) -> Iterator[tuple[int, str, Run]]:
 @pytest.mark.slow
 @pytest.mark.parametrize("resumes", [False, True], ids=["gives-up-after-restart", "resumes"])
 @pytest.mark.parametrize("length", [2, pytest.param(4, marks=pytest.mark.soak)])
-@pytest.mark.parametrize("build", BUILDS)
+@pytest.mark.parametrize(
+    "build", [pytest.param(build, marks=pytest.mark.soak if build is looked_up else ()) for build in BUILDS]
+)
 def test_no_pair_of_faults_leaves_the_world_other_than_told(play: Play, resumes: bool) -> None:
     for first, fault, single in singles(play):
         for second, point in enumerate(single.world.points[first:], start=first + 1):

@@ -44,12 +44,21 @@ def test_a_step_without_a_key_is_done_twice_and_the_card_says_where_it_was_run_a
     "plan",
     [
         "crm.get_contact.1=crash-before,dbos.step.3@1=crash-after",
-        "billing.create_invoice.1=crash-after,mail.send.1@1=crash-before",
-        "mail.send.1=503/all,billing.delete_invoice.1=crash-after",
-        "mail.send.1=503/all,dbos.step.6=crash-after",
+        pytest.param(
+            "billing.create_invoice.1=crash-after,mail.send.1@1=crash-before", marks=pytest.mark.integration
+        ),
+        pytest.param(
+            "mail.send.1=503/all,billing.delete_invoice.1=crash-after", marks=pytest.mark.integration
+        ),
+        pytest.param("mail.send.1=503/all,dbos.step.6=crash-after", marks=pytest.mark.integration),
         "mail.send.1=422,dbos.step.6=crash-after",
-        "billing.create_invoice.1=lost/all,dbos.step.5=crash-before",
-        "mail.send.1=503/all,mail.undo_send.1=503/all,desk.open_case.1=crash-after",
+        pytest.param(
+            "billing.create_invoice.1=lost/all,dbos.step.5=crash-before", marks=pytest.mark.integration
+        ),
+        pytest.param(
+            "mail.send.1=503/all,mail.undo_send.1=503/all,desk.open_case.1=crash-after",
+            marks=pytest.mark.integration,
+        ),
     ],
 )
 def test_the_right_one_stands_crashes_of_a_recovery_and_of_an_unwind(plan: str) -> None:

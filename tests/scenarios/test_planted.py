@@ -110,7 +110,9 @@ def test_a_bug_that_needs_two_faults_shows_under_its_known_plan(name: str) -> No
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", CONTROLS)
+@pytest.mark.parametrize(
+    "name", ["REF", "REF-agent", "REF-deadline", "REF-epoch", "REF-lines", "REF-listens"]
+)
 def test_no_check_complains_of_a_right_saga_under_single_faults(name: str) -> None:
     one = BUNDLED[name]
     assert one.scenario is not None
@@ -170,7 +172,11 @@ def test_the_page_says_what_it_comes_to() -> None:
     assert measured["filled"](text, whole()) == text, f"out of date. Run: {measured['COMMAND']}"
 
 
-@pytest.mark.parametrize("steps", STEPS, ids=lambda steps: "-".join(step.name for step in steps))
+@pytest.mark.parametrize(
+    "steps",
+    [pytest.param(steps, marks=() if steps in (MAIL_EARLY, PAID) else pytest.mark.soak) for steps in STEPS],
+    ids=lambda steps: "-".join(step.name for step in steps),
+)
 def test_the_right_saga_is_right_with_the_steps_of_each_bug(steps: tuple[Step, ...]) -> None:
     scenario = saga("right", "the right saga", Reference, steps, recovers=True)
 

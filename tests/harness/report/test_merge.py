@@ -109,7 +109,7 @@ def whole(explored: Explored) -> Report:
     return reported(explored(**CASES["reduced"], settings=SETTINGS))
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 def test_ten_merged_shards_equal_one_whole_run(ten: list[Source], whole: Report) -> None:
     merged = merge(ten)
     assert seen(merged) == whole
