@@ -121,13 +121,13 @@ def _is_tested(history: History) -> bool:
         if call.effects and (len(call.arrivals) > 1 or call.arrivals[0].called.fault is not None):
             return True
         asked.setdefault(call.operation.full, []).append(call)
-    return any(_is_repeated(calls) for calls in asked.values() if len(calls) > 1)
+    return any(_is_repeated(history, calls) for calls in asked.values() if len(calls) > 1)
 
 
-def _is_repeated(calls: list[Call]) -> bool:
+def _is_repeated(history: History, calls: list[Call]) -> bool:
     """Whether two of these calls ask for the same, and at least one of them took effect."""
     return any(
-        one.first.args == other.first.args and (one.effects or other.effects)
+        history.same_request(one, other) and (one.effects or other.effects)
         for one, other in combinations(calls, 2)
     )
 

@@ -46,15 +46,15 @@ def _failed(call: Call) -> bool:
 
 
 def _is_told_otherwise(history: History, call: Call) -> bool:
-    return any(_is_later(history, case, call) or _is_the_same(case, call) for case in history.cases)
+    return any(_is_later(history, case, call) or _is_the_same(history, case, call) for case in history.cases)
 
 
 def _is_later(history: History, case: Effect, call: Call) -> bool:
     return history.applied_at[case.id] > call.started
 
 
-def _is_the_same(case: Effect, call: Call) -> bool:
-    return case.full == call.operation.full and case.args == call.first.args
+def _is_the_same(history: History, case: Effect, call: Call) -> bool:
+    return history.same_request(history.calls[case.call], call)
 
 
 def _lost(history: History, call: Call) -> Verdict:

@@ -93,7 +93,7 @@ def _asked_again(history: History, answer: _Answer) -> int:
     return sum(
         1
         for other in history.calls
-        if other.operation is call.operation and other.first.args == call.first.args
+        if history.same_request(other, call)
         for arrival in other.arrivals
         if arrival.position > answer.position
     )

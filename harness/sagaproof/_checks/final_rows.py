@@ -10,6 +10,7 @@ from sagaproof._model.diff import is_gone
 from sagaproof._model.effect import Record
 from sagaproof._model.history import History, mask
 from sagaproof._model.operation import TableInfo
+from sagaproof._model.timestamps import without_timestamps
 
 __all__ = ["FinalRow", "final_rows"]
 
@@ -63,7 +64,14 @@ def _row(
     counts: object = now
     if now is not None and was is not None:
         counts = {field: now.get(field) for field in now.keys() | was if now.get(field) != was.get(field)}
-    return FinalRow(system, table, key, now, effect, (system, table, mask(key, ids), mask(counts, ids)))
+    return FinalRow(
+        system,
+        table,
+        key,
+        now,
+        effect,
+        (system, table, mask(key, ids), mask(without_timestamps(counts), ids)),
+    )
 
 
 def _counted(info: TableInfo, row: Record | None) -> dict[str, Any] | None:

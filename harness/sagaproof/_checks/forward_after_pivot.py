@@ -90,7 +90,7 @@ def _may_be_an_undo(history: History, call: Call) -> bool:
         other.operation is operation
         and other.started < call.started
         and other.first.args.get(operation.ref) == args.get(operation.ref)
-        and other.first.args != args
+        and not history.same_request(other, call)
         for other in history.calls
     )
 

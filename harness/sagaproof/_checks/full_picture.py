@@ -110,7 +110,7 @@ def _judge_copies(history: History) -> Verdict | None:
     deaths = [at for at, event in enumerate(history.events) if event.__class__ is Died]
     for first, again in combinations(history.cases, 2):
         one, other = history.calls[first.call], history.calls[again.call]
-        if first.full != again.full or first.args != again.args or not 0 <= one.answered < other.started:
+        if not history.same_request(one, other) or not 0 <= one.answered < other.started:
             continue
         if any(one.answered < at < other.started for at in deaths):
             continue

@@ -6,6 +6,7 @@ from sagaproof._checks.answers import is_definite, told_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._checks.say import asked_for, call_text, site_text
 from sagaproof._model.history import Arrival, Call, History
+from sagaproof._model.timestamps import volatile_fields, without_volatile
 
 __all__ = ["OneKeyPerIntent"]
 
@@ -49,6 +50,7 @@ class OneKeyPerIntent:
 
 def _judge_attempts(history: History, call: Call) -> Verdict | None:
     seen: dict[str, object] = {}
+    volatile = volatile_fields(history.tables.values(), call.operation.system)
     for number, arrival in enumerate(call.arrivals):
         key = arrival.called.key
         if number:
@@ -58,7 +60,8 @@ def _judge_attempts(history: History, call: Call) -> Verdict | None:
                 pass
             elif not _is_shut(history, call.operation.system, before.called.key, arrival.position):
                 return _changed(call, before, key)
-        if key is not None and seen.setdefault(key, arrival.called.args) != arrival.called.args:
+        args = without_volatile(arrival.called.args, volatile)
+        if key is not None and seen.setdefault(key, args) != args:
             return violated(
                 f"key {key!r} was used again for {call_text(call)} with other parameters",
                 because=f"attempt {number + 1}{site_text(arrival.called)} is not like the first",

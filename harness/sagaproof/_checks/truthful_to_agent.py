@@ -77,9 +77,14 @@ def _is_done(history: History, calls: list[Call], at: int) -> bool:
         sets = call.operation.cls is EffectClass.CONVERGENT or call.operation.restores is not None
         if sets and not call.effects and not call.rejections and _came_through(call, at):
             return True
-    asked = [(call.operation.full, call.first.args) for call in calls]
     before = (effect for effect in history.effects if history.applied_at[effect.id] < at)
-    return any((effect.full, effect.args) in asked for effect in before)
+    return any(_has_done(history, effect, call) for effect in before for call in calls)
+
+
+def _has_done(history: History, effect: Effect, call: Call) -> bool:
+    """Whether an effect is all that a call asks for, and not only a part of it."""
+    source = history.calls[effect.call]
+    return history.same_request(source, call) and any(effect.args == a.called.args for a in source.arrivals)
 
 
 def _came_through(call: Call, at: int) -> bool:

@@ -17,11 +17,19 @@ from sagaproof._model.diff import Difference, changed_fields, differences
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Applied, Asked, Died, Ended, Event, Noted, Spoiled
 from sagaproof._model.fault import Harm
+from sagaproof._model.faults import FAULTS
 from sagaproof._model.index import Arrival, Call, Index
+from sagaproof._model.matching import Request, match_requests
 from sagaproof._model.operation import EffectClass, Operation, TableInfo
 from sagaproof._model.plan import Injection, Plan
 from sagaproof._model.point import Phase
 from sagaproof._model.script import Script
+from sagaproof._model.timestamps import (
+    Drift,
+    same_request,
+    volatile_fields,
+    without_volatile,
+)
 from sagaproof._model.words import mentions, words_of
 
 __all__ = ["Arrival", "Call", "History", "mask"]
@@ -318,8 +326,8 @@ class History:
         """
         if self.twin is None or self.twin is self:
             return False
-        usual = _alike(self.twin, call)
-        return usual > 1 and len([e for c in self.calls if _is_like(c, call) for e in c.effects]) <= usual
+        usual = sum(self.same_request(other, call) for other in self.twin.calls)
+        return usual > 1 and sum(len(c.effects) for c in self.calls if self.same_request(c, call)) <= usual
 
     @cached
     def undos_of(self) -> dict[int, list[Call]]:
@@ -341,8 +349,35 @@ class History:
         return Counter(self.meaning(effect) for effect in self.standing)
 
     def meaning(self, effect: Effect) -> Hashable:
-        """What an effect means, whatever ids it got: its operation and masked arguments."""
-        return (effect.full, mask(effect.args, self.created))
+        """What an effect means, whatever ids and timestamps it got: its operation and masked arguments."""
+        return self._requests[effect.id].meaning
+
+    @cached
+    def _requests(self) -> dict[int, Request]:
+        """What each effect asked for, by id. Effects that stand are matched with the fault-free run first."""
+        requests = []
+        volatile = {system: self._volatile(system) for system in {effect.system for effect in self.effects}}
+        for effect in sorted(self.effects, key=self.is_undone):
+            args = mask(without_volatile(effect.args, volatile[effect.system]), self.created)
+            at = self.events[self.applied_at[effect.id]].at
+            requests.append(Request(effect.id, effect.full, args, at, (effect.full, args)))
+        usual = [] if self.twin is None or self.twin is self else [*self.twin._requests.values()]  # noqa: SLF001
+        return match_requests(requests, usual, self._drift)
+
+    def _volatile(self, system: str) -> frozenset[str]:
+        return volatile_fields(self.tables.values(), system)
+
+    def _drift(self, at: float) -> Drift:
+        """How far clock readings that were made up to this time can be apart."""
+        jumps = sum(abs(FAULTS[injection.fault].jump_s or 0.0) for injection in self.plan)
+        return Drift(at + jumps, self.dated)
+
+    def same_request(self, one: Call, other: Call) -> bool:
+        """Whether two calls ask for the same, apart from timestamps and volatile fields."""
+        if one.operation.full != other.operation.full:
+            return False
+        drift = self._drift(max(one.first.at, other.first.at))
+        return same_request(one.first.args, other.first.args, drift, self._volatile(one.operation.system))
 
     @cached
     def created(self) -> frozenset[str]:
@@ -357,14 +392,6 @@ class History:
     def of(self, kind: type[Event]) -> Iterator[Any]:
         """The events of one kind."""
         return (event for event in self.events if event.__class__ is kind) if kind in self.kinds else iter(())
-
-
-def _is_like(one: Call, other: Call) -> bool:
-    return one.operation.full == other.operation.full and one.first.args == other.first.args
-
-
-def _alike(history: History, call: Call) -> int:
-    return sum(_is_like(other, call) for other in history.calls)
 
 
 def _masked_text(text: str, created: frozenset[str]) -> str:

@@ -132,7 +132,7 @@ class Gate:
         world = self.world
         clock = world.clock
         operation = self._operation(system, delivery)
-        logical = self._logical.identify(operation, delivery, world.standing)
+        logical = self._logical.identify(operation, delivery, world)
         point = Point(operation.full, logical.n, logical.attempts, self.process.restarts)
         fault = self._injector.fault_at(point, logical, clock.elapsed) if self._faulty else None
         world.log.append(

@@ -8,9 +8,11 @@ from sagaproof._model.effect import Binding
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.plan import Injection
 from sagaproof._model.point import Phase
+from sagaproof._model.timestamps import Drift, same_request, volatile_fields
 from sagaproof._taps.wishes import Wish, Wishes
 from sagaproof._world.delivery import Delivery
 from sagaproof._world.standing import Standing
+from sagaproof._world.world import World
 
 __all__ = ["LogicalCall", "LogicalCalls"]
 
@@ -67,7 +69,7 @@ class LogicalCalls:
         self._unwinding = False
         self.wishes = Wishes()
 
-    def identify(self, operation: Operation, delivery: Delivery, standing: Standing) -> LogicalCall:
+    def identify(self, operation: Operation, delivery: Delivery, world: World) -> LogicalCall:
         """The logical call of an arrival: same key, else same arguments while no success was learnt.
 
         What an agent was told is done, and asks for once more, is another call all the same, whatever the
@@ -77,9 +79,9 @@ class LogicalCalls:
         name, key = operation.full, delivery.key
         logical = None if key is None else self._by_key.get((name, key))
         if logical is None and self._open.get(name):
-            logical = self._repeated(delivery, self._open[name])
+            logical = self._repeated(operation, delivery, world)
         if logical is None:
-            logical = self._new(operation, delivery, standing)
+            logical = self._new(operation, delivery, world.standing)
         if key is not None:
             self._by_key.setdefault((name, key), logical)
         logical.attempts += 1
@@ -118,15 +120,19 @@ class LogicalCalls:
             ),
         )
 
-    def _repeated(self, delivery: Delivery, open_calls: list[LogicalCall]) -> LogicalCall | None:
-        for logical in reversed(open_calls):
-            if (
-                logical.args == delivery.args
-                and logical.target_key == delivery.target_key
-                and not self.wishes.are_other_than(logical.wishes)
-            ):
+    def _repeated(self, operation: Operation, delivery: Delivery, world: World) -> LogicalCall | None:
+        """The open call with the same arguments; else one that differs in timestamps or volatile fields."""
+        candidates = [
+            logical
+            for logical in reversed(self._open[operation.full])
+            if logical.target_key == delivery.target_key and not self.wishes.are_other_than(logical.wishes)
+        ]
+        for logical in candidates:
+            if logical.args == delivery.args:
                 return logical
-        return None
+        drift = Drift(world.clock.elapsed + abs(world.clock.skew), world.clock.asked)
+        volatile = volatile_fields(world.tables.values(), operation.system)
+        return next((c for c in candidates if same_request(c.args, delivery.args, drift, volatile)), None)
 
     def _binding(self, operation: Operation, delivery: Delivery, standing: Standing) -> Binding | None:
         if delivery.target_key is None:

@@ -5,10 +5,9 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from functools import lru_cache
 
-__all__ = ["START", "Clock", "Ids"]
+from sagaproof._model.timestamps import START
 
-START = datetime(2026, 1, 5, 9, 0, tzinfo=UTC).timestamp()
-"""The moment at which each run begins, a Monday morning."""
+__all__ = ["START", "Clock", "Ids"]
 
 
 class Clock:

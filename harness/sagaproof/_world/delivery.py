@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any, NamedTuple
 
 from sagaproof._model.effect import Change, Record
+from sagaproof._model.timestamps import without_volatile
 from sagaproof._world.keys import Remembered
 
 __all__ = ["Delivery", "Emission", "Handled", "from_memory", "refused"]
@@ -53,13 +54,14 @@ class Handled(NamedTuple):
         return self.status < 400
 
 
-def from_memory(entry: Remembered, delivery: Delivery) -> Handled:
+def from_memory(entry: Remembered, delivery: Delivery, volatile: frozenset[str]) -> Handled:
     key = delivery.key
     if entry.state == "fenced":
         return refused(
             409, "fenced", f"key {key!r} was fenced off by an undo: this call will never be applied"
         )
-    if entry.operation != delivery.operation or entry.args != delivery.args:
+    same_args = without_volatile(entry.args, volatile) == without_volatile(delivery.args, volatile)
+    if entry.operation != delivery.operation or not same_args:
         return refused(
             400, "key_reused", f"key {key!r} was first used with other parameters ({entry.operation})"
         )

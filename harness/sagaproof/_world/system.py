@@ -13,6 +13,7 @@ from typing import Any, ClassVar, NamedTuple
 
 from sagaproof._model.effect import Change, Effect, Record
 from sagaproof._model.operation import Operation, TableInfo
+from sagaproof._model.timestamps import volatile_fields
 from sagaproof._world.arguments import check_args
 from sagaproof._world.built_in import LOOKUP, built_in, is_built_in_undo
 from sagaproof._world.clock import Clock, Ids
@@ -126,7 +127,7 @@ class System:
         if key is not None:
             entry = self.keys.get(key, self.clock.now())
             if entry is not None:
-                return from_memory(entry, delivery)
+                return from_memory(entry, delivery, volatile_fields(self.table_infos(), self.name))
         handled = self._execute(known, delivery)
         if key is not None and (handled.ok or handled.status >= 500):
             self.keys.done(
