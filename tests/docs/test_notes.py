@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import datetime as dt
 import random
 import re
 import threading
@@ -57,11 +56,6 @@ async def leaves_a_task() -> None:
     left = asyncio.get_running_loop().create_task(asyncio.sleep(9), name="mailer")
     await asyncio.sleep(0)
     assert not left.done()
-
-
-def reads_another_clock() -> None:
-    dt.datetime.now(dt.UTC)
-    note()
 
 
 def has_a_chance_of_its_own() -> None:
@@ -126,7 +120,6 @@ CASES: Final[dict[str, tuple[Callable[[], Any], dict[str, Any]]]] = {
     "no route": (asks_for_what_is_not_there, {}),
     "thread left": (leaves_a_thread, {"faults": 0}),
     "task left": (leaves_a_task, {"faults": 0}),
-    "clock": (reads_another_clock, {}),
     "chance": (has_a_chance_of_its_own, {}),
     "refuses without a fault": (refuses, {}),
     "raises without a fault": (raises, {}),

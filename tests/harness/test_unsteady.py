@@ -30,25 +30,10 @@ def noticed(body: Callable[[], object]) -> list[str]:
     return unsteady.notes()
 
 
-class Shifted(dt.datetime):
-    """A subclass, as those of libraries for dates are."""
+def test_chance_without_a_seed_is_noticed() -> None:
+    (note,) = noticed(random.Random)
 
-
-@pytest.mark.parametrize(
-    ("body", "says"),
-    [
-        (lambda: dt.datetime.now(dt.UTC), "datetime.now()"),
-        (dt.date.today, "date.today()"),
-        (lambda: Shifted.now(dt.UTC), "Shifted.now()"),
-        (random.Random, "random.Random()"),
-    ],
-)
-def test_the_clock_of_the_system_and_chance_without_a_seed_are_noticed(
-    body: Callable[[], object], says: str
-) -> None:
-    (note,) = noticed(body)
-
-    assert says in note
+    assert "random.Random()" in note
     assert f"{HERE}:" in note
 
 
@@ -56,6 +41,8 @@ def test_the_clock_of_the_system_and_chance_without_a_seed_are_noticed(
     "body",
     [
         time.time,
+        dt.date.today,
+        lambda: dt.datetime.now(dt.UTC),
         uuid.uuid4,
         lambda: random.Random(7).random(),
         random.random,
@@ -73,7 +60,7 @@ def test_under_another_profiler_it_keeps_out_of_the_way() -> None:
 
     sys.setprofile(profile)
     try:
-        assert noticed(lambda: dt.datetime.now(dt.UTC)) == []
+        assert noticed(random.Random) == []
         assert sys.getprofile() is profile
     finally:
         sys.setprofile(None)
@@ -81,11 +68,11 @@ def test_under_another_profiler_it_keeps_out_of_the_way() -> None:
 
 def test_a_campaign_says_it_in_a_note(shop: System) -> None:
     def buys(world: Any) -> None:
-        dt.datetime.now(dt.UTC)
+        random.Random()
         world.direct.shop.buy(item="tea", key="k")
 
     campaign = explore(Subject("toy", CallableDriver(buys), {"shop": shop}, ()), Settings(faults=0))
 
     (note,) = campaign.notes
-    assert note.startswith("reads the clock of the system, not that of the world: datetime.now() at ")
+    assert note.startswith("draws on chance that has no seed: random.Random() at ")
     assert sys.getprofile() is None

@@ -22,6 +22,7 @@ from typing import Final, NoReturn
 from sagaproof._run import real_time
 from sagaproof._run.alarms import ThreadAlarm
 from sagaproof._run.error_values import as_error, as_value
+from sagaproof._run.idle_pools import forget_workers, idle_pools
 from sagaproof.errors import UsageError
 
 __all__ = ["Child", "bury_all", "in_child", "require_forks"]
@@ -41,7 +42,9 @@ def require_forks() -> None:
             advice="Leave it out: simulated crashes take the same plans.",
         )
     here = threading.current_thread()
-    others = [t.name for t in threading.enumerate() if t is not here and t.name != ThreadAlarm.NAME]
+    idle = idle_pools()
+    threads = [t for t in threading.enumerate() if t is not here and t.ident not in idle]
+    others = [t.name for t in threads if t.name != ThreadAlarm.NAME]
     if others:
         raise UsageError(
             f"crash='real' forks processes, and a fork would leave these threads behind: {', '.join(others)}",
@@ -128,9 +131,14 @@ def bury_all(dying: list[int]) -> None:
 
 
 def _fork() -> int:
+    pools = idle_pools().values()
     with warnings.catch_warnings():
         warnings.simplefilter("ignore", DeprecationWarning)  # the watchdog's thread is left behind
-        return os.fork()
+        process = os.fork()
+    if process == 0:
+        for pool in filter(None, pools):
+            forget_workers(pool)
+    return process
 
 
 def _live(ours: socket.socket, theirs: socket.socket, work: Callable[[Child], bytes]) -> NoReturn:

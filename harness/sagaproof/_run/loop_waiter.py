@@ -14,7 +14,7 @@ from typing import Any, Final
 from sagaproof._run import real_time
 from sagaproof._run.active_run import ActiveRun
 from sagaproof._run.idle import is_blocked, is_idle
-from sagaproof._run.pool_work import jobs_about_to_start
+from sagaproof._run.pool_work import current_job, jobs_about_to_start
 from sagaproof._run.where import stacks
 from sagaproof._taps.stopped import SagaStopped
 from sagaproof._world.clock import Clock
@@ -90,6 +90,8 @@ class LoopWaiter(ABC):
         clock = self._clock()
         if clock is None or (timeout is not None and timeout <= 0):
             return list(self._poll(timeout))
+        if job := current_job():
+            job.leave_turn()
         _waiting[get_ident()] = (self, clock, math.inf if timeout is None else clock.elapsed + timeout)
         try:
             return self._wait(clock, timeout)

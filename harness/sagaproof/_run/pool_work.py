@@ -1,4 +1,9 @@
-"""Work that a run submits to a `ThreadPoolExecutor` belongs to the run, whenever the pool was started."""
+"""Work that a run submits to a `ThreadPoolExecutor` belongs to the run, whenever the pool was started.
+
+The jobs of one pool take turns in the order of submission, so that they make their calls in the same order in
+every run. A job passes its turn on when it ends, sleeps, blocks or takes long, so jobs can still wait for
+each other.
+"""
 
 from __future__ import annotations
 
@@ -12,11 +17,34 @@ from contextlib import contextmanager
 from functools import wraps
 from typing import Any, Final
 
+from sagaproof._run import real_time
 from sagaproof._run.active_run import ActiveRun, run_of_thread
+from sagaproof._run.idle import is_blocked
+from sagaproof._run.processor import share_of
+from sagaproof._run.where import stacks
 
-__all__ = ["Job", "jobs_about_to_start", "pending_jobs", "pools_follow_runs"]
+__all__ = ["Job", "current_job", "jobs_about_to_start", "pending_jobs", "pools_follow_runs", "used_workers"]
 
 _RUN_IN_EXECUTOR: Final = asyncio.BaseEventLoop.run_in_executor.__code__
+
+_STALLED_S: Final = 0.1
+"""A job that hardly uses a processor for this long loses its turn: it is waiting on a lock or a socket."""
+
+_STALLED_SHARE: Final = 0.2
+
+_TURN_S: Final = 2.0
+"""The real time after which any job loses its turn: it may be spinning until another one acts."""
+
+_LOOK_S: Final = 0.001
+
+used_workers: Final[set[threading.Thread]] = set()
+"""The workers that have run a job. `ThreadsOfRun` clears it for each run."""
+
+_pending: Final[list[Job]] = []
+"""The jobs that are queued or running, in the order of their turns."""
+
+_changed: Final = threading.Condition()
+_local: Final = threading.local()
 
 
 class Job:
@@ -27,33 +55,98 @@ class Job:
         self.pool = pool
         self.loop = loop
         self.thread: threading.Thread | None = None
+        self._takes_turns = True
+        self._turn_began: float | None = None
+        self._last_look = (0.0, 0.0)
 
     def call(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
-        """Call the function with the worker thread as part of the run."""
+        """Call the function in its turn, with the worker thread as part of the run."""
         self.thread = threading.current_thread()
+        used_workers.add(self.thread)
         adopted = self.run.adopt()
+        _local.job = self
         try:
+            self._wait_for_turn()
             return function(*args, **kwargs)
         finally:
+            _local.job = None
             if adopted:
                 self.run.release()
 
+    def give_way(self) -> None:
+        """Let the other jobs of the pool have a turn, then continue."""
+        with _changed:
+            if self in _pending:
+                _pending.remove(self)
+                _pending.append(self)
+            self._takes_turns, self._turn_began = True, None
+            _changed.notify_all()
+        self._wait_for_turn()
 
-_pending: Final[set[Job]] = set()
+    def leave_turn(self) -> None:
+        """Let the other jobs of the pool run alongside this one."""
+        with _changed:
+            self._takes_turns = False
+            _changed.notify_all()
+
+    def end(self, _: object = None) -> None:
+        """Forget a job that is done or cancelled."""
+        with _changed:
+            if self in _pending:
+                _pending.remove(self)
+            _changed.notify_all()
+
+    def _wait_for_turn(self) -> None:
+        with _changed:
+            while (first := self._first_in_line()) is not self:
+                if first._is_stuck():  # noqa: SLF001
+                    first.leave_turn()
+                else:
+                    _changed.wait(_LOOK_S)
+            self._turn_began = real_time.monotonic()
+            self._last_look = (self._turn_began, 0.0)
+
+    def _first_in_line(self) -> Job:
+        if not self._takes_turns or self not in _pending:
+            return self
+        jobs = [job for job in pending_jobs(self.run) if job.pool is self.pool]
+        can_start = _has_free_worker(self.pool, jobs)
+        return next(job for job in jobs if job._takes_turns and (job.thread or can_start))  # noqa: SLF001
+
+    def _is_stuck(self) -> bool:
+        """Whether this job has its turn and may be waiting for one of the jobs behind it."""
+        ident = self.thread and self.thread.ident
+        if not ident or self._turn_began is None:
+            return False
+        now, frame = real_time.monotonic(), stacks().get(ident)
+        if frame is None or is_blocked(frame) or now - self._turn_began > _TURN_S:
+            return True
+        then, used_then = self._last_look
+        if now - then < _STALLED_S / 2:
+            return False
+        used = sum(share_of(ident))
+        self._last_look = (now, used)
+        return then > self._turn_began and used - used_then < _STALLED_SHARE * (now - then)
 
 
-def pending_jobs(run: ActiveRun | None) -> list[Job]:
-    """The jobs of a run that are queued or running."""
-    return [job for job in _pending.copy() if job.run is run]
+def current_job() -> Job | None:
+    """The job that the calling thread is running, if any."""
+    return getattr(_local, "job", None)
+
+
+def pending_jobs(run: ActiveRun | None = None) -> list[Job]:
+    """The jobs of a run, or of all runs, that are queued or running."""
+    return [job for job in _pending.copy() if run is None or job.run is run]
 
 
 def jobs_about_to_start(run: ActiveRun | None) -> bool:
-    """Whether a queued job of the run has a free worker that has not picked it up yet."""
+    """Whether a queued job has a free worker that has not picked it up yet."""
     jobs = pending_jobs(run)
-    return any(
-        sum(job.pool is pool and job.thread is not None for job in jobs) < pool._max_workers  # noqa: SLF001
-        for pool in {job.pool for job in jobs if job.thread is None}
-    )
+    return any(_has_free_worker(pool, jobs) for pool in {job.pool for job in jobs if job.thread is None})
+
+
+def _has_free_worker(pool: ThreadPoolExecutor, jobs: list[Job]) -> bool:
+    return sum(job.pool is pool and job.thread is not None for job in jobs) < pool._max_workers  # noqa: SLF001
 
 
 @contextmanager
@@ -68,9 +161,14 @@ def pools_follow_runs() -> Iterator[None]:
             return original(pool, fn, *args, **kwargs)
         caller = sys._getframe(1)  # noqa: SLF001
         job = Job(run, pool, caller.f_locals["self"] if caller.f_code is _RUN_IN_EXECUTOR else None)
-        future = original(pool, job.call, fn, *args, **kwargs)
-        _pending.add(job)
-        future.add_done_callback(lambda _: _pending.discard(job))
+        with _changed:
+            _pending.append(job)
+        try:
+            future = original(pool, job.call, fn, *args, **kwargs)
+        except BaseException:
+            job.end()
+            raise
+        future.add_done_callback(job.end)
         return future
 
     ThreadPoolExecutor.submit = submit  # type: ignore[method-assign,assignment]
@@ -78,4 +176,6 @@ def pools_follow_runs() -> Iterator[None]:
         yield
     finally:
         ThreadPoolExecutor.submit = original  # type: ignore[method-assign]
-        _pending.clear()
+        with _changed:
+            _pending.clear()
+        used_workers.clear()

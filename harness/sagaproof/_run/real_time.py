@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable
 from importlib.machinery import BuiltinImporter, ModuleSpec
 from importlib.util import module_from_spec
 from typing import Final
 
 __all__ = [
+    "MODULE",
     "NAMES",
     "monotonic",
     "monotonic_ns",
@@ -23,23 +25,22 @@ NAMES: Final = ("sleep", "monotonic", "monotonic_ns", "perf_counter", "perf_coun
 
 # A second instance of the module has its own function objects. freezegun, which replaces the usual ones in
 # every loaded module, does not recognise these.
-_time = module_from_spec(ModuleSpec("time", BuiltinImporter))  # type: ignore[arg-type]
-BuiltinImporter.exec_module(_time)
+MODULE: Final = module_from_spec(ModuleSpec("time", BuiltinImporter))  # type: ignore[arg-type]
+BuiltinImporter.exec_module(MODULE)
 
-sleep: Callable[[float], None] = _time.sleep
-monotonic: Callable[[], float] = _time.monotonic
-monotonic_ns: Callable[[], int] = _time.monotonic_ns
-perf_counter: Callable[[], float] = _time.perf_counter
-perf_counter_ns: Callable[[], int] = _time.perf_counter_ns
+sleep: Callable[[float], None] = MODULE.sleep
+monotonic: Callable[[], float] = MODULE.monotonic
+monotonic_ns: Callable[[], int] = MODULE.monotonic_ns
+perf_counter: Callable[[], float] = MODULE.perf_counter
+perf_counter_ns: Callable[[], int] = MODULE.perf_counter_ns
 
 
 def time_ns() -> int:
     """Nanoseconds since the epoch."""
-    import time_machine  # noqa: PLC0415  # not needed to start the command line
-
-    if time_machine.escape_hatch.is_travelling():
-        return time_machine.escape_hatch.time.time_ns()
-    return int(_time.time_ns())
+    time_machine = sys.modules.get("time_machine")
+    if time_machine is not None and time_machine.escape_hatch.is_travelling():
+        return int(time_machine.escape_hatch.time.time_ns())
+    return int(MODULE.time_ns())
 
 
 def time() -> float:

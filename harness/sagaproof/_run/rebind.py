@@ -95,6 +95,8 @@ def held_by(module: ModuleType) -> dict[str, Any]:
 
 
 def _is_searched(name: str, file: object) -> bool:
+    if name == "freezegun.api":  # it restores the functions that it holds when a freeze ends
+        return True
     if name == "__main__" or name.partition(".")[0] in _RETRYING:
         return True
     return isinstance(file, str) and not is_foreign(file)

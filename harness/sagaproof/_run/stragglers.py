@@ -9,6 +9,7 @@ from typing import Any, Final, NamedTuple
 
 from sagaproof._run import real_time
 from sagaproof._run.idle import is_idle
+from sagaproof._run.pool_work import jobs_about_to_start, used_workers
 from sagaproof._run.where import site_of_frame, stacks
 
 __all__ = ["Straggler", "ThreadsOfRun"]
@@ -34,6 +35,7 @@ class ThreadsOfRun:
     """Notes the threads that are alive before a run, and tells which of those after it are new.
 
     Only threads of the module `threading` are known by it. Workers of pools without work are none of them.
+    An older worker counts as new if the run gave it work.
     `alive` are those that the last run left behind.
     """
 
@@ -44,18 +46,20 @@ class ThreadsOfRun:
     def begin(self) -> None:
         """The run begins: threads that are alive now do not belong to it."""
         self._before = frozenset(threading.enumerate())
+        used_workers.clear()
 
     def end(self) -> tuple[Straggler, ...]:
         """The run is over: wait shortly for its threads, and name those that stay, sorted."""
         self.alive = ()
-        started = [thread for thread in threading.enumerate() if thread not in self._before]
-        if not started:
-            return ()
         until = real_time.monotonic() + JOIN_S
+        while jobs_about_to_start(None) and real_time.monotonic() < until:
+            real_time.sleep(_HANDOVER_S)
+        started = [t for t in threading.enumerate() if t not in self._before or t in used_workers]
         for thread in started:
-            thread.join(_HANDOVER_S)
+            if thread not in self._before:
+                thread.join(_HANDOVER_S)
             while thread.is_alive() and not _is_idle(thread) and real_time.monotonic() < until:
-                thread.join(0.01)
+                thread.join(_HANDOVER_S)
         self.alive = tuple(thread for thread in started if thread.is_alive() and not _is_idle(thread))
         return tuple(sorted(map(_described, self.alive)))
 

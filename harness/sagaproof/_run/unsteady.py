@@ -1,12 +1,11 @@
 """What makes runs differ and cannot be put in place of: noticed where it is asked for, in one run.
 
-`datetime.now` and its like read the clock of the system, and `Random()` without a seed or the generators of
-numpy draw on the system's entropy, all of it in C. A run is looked at through a profile function.
+`Random()` without a seed and the generators of numpy draw on the system's entropy, in C. A run is looked at
+through a profile function.
 """
 
 from __future__ import annotations
 
-import datetime as dt
 import random
 import sys
 from types import FrameType
@@ -16,7 +15,6 @@ from sagaproof._run.where import frames_of, is_of_user, place
 
 __all__ = ["Unsteady"]
 
-_CLOCKS: Final = frozenset({"now", "utcnow", "today"})
 _SEED_CODE: Final = random.Random.__init__.__code__
 _LIBRARY: Final = "numpy.random"
 
@@ -42,12 +40,12 @@ class Unsteady:
             sys.setprofile(None)
 
     def notes(self) -> list[str]:
-        """A line for each place that asked for the time or for chance in such a way."""
+        """A line for each place that asked for chance in such a way."""
         return [*self._found]
 
     def _look(self, frame: FrameType, event: str, arg: Any) -> None:
         if event == "c_call":
-            what = _clock(arg) or _chance(arg)
+            what = _chance(arg)
             if what and is_of_user(frame):
                 self._note(what, frame)
         elif event == "call" and frame.f_code is _SEED_CODE and _is_unseeded(frame):
@@ -57,14 +55,6 @@ class Unsteady:
 
     def _note(self, what: str, frame: FrameType) -> None:
         self._found.setdefault(f"{what} at {place(frame)}: no two runs have to be the same")
-
-
-def _clock(function: Any) -> str:
-    """How to say that a function of C reads the clock of the system; empty if it does not."""
-    owner, name = getattr(function, "__self__", None), getattr(function, "__name__", "")
-    if name in _CLOCKS and isinstance(owner, type) and issubclass(owner, dt.date):
-        return f"reads the clock of the system, not that of the world: {owner.__name__}.{name}()"
-    return ""
 
 
 def _chance(function: Any) -> str:

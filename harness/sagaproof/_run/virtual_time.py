@@ -10,6 +10,7 @@ import math
 import operator
 import threading
 import time
+from collections.abc import Mapping
 from contextlib import ExitStack
 from threading import get_ident
 from types import ModuleType
@@ -17,7 +18,8 @@ from typing import Final, Self, SupportsIndex
 
 from sagaproof._run import real_time
 from sagaproof._run.active_run import MONOTONIC_START, SECONDS_MAX, ActiveRun, OnSleep, run_of_thread
-from sagaproof._run.pool_work import pending_jobs, pools_follow_runs
+from sagaproof._run.frozen_time import is_frozen, patch_freezegun, unfrozen
+from sagaproof._run.pool_work import current_job, pending_jobs, pools_follow_runs
 from sagaproof._run.rebind import Rebinding
 from sagaproof._run.user_loops import loops_follow_runs, switch_loops
 from sagaproof._run.wall_clock import wall_clock
@@ -47,6 +49,7 @@ class VirtualTime:
         self._seconds_max = seconds_max
         self._setup: tuple[Clock, set[int]] | None = None
         self._patches = ExitStack()
+        self._freezegun_patched = False
         self._rebinding: Rebinding | None = None
 
     def __enter__(self) -> Self:
@@ -62,6 +65,7 @@ class VirtualTime:
             self._replace_functions(patches)
             self._patches = patches.pop_all()
         VirtualTime._installed = self
+        self._freezegun_patched = patch_freezegun(self._patches, self._wall_ns)
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -70,20 +74,22 @@ class VirtualTime:
         self._patches.close()
 
     def _replace_functions(self, patches: ExitStack) -> None:
-        before = {name: getattr(time, name) for name in real_time.NAMES}
+        before = {name: unfrozen(name, getattr(time, name)) for name in real_time.NAMES}
         stand_ins = {name: getattr(_FUNCTIONS, name) for name in real_time.NAMES}
         real = ModuleType("time", time.__doc__)
-        vars(real).update(vars(time))
+        vars(real).update(vars(time), **before)
         self._rebinding = Rebinding({before[name]: stand_ins[name] for name in before}, real)
         patches.callback(self._rebinding.restore)
-        patches.callback(vars(time).update, before)
-        vars(time).update(stand_ins)
+        patches.callback(_set_in_time, before)
+        _set_in_time(stand_ins)
         self._rebinding.scan()
 
     def look(self) -> None:
         """Bind the names in modules that were imported since the last look."""
         if self._rebinding is not None:
             self._rebinding.scan()
+        if VirtualTime._installed is self and not self._freezegun_patched:
+            self._freezegun_patched = patch_freezegun(self._patches, self._wall_ns)
 
     def prepare(self, clock: Clock) -> None:
         """Start a set-up phase, which lasts until `begin` or `pause`. A run in progress ends.
@@ -128,6 +134,13 @@ class VirtualTime:
         return int(START) * _NS + round((clock.elapsed + clock.skew) * _NS)
 
 
+def _set_in_time(functions: Mapping[str, object]) -> None:
+    """Set attributes of `time`, except those that freezegun holds now: it restores them itself."""
+    for name, function in functions.items():
+        if not is_frozen(getattr(time, name)):
+            setattr(time, name, function)
+
+
 class _Functions:
     """The stand-ins, as bound methods: unlike functions they stay what they are in the body of a class."""
 
@@ -153,6 +166,8 @@ class _Functions:
         if threading.active_count() > run.thread_count or run.has_adopted or pending_jobs(run):
             # Somebody may be waiting for another thread of the run: let it have its turn.
             real_time.sleep(min(length, _GIVEN_WAY_S))
+        if job := current_job():
+            job.give_way()
         clock.advance(length)
         run.on_sleep(length)
         if clock.elapsed > run.seconds_max:

@@ -7,15 +7,38 @@ covered and the datetime classes stay as they are.
 from __future__ import annotations
 
 import datetime as dt
+import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from typing import Final
+from contextlib import ExitStack, contextmanager
+from weakref import WeakKeyDictionary
 
-import time_machine
+from sagaproof._run import real_time
 
 __all__ = ["wall_clock"]
 
-_DATETIME: Final = next(cls for cls in dt.datetime.__mro__ if cls.__module__ == "datetime")
+
+@contextmanager
+def _unpatched() -> Iterator[None]:
+    """Put the built-in clock functions and classes back for a moment, in case freezegun or a mock is active.
+
+    time-machine takes what it finds at import for C functions, and refuses to start under freezegun.
+    """
+    functions = ("time", "time_ns", "gmtime", "localtime", "strftime")
+    originals = [(time, name, getattr(real_time.MODULE, name)) for name in functions]
+    for name in ("date", "datetime"):
+        bases = getattr(getattr(dt, name), "__mro__", ())
+        originals += [
+            (dt, name, cls) for cls in bases if (cls.__module__, cls.__name__) == ("datetime", name)
+        ]
+    with ExitStack() as restore:
+        for module, name, original in originals:
+            restore.callback(setattr, module, name, getattr(module, name))
+            setattr(module, name, original)
+        yield
+
+
+with _unpatched():
+    import time_machine
 
 
 @contextmanager
@@ -33,21 +56,35 @@ def wall_clock(read_ns: Callable[[], int | None]) -> Iterator[None]:
         return real_ns() if virtual is None else virtual
 
     travel = time_machine.travel(0, tick=False)
-    traveller = _start(travel)
+    with _unpatched():
+        traveller = travel.start()
     traveller.time_ns = time_ns  # type: ignore[method-assign]
     stack.insert(0, stack.pop())
     try:
-        yield
+        with _virtual_ticks(read_ns):
+            yield
     finally:
         stack[:] = [*(other for other in stack if other is not traveller), traveller]
         travel.stop()
 
 
-def _start(travel: time_machine.travel) -> time_machine.Traveller:
-    """Start travelling, also under freezegun: it replaces the class in `datetime`, and so takes priority."""
-    current = dt.datetime
-    dt.datetime = _DATETIME  # type: ignore[misc,assignment]
+@contextmanager
+def _virtual_ticks(read_ns: Callable[[], int | None]) -> Iterator[None]:
+    """Make the user's `travel(tick=True)` advance with virtual time, so that every run reads the same."""
+    original = time_machine.Traveller.time_ns
+    first_read: WeakKeyDictionary[time_machine.Traveller, int] = WeakKeyDictionary()
+
+    def time_ns(traveller: time_machine.Traveller) -> int:
+        now = read_ns() if traveller._tick else None  # noqa: SLF001
+        if now is None:
+            return original(traveller)
+        if traveller not in first_read or not traveller._requested:  # noqa: SLF001  # `move_to` resets it
+            original(traveller)
+            first_read[traveller] = now
+        return traveller._destination_timestamp_ns + now - first_read[traveller]  # noqa: SLF001
+
+    time_machine.Traveller.time_ns = time_ns  # type: ignore[method-assign,assignment]
     try:
-        return travel.start()
+        yield
     finally:
-        dt.datetime = current  # type: ignore[misc]
+        time_machine.Traveller.time_ns = original  # type: ignore[method-assign]
