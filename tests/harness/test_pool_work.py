@@ -95,6 +95,19 @@ def test_jobs_can_wait_for_each_other(pool: ThreadPoolExecutor, virtual: Virtual
     assert [job.result() for job in waiting] == [True, True]
 
 
+def test_a_sleeping_job_does_not_wait_for_one_that_has_no_worker(
+    virtual: VirtualTime, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(pool_work, "_TURN_S", 3600)
+    clock = Clock()
+    with ThreadPoolExecutor(2) as pool:
+        pool.submit(int).result()
+        pool._idle_semaphore.release(5)  # CPython 3.11 overcounts idle workers, and then starts no new one
+        virtual.begin(clock, ignore)
+        list(pool.map(time.sleep, [1, 2, 3]))
+    assert clock.elapsed == 6
+
+
 def test_work_that_outlives_its_run_is_reported(pool: ThreadPoolExecutor, virtual: VirtualTime) -> None:
     threads, done = ThreadsOfRun(), threading.Event()
     threads.begin()

@@ -8,6 +8,7 @@ each other.
 from __future__ import annotations
 
 import asyncio
+import itertools
 import sys
 import threading
 from collections.abc import Callable, Iterator
@@ -44,6 +45,7 @@ _pending: Final[list[Job]] = []
 """The jobs that are queued or running, in the order of their turns."""
 
 _changed: Final = threading.Condition()
+_numbers: Final = itertools.count()
 _local: Final = threading.local()
 
 
@@ -55,6 +57,7 @@ class Job:
         self.pool = pool
         self.loop = loop
         self.thread: threading.Thread | None = None
+        self._number = next(_numbers)
         self._takes_turns = True
         self._turn_began: float | None = None
         self._last_look = (0.0, 0.0)
@@ -97,9 +100,12 @@ class Job:
             _changed.notify_all()
 
     def _wait_for_turn(self) -> None:
+        ahead, since = self, 0.0
         with _changed:
             while (first := self._first_in_line()) is not self:
-                if first._is_stuck():  # noqa: SLF001
+                if first is not ahead:
+                    ahead, since = first, real_time.monotonic()
+                if first._is_stuck() or real_time.monotonic() - since > _TURN_S:  # noqa: SLF001
                     first.leave_turn()
                 else:
                     _changed.wait(_LOOK_S)
@@ -110,8 +116,10 @@ class Job:
         if not self._takes_turns or self not in _pending:
             return self
         jobs = [job for job in pending_jobs(self.run) if job.pool is self.pool]
-        can_start = _has_free_worker(self.pool, jobs)
-        return next(job for job in jobs if job._takes_turns and (job.thread or can_start))  # noqa: SLF001
+        can_start = _has_free_worker(self.pool)
+        # The queue is first in, first out: a job that was submitted before this one has a worker already.
+        ready = (job for job in jobs if job.thread or can_start or job._number < self._number)  # noqa: SLF001
+        return next(job for job in ready if job._takes_turns)  # noqa: SLF001
 
     def _is_stuck(self) -> bool:
         """Whether this job has its turn and may be waiting for one of the jobs behind it."""
@@ -119,7 +127,7 @@ class Job:
         if not ident or self._turn_began is None:
             return False
         now, frame = real_time.monotonic(), stacks().get(ident)
-        if frame is None or is_blocked(frame) or now - self._turn_began > _TURN_S:
+        if frame is None or is_blocked(frame):
             return True
         then, used_then = self._last_look
         if now - then < _STALLED_S / 2:
@@ -142,11 +150,13 @@ def pending_jobs(run: ActiveRun | None = None) -> list[Job]:
 def jobs_about_to_start(run: ActiveRun | None) -> bool:
     """Whether a queued job has a free worker that has not picked it up yet."""
     jobs = pending_jobs(run)
-    return any(_has_free_worker(pool, jobs) for pool in {job.pool for job in jobs if job.thread is None})
+    return any(_has_free_worker(pool) for pool in {job.pool for job in jobs if job.thread is None})
 
 
-def _has_free_worker(pool: ThreadPoolExecutor, jobs: list[Job]) -> bool:
-    return sum(job.pool is pool and job.thread is not None for job in jobs) < pool._max_workers  # noqa: SLF001
+def _has_free_worker(pool: ThreadPoolExecutor) -> bool:
+    """A pool may leave work queued although it has fewer than `max_workers` threads, so count the threads."""
+    running = sum(job.pool is pool and job.thread is not None for job in pending_jobs())
+    return running < len(pool._threads)  # noqa: SLF001
 
 
 @contextmanager
