@@ -172,6 +172,8 @@ class PytestSession:
         if self._settings is not None and self._settings.of(exploration).executor:
             # Other machines cannot run pytest's fixtures, so those that come unasked are shared.
             return not fixtures.isdisjoint(inspect.signature(exploration.body).parameters)
+        if getattr(item.obj, "__wrapped__", exploration.body) is not exploration.body:
+            return True  # a decorator above `@explore`, such as `freeze_time`, applies to each run
         return bool(fixtures) or (item.cls is not None and exploration.allow_fixtures is not True)
 
     @pytest.hookimpl(tryfirst=True)
