@@ -238,8 +238,8 @@ def reached(hosts: Hosts, host: str, path: str, port: int = 443) -> tuple[str, s
 def test_a_host_may_carry_a_prefix_that_ends_at_a_segment(written: str) -> None:
     hosts = Hosts({"shop": Shop()}, {"shop": [written]})
     assert reached(hosts, "acme.test", "/shop/orders/7") == ("shop", "7")
-    assert reached(hosts, "acme.test", "/shopping/orders/7") == ("shop", 404)
-    assert reached(hosts, "acme.test", "/orders/7") == ("shop", 404)
+    assert reached(hosts, "acme.test", "/shopping/orders/7") == ("", 404)
+    assert reached(hosts, "acme.test", "/orders/7") == ("", 404)
     assert reached(hosts, "shop.acme.test", "/orders/7") is None
 
 

@@ -53,7 +53,10 @@ def test_a_connection_to_an_address_outside_raises_and_names_host_place_and_ways
 
 
 def test_a_host_that_is_faked_is_reached_by_another_client_than_the_taps_see() -> None:
-    with LeakGuard(faked={OUTSIDE}), pytest.raises(LeakError, match=r"only to httpx.*world\.tool"):
+    with (
+        LeakGuard(faked={OUTSIDE}),
+        pytest.raises(LeakError, match=r"this client is not intercepted.*observed"),
+    ):
         connect((OUTSIDE, 443))
     with LeakGuard(faked={OUTSIDE}, sites={OUTSIDE: "shop.py:4"}), pytest.raises(LeakError, match="hosts="):
         connect((OUTSIDE, 443))  # httpx came by, and found nothing at that port

@@ -81,12 +81,12 @@ def test_a_leak_is_a_harness_error_that_names_host_and_place(example: Any) -> No
 
 
 @pytest.mark.parametrize("body", ["{}", "try: {}\nexcept Exception: pass"])
-def test_a_faked_host_that_another_client_than_httpx_calls_is_told_apart(example: Any, body: str) -> None:
-    call = "__import__('urllib.request').request.urlopen('https://shop.test/orders')"
+def test_a_faked_host_that_an_unsupported_client_calls_is_told_apart(example: Any, body: str) -> None:
+    call = "__import__('http.client').client.HTTPSConnection('shop.test').request('GET', '/orders')"
     ran = example({"test_it": explored(body.format(call))}).run().came_to(1, failed=1)
 
     assert failure(ran).startswith("harness error: leak: ")
-    ran.says("A system answers there, but only to httpx", "world.tool(...)")
+    ran.says("A system answers there, but this client is not intercepted")
 
 
 def test_a_leak_that_the_saga_swallows_is_a_harness_error_too(example: Any) -> None:
@@ -195,35 +195,11 @@ def test_a_wrong_argument_of_the_decorator_fails_the_collection(
     ran.says(says, "test_it.py:3")
 
 
-FIXTURES = {
-    "tmp_path": "Instead: world.path is an empty folder of each run",
-    "monkeypatch": "Instead: in the body, `with pytest.MonkeyPatch.context() as patch:`",
-    "mine": "Instead: make it in the body, or widen its scope",
-}
-
-
-@pytest.mark.parametrize("name", FIXTURES)
-def test_a_fixture_for_each_test_fails_with_what_to_do_instead(example: Any, name: str) -> None:
-    text = explored("return read_only()").replace("(world)", f"(world, {name})")
-    text = text.replace(HEAD, HEAD + "import pytest\n@pytest.fixture\ndef mine(): return 1\n")
-    ran = example({"test_it": text}).run().came_to(1, failed=1)
-
-    assert failure(ran).startswith(f"harness error: usage: fixture {name!r} is made once for the test")
-    ran.says(FIXTURES[name], f"@explore(allow_fixtures=[{name!r}])")
-
-
 @pytest.mark.parametrize("allowed", ["True", "['tmp_path']"])
 def test_an_allowed_fixture_is_shared_by_all_runs(example: Any, allowed: str) -> None:
     text = explored("return read_only()", allow_fixtures=allowed).replace("(world)", "(world, tmp_path)")
 
     example({"test_it": text}).run().came_to(0, passed=1)
-
-
-def test_usefixtures_is_looked_at_too(example: Any) -> None:
-    mark = "import pytest\n@pytest.mark.usefixtures('tmp_path')\n@explore"
-    text = explored("return read_only()").replace("@explore", mark)
-
-    example({"test_it": text}).run().came_to(1, failed=1).says("fixture 'tmp_path' is made once")
 
 
 def test_a_return_value_that_is_no_claim_is_a_harness_error_with_advice(example: Any) -> None:

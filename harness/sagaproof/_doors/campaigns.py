@@ -28,7 +28,7 @@ from sagaproof._search.sweep import Progress
 from sagaproof._taps.handle import WorldHandle
 from sagaproof.errors import SagaproofError, UsageError, suggest
 
-__all__ = ["Wanted", "broken", "explore_directly", "run"]
+__all__ = ["Wanted", "broken", "campaign_of_call", "explore_directly", "run"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,23 +102,29 @@ def _plan(text: str, world: WorldHandle) -> Plan:
 
 def explore_directly(exploration: Exploration, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
     """Explore an explored test that is called like a function. Raises `CampaignFailed` unless it is clean."""
-    arguments = dict(inspect.signature(exploration.body).bind_partial(*args, **kwargs).arguments)
+    campaign = campaign_of_call(exploration, args, kwargs)
+    if campaign.status.exit_code:
+        raise CampaignFailed(verdict(build_scenario(Outcome(campaign))), campaign)
+
+
+def campaign_of_call(
+    exploration: Exploration, args: tuple[Any, ...], kwargs: dict[str, Any], plan: str | None = None
+) -> Campaign:
+    """Explore a test with these arguments, which all runs share, or replay one plan."""
+    signature = inspect.signature(exploration.body)
+    arguments = dict(signature.bind_partial(*args, **kwargs).arguments)
     world = arguments.pop("world", None)
     options = FileOptions()
     settings = exploration.settings()
     try:
         if not isinstance(world, WorldHandle):
             world = WorldHandle(systems_of_test(exploration, options))
-        takes_world = "world" in inspect.signature(exploration.body).parameters
-        runs = DirectCall({**arguments, "world": world} if takes_world else arguments)
-        subject = subject_of_test(
-            exploration, exploration.name, arguments, world, options, runs=runs if exploration.saga else None
-        )
+        given = {**arguments, "world": world} if "world" in signature.parameters else arguments
+        runs = None if exploration.saga is None else DirectCall(given)
+        subject = subject_of_test(exploration, exploration.name, arguments, world, options, runs=runs)
     except SagaproofError as error:
-        campaign = broken(exploration.name, settings, error)
-    else:
-        campaign = run(subject, settings, world=world)
-        campaign.notes.extend(exploration.notes)
-        world.close()
-    if campaign.status.exit_code:
-        raise CampaignFailed(verdict(build_scenario(Outcome(campaign))), campaign)
+        return broken(exploration.name, settings, error)
+    campaign = run(subject, settings, Wanted(plan), world=world)
+    campaign.notes.extend(exploration.notes)
+    world.close()
+    return campaign

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from sagaproof._model.claim import Claim
+from sagaproof._model.fault import FORWARDED
 from sagaproof._model.history import History
 from sagaproof._model.point import Phase
 
@@ -12,10 +13,15 @@ __all__ = ["advice_for"]
 
 
 def advice_for(baselines: Iterable[History]) -> list[str]:
-    """What speaks against a saga of these calls. Runs that do not go through say nothing of that."""
+    """What speaks against a saga of these calls. Runs that do not go through say nothing of that.
+
+    Nor do runs with observed services, whose declarations say too little about what they offer.
+    """
     from sagaproof.saga.advice import advice  # noqa: PLC0415  # with it comes the whole runtime
 
     whole = [h for h in baselines if h.claim is Claim.COMPLETED and h.script.give_up_after is None]
+    if any(FORWARDED in call.operation.traits for history in whole for call in history.calls):
+        return []
     called = {
         call.operation.full: (int(call.operation.cls), _system(call.operation.system))
         for history in whole

@@ -198,7 +198,8 @@ def can_forward(fault: Fault, operation: Operation) -> bool:
         return True
     if NO_HTTP in operation.traits and fault.learnt in {Learnt.TORN, Learnt.GARBAGE, Learnt.EMPTY}:
         return False
-    return fault.learnt not in _API_SPECIFIC and fault.applied is not Applied.TWICE_CHANGED
+    key_policy = fault.outlasts_key or fault.stored
+    return fault.learnt not in _API_SPECIFIC and fault.applied is not Applied.TWICE_CHANGED and not key_policy
 
 
 FORWARDED = "forwarded"

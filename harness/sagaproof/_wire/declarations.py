@@ -237,7 +237,7 @@ def observed(
     if isinstance(reads, str) or isinstance(writes, str | Write):
         raise UsageError("writes= and reads= of observed() are lists", advice="Put the value in brackets.")
     _check_name(name)
-    name = name or name_for(fixture or target)
+    name = name or name_for(target if fixture is None else f"${fixture.partition('.')[0]}")
     spec = Observed(
         name, target, fixture, tuple(writes), tuple(map(Route.parse, reads)), key, canned, app, errors
     )
@@ -250,8 +250,8 @@ def name_for(target: object) -> str:
     if not isinstance(target, str):
         owner = target if inspect.isclass(target) or inspect.ismodule(target) else type(target)
         words = re.findall(r"[A-Z]+(?![a-z])|[A-Z]?[a-z0-9]+", owner.__name__.rpartition(".")[2])
-    elif found := _VARIABLE.fullmatch(target) or re.fullmatch(r"([\w.]+)", target):
-        words = found[1].partition(".")[0].split("_")
+    elif found := _VARIABLE.fullmatch(target):
+        words = found[1].split("_")
     else:
         host = Address.parse(target).host
         labels = ["local"] if host == "localhost" or _is_ip(host) else host.split(".")
