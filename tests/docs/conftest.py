@@ -26,7 +26,7 @@ WRITE = "SAGAPROOF_DOCS=write ./dev test --integration tests/docs"
 _BLOCK = re.compile(r"^```(?P<language>\w*)\n(?P<text>.*?)^```$", re.DOTALL | re.MULTILINE)
 _NAMED = re.compile(r"# (?P<name>[\w./]+\.\w+)\n")
 _ALONE = (
-    *("-p", "no:cacheprovider", "-p", "_sagaproof_pytest"),
+    *("-p", "no:cacheprovider", "-p", "_sagaproof_pytest", "-p", "respx.plugin"),
     *("-W", "ignore:Module already imported:pytest.PytestAssertRewriteWarning"),
 )
 
@@ -87,7 +87,7 @@ class Walk:
         return text
 
     def pytest(self, *args: str) -> str:
-        """Run pytest in this process, with this plugin alone."""
+        """Run pytest in this process, with this plugin and that of respx alone."""
         self.pytester.syspathinsert()
         result = self.pytester.runpytest_inprocess(*_ALONE, *args)
         return f"{result.stdout}\n{result.stderr}\n"

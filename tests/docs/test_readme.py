@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import shutil
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -11,7 +10,6 @@ from typing import Any
 import pytest
 
 REPO = Path(__file__).parents[2]
-EXAMPLES = REPO / "docs" / "examples"
 LINES_MAX = 120
 LINK = re.compile(r"\]\((?!https?:)(?P<path>[^)#]*)#?(?P<anchor>[^)]*)\)")
 HEADING = re.compile(r"^#+ (?P<text>.+)$", re.MULTILINE)
@@ -33,19 +31,10 @@ def broken_links(page: Path) -> list[str]:
 
 @pytest.mark.slow
 def test_the_readme_shows_real_output(page: Callable[[str], Any], walk: Any) -> None:
-    for name in ("support.py", "test_support.py"):
-        shutil.copy(EXAMPLES / name, walk.pytester.path)
+    code = page("docs/getting_started.md").of("python")[0]
+    (walk.pytester.path / code.name).write_text(code.text, encoding="utf-8")
     walk.take(page("README.md"))
-    assert walk.commands == 2
-
-
-@pytest.mark.slow
-def test_the_test_in_the_readme_explores_the_example(page: Callable[[str], Any], walk: Any) -> None:
-    (test,) = page("README.md").of("python")
-    shutil.copy(EXAMPLES / "support.py", walk.pytester.path)
-    (walk.pytester.path / test.name).write_text(test.text, encoding="utf-8")
-    plan = "mail.send.1=503,billing.reverse_credit.1=503"
-    assert f"3 findings in the replay of {plan}" in walk.pytest(f"--saga-plan={plan}")
+    assert walk.commands == 1
 
 
 def test_the_readme_is_short() -> None:

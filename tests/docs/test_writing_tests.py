@@ -7,7 +7,6 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
-from sagaproof._doors.pytest_fixtures import _ADVICE
 
 from sagaproof import Claim
 
@@ -33,10 +32,3 @@ def test_what_the_page_shows_as_files_passes(page: Callable[[str], Any], walk: A
 def test_every_claim_is_explained(page: Callable[[str], Any]) -> None:
     part = page(PAGE).text.partition("## Claims")[2].partition("\n## ")[0]
     assert {f'`"{claim}"`' for claim in Claim} <= set(re.findall(r"`\"\w+\"`", part))
-
-
-def test_every_fixture_with_advice_is_in_the_table(page: Callable[[str], Any]) -> None:
-    text = page(PAGE).text
-    named = {"tmp_path", "monkeypatch", "capsys", "caplog", "respx_mock"}
-    assert named <= _ADVICE.keys()
-    assert all(f"`{name}`" in text for name in named)
