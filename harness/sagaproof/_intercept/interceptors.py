@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from importlib import import_module
 from types import ModuleType
@@ -52,11 +52,17 @@ class Handler(Protocol):
 
 
 _active: Final[list[Handler]] = []
+_on_conflict: Final[list[Callable[[], None]]] = []
 
 
 @contextmanager
-def intercepting(handler: Handler) -> Iterator[None]:
-    """Offer the requests of all supported clients to `handler`, including clients that already exist."""
+def intercepting(handler: Handler, *, on_conflict: Callable[[], None] | None = None) -> Iterator[None]:
+    """Offer the requests of all supported clients to `handler`, including clients that already exist.
+
+    `on_conflict` is called when another handler is about to start, and may end this block to make room.
+    """
+    if _on_conflict:
+        _on_conflict[0]()
     if _active:
         raise UsageError(
             "requests are already being intercepted",
@@ -71,6 +77,8 @@ def intercepting(handler: Handler) -> Iterator[None]:
         stack.enter_context(ImportWatcher(list(_INTERCEPTORS), install))
         _active.append(handler)
         stack.callback(_active.clear)
+        _on_conflict.extend(filter(None, [on_conflict]))
+        stack.callback(_on_conflict.clear)
         yield
 
 
