@@ -54,7 +54,7 @@ _OPTIONS = (
     ("--saga-write-baseline", "FILE", str, "write what is found as a baseline, for people to give reasons"),
     ("--saga-keep", "FILE", str, "append a test to FILE for each finding of an AgentMachine"),
 )
-_FLAGS = (*(flag for flag, *_ in _OPTIONS), "--saga-coverage", "--saga-stable")
+_FLAGS = (*(flag for flag, *_ in _OPTIONS), "--saga-coverage", "--saga-stable", "--saga-scan")
 
 _SEES_LINES_ONCE = (3, 14)
 """From this Python on coverage.py measures in a way that does not tell under which plan a line ran."""
@@ -74,6 +74,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
     group.addoption(
         "--saga-stable", action="store_true", help="reports without times, versions and absolute paths"
+    )
+    group.addoption(
+        "--saga-scan", action="store_true", help="list the tests that make several external writes"
     )
 
 
@@ -103,6 +106,10 @@ def pytest_configure(config: pytest.Config) -> None:
 
         register()
     config.pluginmanager.register(_Listener(config), "sagaproof-listener")
+    if config.getoption("saga_scan"):
+        from sagaproof._plugin.scan import Scan  # noqa: PLC0415  # only when asked for
+
+        config.pluginmanager.register(Scan(config), "sagaproof-scan")
     if _asked(config) or _leads_workers(config):
         _session(config)
 
@@ -182,7 +189,8 @@ def world(request: pytest.FixtureRequest) -> Iterator[WorldHandle | None]:
 
 
 def _asked(config: pytest.Config) -> bool:
-    return any(value for name, value in vars(config.option).items() if name.startswith("saga_"))
+    options = vars(config.option).items()
+    return any(value for name, value in options if name.startswith("saga_") and name != "saga_scan")
 
 
 def _measures(config: pytest.Config, args: list[str]) -> bool:

@@ -302,12 +302,13 @@ def _type(annotation: Any) -> str:
 
 def _pytest(_argument: str) -> str:
     rows = [[f"`{flag}={metavar}`", text] for flag, metavar, _, text in _sagaproof_pytest._OPTIONS]
-    return table(["option", "effect"], [*rows, ["`--saga-stable`", _stable()]])
+    flags = [[f"`{flag}`", _flag_help(flag)] for flag in ("--saga-stable", "--saga-scan")]
+    return table(["option", "effect"], [*rows, *flags])
 
 
-def _stable() -> str:
+def _flag_help(flag: str) -> str:
     source = inspect.getsource(_sagaproof_pytest.pytest_addoption)
-    match = re.search(r'"--saga-stable".*?help="(?P<text>[^"]+)"', source, re.DOTALL)
+    match = re.search(rf'"{flag}".*?help="(?P<text>[^"]+)"', source, re.DOTALL)
     assert match is not None
     return match["text"]
 

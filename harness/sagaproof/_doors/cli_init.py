@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shlex
 from collections.abc import Iterator
 from pathlib import Path
@@ -18,13 +19,22 @@ __all__ = ["INIT_EPILOG", "init_command"]
 
 _WRONG_USE: Final = 3
 INIT_EPILOG: Final = (
-    "Exit codes: 0 done, or nothing to do. 3 wrong use: no folder, one that cannot be written, no such saga."
+    "Exit codes: 0 done, or nothing to do. 3 nothing was written: the folder is missing or read-only, "
+    "there is no such saga, or the test cannot be explored."
 )
 
 
 def init_command(
     folder: Annotated[Path, typer.Argument(metavar="DIR", help="The repository.")] = Path(),
     *,
+    from_test: Annotated[
+        str | None,
+        typer.Option(
+            metavar="NODEID",
+            help="Record this test and write an explored one. Find one with pytest --saga-scan.",
+            show_default=False,
+        ),
+    ] = None,
     saga: Annotated[
         str,
         typer.Option(metavar="NAME", help="This function, such as shop.orders.checkout.", show_default=False),
@@ -34,23 +44,51 @@ def init_command(
         bool, typer.Option("--dry-run", help="Print what would be written; write nothing.")
     ] = False,
 ) -> None:
-    """Write settings, an example test, and skeletons for the functions that look like sagas."""
-    from sagaproof.errors import SagaproofError  # noqa: PLC0415  # loaded when it is asked for
+    """Write a first explored test: from a test that you have, or an example with skeletons."""
+    from sagaproof.errors import SagaproofError, UsageError  # noqa: PLC0415  # loaded when it is asked for
 
     try:
-        _init(folder, saga, force=force, dry_run=dry_run)
+        if not folder.is_dir():
+            raise UsageError(f"there is no folder {folder}", advice="Make it, or name another one.")
+        if from_test is None:
+            _init(folder, saga, force=force, dry_run=dry_run)
+        elif saga:
+            raise UsageError("--from-test and --saga cannot be combined", advice="Remove one of them.")
+        else:
+            _init_from_test(folder, from_test, force=force, dry_run=dry_run)
     except SagaproofError as error:
         typer.echo(f"error: {error}", err=True)
         raise Finished(_WRONG_USE) from error
 
 
+def _init_from_test(folder: Path, nodeid: str, *, force: bool, dry_run: bool) -> None:
+    from sagaproof._report.whole import write_whole  # noqa: PLC0415
+    from sagaproof._scaffold.from_test import record_test, verify_test  # noqa: PLC0415
+
+    root = folder.resolve()
+    test = record_test(root, nodeid, force=force)
+    file = Path(os.path.relpath(test.path, root)).as_posix()
+    if test.source is None:
+        typer.echo(f"kept     {file} (--force replaces it)")
+        return
+    for line in test.found:
+        typer.echo(f"found    {line}")
+    typer.echo(f"explored {verify_test(root, test.path, test.source)}")
+    if dry_run:
+        typer.echo(f"would be {file}\n\n--- {file}\n{test.source}", nl=False)
+        return
+    write_whole({test.path: test.source}, "Make its folder writable.")
+    typer.echo(f"wrote    {file}\n\nnext")
+    if root != Path.cwd():
+        typer.echo(f"  cd {shlex.quote(typer.format_filename(folder))}")
+    typer.echo(f"  Check the lines marked as guesses in {file}")
+    typer.echo(f"  Run it: pytest {shlex.quote(file)}")
+
+
 def _init(folder: Path, saga: str, *, force: bool, dry_run: bool) -> None:
     from sagaproof._report.whole import write_whole  # noqa: PLC0415
     from sagaproof._scaffold.project import scaffold_project  # noqa: PLC0415
-    from sagaproof.errors import UsageError  # noqa: PLC0415
 
-    if not folder.is_dir():
-        raise UsageError(f"there is no folder {folder}", advice="Make it, or name another one.")
     root = folder.resolve()
     scaffold = scaffold_project(root, saga=saga, force=force)
     if not dry_run:

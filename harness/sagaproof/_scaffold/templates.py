@@ -12,7 +12,7 @@ from typing import Final
 
 from sagaproof._scaffold.candidates import Candidate
 
-__all__ = ["example_file", "skeleton_file"]
+__all__ = ["example_file", "skeleton_file", "unique_name"]
 
 _EXAMPLE: Final = '''"""An example from `sagaproof init`: a saga with a common bug, and a test that finds it.
 
@@ -84,7 +84,7 @@ def _skeletons(sagas: Sequence[Candidate], taken: set[str]) -> str:
 
 def _skeleton(saga: Candidate, taken: set[str]) -> Iterator[str]:
     imported, dot, method = saga.qualname.partition(".")
-    alias = _unique(imported, taken)
+    alias = unique_name(imported, taken)
     yield "from sagaproof import explore, observed, write"
     yield f"from {saga.module.name} import {imported}" + (f" as {alias}" if alias != imported else "")
     yield ""
@@ -92,7 +92,7 @@ def _skeleton(saga: Candidate, taken: set[str]) -> Iterator[str]:
     for (origin, setting), routes in _services(saga).items():
         label = re.sub(r"^https?://(api\.|www\.)?|(_base)?_?url$", "", (origin or setting).lower())
         label = match[0] if (match := re.match(r"[a-z]+", label)) else "service"
-        systems.append(_unique(f"{label}_api", taken))
+        systems.append(unique_name(f"{label}_api", taken))
         url = _literal(origin or f"https://{label}.test")
         todo = f"  # TODO: use the real base URL{f' ({setting})' if setting else ''}"
         yield f"{systems[-1]} = observed({url}, canned=True, writes=[" + (
@@ -105,7 +105,7 @@ def _skeleton(saga: Candidate, taken: set[str]) -> Iterator[str]:
     keyword = "async def" if isinstance(saga.node, ast.AsyncFunctionDef) else "def"
     yield ""
     yield f"@explore(saga={alias}{dot}{method}, systems=[{', '.join(systems)}])"
-    yield f"{keyword} {_unique(f'test_{saga.node.name}', taken)}({fixture}):"
+    yield f"{keyword} {unique_name(f'test_{saga.node.name}', taken)}({fixture}):"
     yield f'    raise NotImplementedError("TODO: mock the HTTP calls, then call {alias}{dot}{method}(...)")'
 
 
@@ -143,7 +143,8 @@ def _undoes(undo: str, route: str) -> bool:
     return route.startswith("POST /") and re.fullmatch(pattern, undo) is not None
 
 
-def _unique(name: str, taken: set[str]) -> str:
+def unique_name(name: str, taken: set[str]) -> str:
+    """Return `name`, numbered if it is taken, and add it to `taken`."""
     unique, number = name, 1
     while unique in taken:
         number += 1

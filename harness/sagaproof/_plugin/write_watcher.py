@@ -1,0 +1,237 @@
+"""Watch a test without changing its requests, and attribute each external write to the code that made it."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import os
+import re
+import sys
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import dataclass
+from pathlib import Path
+from types import CodeType, FrameType
+from typing import Any, Final, NamedTuple, NoReturn
+from urllib.parse import unquote
+
+import pytest
+from greenlet import getcurrent
+
+from sagaproof._drivers.entry_point import request_line, watching_test_clients
+from sagaproof._intercept.interceptors import intercepting
+from sagaproof._taps.site import is_foreign
+from sagaproof._wire.messages import Request, Target
+from sagaproof._wire.suggestions import route_for
+
+__all__ = [
+    "Caller",
+    "ClientRequest",
+    "SeenWrite",
+    "WriteWatcher",
+    "is_secret",
+    "looks_like_read",
+    "safe_route",
+]
+
+_FIXTURE_CALLS: Final = frozenset({"call_fixture_func", "_callSetUp", "_callTearDown", "_callCleanup"})
+_READ_PATH: Final = re.compile(
+    r"[/:_](search|query|lookup|token|validate|quotes?|preview|estimate|completions|embeddings)/?$"
+)
+_SECRET_NAME: Final = re.compile(r"secret|token|passw|key|credential|auth", re.IGNORECASE)
+_RANDOM_TEXT: Final = re.compile(r"(?=.*[A-Z].*[A-Z].*[A-Z].*[A-Z]).{16,}|[a-z]{24,}")
+_SECRET_MIN: Final = 6
+
+
+class Caller(NamedTuple):
+    """A function on the stack of a write. `call` tells apart the calls of one function."""
+
+    module: str
+    code: CodeType
+    call: object
+
+
+@dataclass(eq=False)
+class ClientRequest:
+    """A request of a test client to the application under test."""
+
+    address: tuple[str, int] | None
+    route: str = ""
+
+
+class SeenWrite(NamedTuple):
+    """A write, the functions that led to it (outermost first), and the request that was being handled."""
+
+    target: Target
+    callers: tuple[Caller, ...]
+    request: ClientRequest | None
+
+
+def looks_like_read(target: Target) -> bool:
+    """Whether a request probably changes nothing, like `POST /search`."""
+    return target.is_read or (target.method == "POST" and _READ_PATH.search(target.path) is not None)
+
+
+def is_secret(text: str) -> bool:
+    """Whether a text looks like a token, or contains a credential from the environment."""
+    secrets = (value for name, value in os.environ.items() if _SECRET_NAME.search(name))
+    return bool(_RANDOM_TEXT.fullmatch(text)) or any(len(s) >= _SECRET_MIN and s in text for s in secrets)
+
+
+def safe_route(method: str, path: str, ids: tuple[str, ...] = ()) -> str:
+    """Return the route of a path, with parameters in place of ids and credentials."""
+    return route_for(method, path, [*ids, *filter(is_secret, map(unquote, path.split("/")))])
+
+
+class WriteWatcher:
+    """A handler that handles nothing and notes the writes of one test.
+
+    With `keep_frames`, each `Caller.call` is a frame, which keeps its local variables alive.
+    """
+
+    def __init__(self, item: pytest.Function, *, keep_frames: bool = False) -> None:
+        self._item = item
+        self._body = getattr(inspect.unwrap(item.function), "__code__", None)
+        self._keep_frames = keep_frames
+        self._thread = threading.get_ident()
+        self._request: ClientRequest | None = None
+        self._targets: dict[int, Target] = {}
+        self._of_application: list[SeenWrite] = []
+        self._of_test_module: list[SeenWrite] = []
+
+    @property
+    def writes(self) -> list[SeenWrite]:
+        """The writes of the application, or else those of functions that the test module defines."""
+        return self._of_application or self._of_test_module
+
+    @contextmanager
+    def watching(self) -> Iterator[None]:
+        """Note writes until the block ends, or until the test itself starts to intercept requests."""
+        with ExitStack() as stack:
+            stack.enter_context(intercepting(self, on_conflict=stack.close))
+            stack.enter_context(watching_test_clients(self._send, self._send_async))
+            yield
+
+    def wants(self, target: Target, endpoint: str = "") -> bool:  # noqa: ARG002
+        """Note a write, and leave the request to its client."""
+        request = self._request
+        if looks_like_read(target) or (request and request.address == (target.host, target.port)):
+            return False
+        own = _frames(inspect.currentframe())
+        if any(self._has_noted(frame) for frame in own):
+            return False
+        frames = self._with_waiting_frames(own)
+        if any(frame.f_code.co_name in _FIXTURE_CALLS for frame in frames):
+            return False
+        application = [frame for frame in frames if self._is_application(frame)]
+        local = [frame for frame in frames if self._is_in_test_module(frame)]
+        if application or local or request:
+            callers = tuple(
+                Caller(
+                    frame.f_globals.get("__name__", ""), frame.f_code, frame if self._keep_frames else None
+                )
+                for frame in application or local
+            )
+            writes = self._of_application if application or request else self._of_test_module
+            writes.append(SeenWrite(target, callers, request))
+            self._targets[id(target)] = target
+        return False
+
+    def handle(self, request: Request) -> NoReturn:
+        """Never called, because `wants` is always false."""
+        raise NotImplementedError
+
+    async def handle_async(self, request: Request) -> NoReturn:
+        """Never called, because `wants` is always false."""
+        raise NotImplementedError
+
+    def _has_noted(self, frame: FrameType) -> bool:
+        """Whether a frame is the interceptor of a higher layer, such as botocore above urllib3."""
+        is_interceptor = str(frame.f_globals.get("__name__")).startswith("sagaproof._intercept.")
+        if not is_interceptor or frame.f_code.co_name == "handler_for":
+            return False
+        return id(frame.f_locals.get("target")) in self._targets
+
+    def _with_waiting_frames(self, own: list[FrameType]) -> list[FrameType]:
+        """Prepend the stack of the test if the write comes from a thread or task that it waits for."""
+        frames = own
+        if threading.get_ident() != self._thread:
+            frames = [*_frames(sys._current_frames().get(self._thread), greenlets=False), *own]  # noqa: SLF001
+        if any(frame.f_code is self._body for frame in frames):
+            return frames
+        loops = (frame.f_locals.get("self") for frame in frames if frame.f_code.co_name == "run_forever")
+        for loop in (one for one in loops if isinstance(one, asyncio.AbstractEventLoop)):
+            for task in asyncio.all_tasks(loop):
+                awaiting = list(_awaiting(task.get_coro()))
+                if any(frame.f_code is self._body for frame in awaiting):
+                    return [*awaiting, *frames]
+        return frames
+
+    def _is_application(self, frame: FrameType) -> bool:
+        code = frame.f_code
+        if is_foreign(code.co_filename) or code.co_name == "<module>":
+            return False
+        path = Path(code.co_filename)
+        if path == self._item.path or path.name == "conftest.py" or path.name.startswith("test_"):
+            return False
+        if frame.f_globals.get("__name__") in {"__main__", "_sagaproof_pytest"}:
+            return False
+        root = self._item.config.rootpath
+        return not (path.is_relative_to(root) and {"test", "tests"} & set(path.relative_to(root).parts))
+
+    def _is_in_test_module(self, frame: FrameType) -> bool:
+        code, cls = frame.f_code, self._item.cls
+        is_test = code is self._body or code.co_qualname.startswith(
+            (f"{cls.__qualname__}." if cls else f"{self._item.originalname}.", "<")
+        )
+        return not is_test and Path(code.co_filename) == self._item.path
+
+    def _send(self, original: Callable[..., Any], client: Any, /, *args: Any, **kwargs: Any) -> Any:
+        with self._sending(client, args) as responses:
+            responses.append(original(client, *args, **kwargs))
+        return responses[0]
+
+    async def _send_async(
+        self, original: Callable[..., Any], client: Any, /, *args: Any, **kwargs: Any
+    ) -> Any:
+        with self._sending(client, args) as responses:
+            responses.append(await original(client, *args, **kwargs))
+        return responses[0]
+
+    @contextmanager
+    def _sending(self, client: Any, args: tuple[Any, ...]) -> Iterator[list[Any]]:
+        """Track a request if the test sends it to an application in this process."""
+        responses: list[Any] = []
+        transport = getattr(client, "_transport", None)
+        is_in_process = transport is None or hasattr(transport, "app")
+        frames = self._with_waiting_frames(_frames(inspect.currentframe())) if is_in_process else []
+        if self._request or not is_in_process or any(map(self._is_application, frames)):
+            yield responses
+            return
+        url = getattr(args[0], "url", None) if args and transport else None
+        address = (url.host, url.port or (443 if url.scheme == "https" else 80)) if url else None
+        request = self._request = ClientRequest(address)
+        try:
+            yield responses
+        finally:
+            self._request = None
+        with suppress(AttributeError, KeyError):  # a mocked client may return anything
+            request.route = safe_route(*request_line(responses[0]))
+
+
+def _frames(frame: FrameType | None, *, greenlets: bool = True) -> list[FrameType]:
+    """Return a stack, outermost frame first. The stack of a greenlet continues in its parent."""
+    frames, parent = [], getcurrent().parent if greenlets else None
+    while frame is not None:
+        frames.append(frame)
+        frame = frame.f_back
+        if frame is None and parent is not None:
+            frame, parent = parent.gr_frame, parent.parent
+    return frames[::-1]
+
+
+def _awaiting(coroutine: Any) -> Iterator[FrameType]:
+    while getattr(coroutine, "cr_frame", None) is not None:
+        yield coroutine.cr_frame
+        coroutine = coroutine.cr_await

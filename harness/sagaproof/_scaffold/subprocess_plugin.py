@@ -1,0 +1,97 @@
+"""The pytest plugin in the subprocesses of `sagaproof init --from-test`. It writes its result as JSON."""
+
+from __future__ import annotations
+
+import json
+import os
+import sys
+from collections.abc import Generator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from sagaproof._plugin.items import uses_our_world
+from sagaproof._plugin.scan import relative_nodeid
+from sagaproof._scaffold.explored_file import ExploredFile, path_for
+from sagaproof._scaffold.guesses import guess_claim, guess_services
+from sagaproof._scaffold.recorder import Recorder
+from sagaproof.errors import SagaproofError, UsageError
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    """Declare the options that the parent process passes."""
+    parser.addoption("--sagaproof-init-step", choices=("record", "record-again", "verify"))
+    parser.addoption("--sagaproof-init-result", type=Path)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_cmdline_main(config: pytest.Config) -> Generator[None, object, object]:
+    """Run in this process and without a debugger, whatever the project's `addopts` say."""
+    overrides = {"numprocesses": 0, "dist": "no", "tx": [], "usepdb": False, "trace": False}
+    vars(config.option).update({name: value for name, value in overrides.items() if name in config.option})
+    is_verifying = config.getoption("sagaproof_init_step") == "verify"
+    config.pluginmanager.register(_Verification(config) if is_verifying else _Recording())
+    return (yield)
+
+
+class _Recording:
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_runtestloop(self, session: pytest.Session) -> bool | None:
+        if session.testsfailed or not session.items:
+            return None
+        try:
+            result = _record(_selected(session.items))
+        except SagaproofError as error:
+            result = {"error": {"what": error.what, "where": error.where, "advice": error.advice}}
+        _write(session.config, result)
+        return True
+
+
+class _Verification:
+    def __init__(self, config: pytest.Config) -> None:
+        self._config = config
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        if hasattr(report, "sagaproof"):
+            _write(self._config, {name: report.sagaproof[name] for name in ("status", "line", "runs")})
+
+
+def _selected(items: list[pytest.Item]) -> pytest.Function:
+    """Return the test to record: the only one, or the first case of a parametrized test."""
+    item = items[0]
+    tests = list(dict.fromkeys((one.parent, getattr(one, "originalname", one.name)) for one in items))
+    if len(tests) > 1:
+        raise UsageError(
+            f"the node id matches {len(tests)} different tests",
+            advice=f"Name one, such as {relative_nodeid(item.config, item.nodeid)}.",
+        )
+    if not isinstance(item, pytest.Function):
+        raise UsageError(f"{item.nodeid} is not a test function", advice="Choose a function or a method.")
+    if hasattr(item.obj, "sagaproof_exploration"):
+        raise UsageError("the test is already explored", advice="Run it with pytest.")
+    if uses_our_world(item):
+        raise UsageError(
+            "the test uses sagaproof's `world` fixture, whose systems need no declarations",
+            advice="Decorate it with @explore.",
+        )
+    return item
+
+
+def _record(item: pytest.Function) -> dict[str, Any]:
+    path = path_for(item)
+    if os.path.lexists(path) and item.config.getoption("sagaproof_init_step") != "record-again":
+        return {"path": str(path), "source": None, "found": []}
+    recording = Recorder(item, frozenset(sys.modules)).record()
+    saga, services = recording.saga, guess_services(recording)
+    found = [f"saga {saga.module}{'.' if saga.module else ''}{saga.name}"]
+    for address, service in services.items():
+        for route, write in service.writes.items():
+            undo = f", undone by {write.options['undo']}" if "undo" in write.options else ""
+            found.append(f"{'alert' if 'alert' in write.options else 'write'} {route} at {address}{undo}")
+    source = ExploredFile(item, saga, services, guess_claim(recording)).source()
+    return {"path": str(path), "source": source, "found": found}
+
+
+def _write(config: pytest.Config, result: dict[str, Any]) -> None:
+    config.getoption("sagaproof_init_result").write_text(json.dumps(result), encoding="utf-8")
