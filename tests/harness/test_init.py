@@ -144,6 +144,24 @@ def assert_example_has_findings(repository: Repository) -> None:
 
 
 @pytest.mark.slow
+def test_example_runs_in_a_project_with_its_own_world_fixture(repository: Repository) -> None:
+    conftest = """
+        import pytest
+
+        @pytest.fixture
+        def world():
+            return {"players": []}
+
+        @pytest.fixture(autouse=True)
+        def player(world):
+            world["players"].append("ann")
+    """
+    repository.add({"conftest.py": conftest}).init()
+
+    assert_example_has_findings(repository)
+
+
+@pytest.mark.slow
 def test_example_runs_in_an_empty_repository(repository: Repository) -> None:
     said = repository.init()
 
@@ -400,7 +418,7 @@ def test_force_replaces_the_test_but_not_the_settings(repository: Repository) ->
 
     repository.init("--force")
 
-    assert "def test_refund(world)" in repository.text(EXAMPLE)
+    assert "def test_refund()" in repository.text(EXAMPLE)
     assert repository.text("pyproject.toml") == toml
 
 
@@ -439,7 +457,7 @@ def test_dry_run_prints_the_files_and_writes_nothing(repository: Repository) -> 
     said = repository.init("--dry-run")
 
     assert repository.all() == before
-    assert "def test_refund(world)" in said
+    assert "def test_refund()" in said
     assert "[tool.sagaproof]" in said
 
 

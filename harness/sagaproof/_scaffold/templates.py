@@ -21,6 +21,7 @@ The test is expected to fail with findings. The services are fakes that come wit
 
 import httpx
 from sagaproof import explore
+from sagaproof_fakes import Billing, Crm
 
 BILLING = "https://billing.test"
 CRM = "https://crm.test"
@@ -44,10 +45,13 @@ def send(http, url, body=None):
     return response.json()
 
 
-@explore(systems=["billing", "crm"], hosts={"billing": BILLING, "crm": CRM})
-def test_refund(world):
-    world.billing.add_customer("cus_7")
-    world.crm.add_ticket("9104")
+billing, crm = Billing(), Crm()  # emptied before each run
+
+
+@explore(systems=[billing, crm], hosts={"billing": BILLING, "crm": CRM})
+def test_refund():
+    billing.add_customer("cus_7")
+    crm.add_ticket("9104")
     return refund("cus_7", "9104")
 '''
 _PLACEHOLDER: Final = '''"""A test skeleton from `sagaproof init`."""
@@ -63,13 +67,14 @@ _INSTRUCTIONS: Final = """
 # The URLs and routes are guesses from the source code.
 """
 _RESERVED: Final = ("BILLING", "CRM", "explore", "httpx", "observed", "pytest", "respx_mock", "write")
+_EXAMPLE_NAMES: Final = ("Billing", "Crm", "billing", "crm", "refund", "send", "test_refund")
 _URL: Final = re.compile(r"(?:(https?://)(?:[^/]*@)?([^/?#]*)|\{(\w+)\})?([^?#]*)")
 _UNDO_SUFFIX: Final = r"/\{\w*\}/(cancel|refund|release|reverse|undo|void)"
 
 
 def example_file(sagas: Sequence[Candidate]) -> str:
     """Return a file with the runnable example and a commented skeleton for each saga."""
-    return _EXAMPLE + _skeletons(sagas, {*_RESERVED, "refund", "send", "test_refund"})
+    return _EXAMPLE + _skeletons(sagas, {*_RESERVED, *_EXAMPLE_NAMES})
 
 
 def skeleton_file(saga: Candidate) -> str:
