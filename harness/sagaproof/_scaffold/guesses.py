@@ -111,7 +111,8 @@ def _route(call: Call, earlier: Sequence[Call]) -> str:
 
 def _guess_repeats(call: Call, service: ServiceGuess, write: WriteGuess) -> None:
     """Guess what makes a write safe to repeat."""
-    service.key = service.key or next(filter(_KEY_NAME.search, dict(call.request.headers)), None)
+    if name := next(filter(_KEY_NAME.search, dict(call.request.headers)), None):
+        service.key = name.title()
     if key := next(filter(_KEY_NAME.search, call.request.fields()), None):
         write.options["key"] = key
     if _AWS_UPSERT.fullmatch(call.path):

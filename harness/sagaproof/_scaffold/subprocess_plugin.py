@@ -89,6 +89,12 @@ def _record(item: pytest.Function) -> dict[str, Any]:
         for route, write in service.writes.items():
             undo = f", undone by {write.options['undo']}" if "undo" in write.options else ""
             found.append(f"{'alert' if 'alert' in write.options else 'write'} {route} at {address}{undo}")
+    found += [
+        f"status {call.response.status} for {call.endpoint[1]} without any fault; "
+        "the guesses hold only if this test is the happy path"
+        for call in recording.fault_free.calls
+        if call.response is not None and call.response.status >= 400 and not call.request.target.is_read
+    ]
     source = ExploredFile(item, saga, services, guess_claim(recording)).source()
     return {"path": str(path), "source": source, "found": found}
 

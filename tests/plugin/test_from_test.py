@@ -1,0 +1,244 @@
+"""Tests for `sagaproof init --from-test`."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+import pytest
+from tests.plugin import recorded_projects as projects
+from tests.plugin.recorded_projects import SHOP
+
+from sagaproof._doors import cli
+
+pytestmark = pytest.mark.slow
+
+HOLD = 'write("POST /holds", ref="data.hold", undo="DELETE /holds/{hold_id}")'
+
+
+def record(project: Any, nodeid: str) -> dict[str, Any]:
+    """Run the recording step in this process."""
+    result = project.path / "result.json"
+    options = ("--sagaproof-init-step=record", f"--sagaproof-init-result={result}")
+    ran = project.run("-p", "sagaproof._scaffold.subprocess_plugin", *options, nodeid)
+    assert result.exists(), ran.output + ran.errors
+    return json.loads(result.read_text())
+
+
+def explored_source(project: Any, nodeid: str, **outcomes: int) -> str:
+    """Record a test, check that the generated file explores it, and return its source."""
+    result = record(project, nodeid)
+    assert "error" not in result, result
+    Path(result["path"]).write_text(result["source"], encoding="utf-8")
+    ran = project.run(result["path"]).came_to(1, failed=1, **outcomes)
+    ran.says("1 explored test: 0 clean, 1 with findings")
+    return result["source"]
+
+
+def test_guesses_declarations(example: Any) -> None:
+    source = explored_source(example(SHOP), "test_orders.py::test_checkout")
+
+    assert HOLD in source
+    assert 'write("POST /parcels", irreversible=True)' in source
+    assert 'key="Idempotency-Key",  # guess' in source
+    assert "canned=True,  # guess" in source
+    assert "saga=checkout,  # guess" in source
+    assert 'claim=lambda result: result.get("status") == "shipped",  # guess' in source
+    assert "hunter2" not in source
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize(
+    "files",
+    [projects.RESPONSES, projects.REQUESTS_MOCK],
+    ids=["responses", "requests-mock"],
+)
+def test_learns_reads_alerts_and_the_field_of_an_undo(example: Any, files: Mapping[str, str]) -> None:
+    source = explored_source(example(files), "test_it.py")
+
+    assert "saga=Billing.run," in source
+    assert 'reads=["POST /oauth/token"]' in source
+    assert 'write("POST /charges", ref="id", undo="POST /refunds", by="charge")' in source
+    assert 'write("POST /services/{service_id}", alert=True)' in source
+    assert "claim=lambda result: result is True," in source
+    assert "QwErTy" not in source
+
+
+def test_reuses_a_method_with_its_fixtures_marks_and_one_case(example: Any) -> None:
+    test = r"""
+        import pytest
+        from orders import checkout
+
+        pytestmark = pytest.mark.usefixtures("shop")
+
+        @pytest.fixture
+        def write():
+            return "a name that the generated file also needs"
+
+        class TestOrders:
+            def test_other(self):
+                pass
+
+            class TestPaid:
+                @pytest.mark.parametrize("note", ["first", 'a "b" {c}'])
+                def test_checkout(self, write, note):
+                    assert checkout()["status"] == "shipped"
+
+                def test_other(self):
+                    pass
+    """
+    nodeid = 'test_orders.py::TestOrders::TestPaid::test_checkout[a "b" {c}]'
+
+    source = explored_source(example({**SHOP, "test_orders": test}), nodeid, skipped=1)
+
+    assert r'!= "a \"b\" {c}"' in source
+
+
+def test_warns_about_a_test_of_a_failure(example: Any) -> None:
+    mocks = 'shop.post("/parcels").respond(402); shop.delete("/holds/h1").respond(json={})'
+    test = projects.TEST.replace("assert", f"{mocks}; assert not")
+
+    found = record(example({**SHOP, "test_orders": test}), "test_orders.py")["found"]
+
+    assert found[-1].startswith("status 402 for POST /parcels without any fault")
+
+
+@pytest.mark.integration
+def test_reuses_a_unittest_case_and_ignores_its_set_up(example: Any) -> None:
+    test = """
+        import unittest
+        import pytest
+        from orders import checkout, send
+
+        @pytest.mark.usefixtures("shop")
+        class Orders(unittest.IsolatedAsyncioTestCase):
+            def setUp(self):
+                send("POST", "/parcels")
+
+            async def test_checkout(self):
+                send("POST", "/parcels")
+                self.assertEqual(checkout()["status"], "shipped")
+
+            def test_other(self):
+                pass
+    """
+    source = explored_source(example({**SHOP, "test_orders": test}), "test_orders.py::Orders::test_checkout")
+
+    assert "saga=checkout,  # guess: this call makes the most writes; 1 outside it" in source
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize(
+    ("mode", "path", "extra"),
+    [
+        ("importlib", "orders_test.py", {}),
+        ("importlib", "checks/test_orders.py", {}),
+        ("prepend", "checks/test_a.py", {"checks/__init__.py": ""}),
+        ("prepend", "test_odd-name.py", {}),
+    ],
+)
+def test_import_modes(example: Any, mode: str, path: str, extra: Mapping[str, str]) -> None:
+    files = {**SHOP, **extra, path: projects.TEST, "pytest.ini": f"[pytest]\naddopts = --import-mode={mode}"}
+
+    assert HOLD in explored_source(example(files), path)
+
+
+@pytest.mark.parametrize(
+    ("body", "message"),
+    [
+        ("assert not checkout()", "the test fails in its call phase"),
+        ("pytest.skip('later')", "the test is skipped (Skipped: later)"),
+        ("pass", "makes no external writes"),
+        ("send('POST', '/holds'); send('POST', '/parcels')", "in separate calls"),
+        ("checkout(); sys.audit('socket.getaddrinfo', 'real.test', 443, 0, 0, 0)", "connect to real.test"),
+        ("checkout(); seen.append(1); assert seen == [1]", "failed when it was run again"),
+        ("pass\ndef test_second(): pass", "matches 2 different tests"),
+    ],
+)
+def test_explains_why_a_test_cannot_be_used(example: Any, body: str, message: str) -> None:
+    test = f"import sys, pytest\nfrom orders import *\nseen = []\ndef test_it(shop):\n    {body}"
+
+    assert message in record(example({**SHOP, "test_it": test}), "test_it.py")["error"]["what"]
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [(["--from-test=--help"], "is not a node id"), (["--from-test=a", "--saga=b"], "cannot be combined")],
+)
+def test_wrong_arguments(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], arguments: list[str], message: str
+) -> None:
+    assert cli.main(["init", str(tmp_path), *arguments]) == 3
+    assert message in capsys.readouterr().err
+
+
+@pytest.fixture
+def init(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], example: Any) -> Any:  # noqa: ARG001
+    """Run the command; its subprocesses load only the plugins that they need."""
+    monkeypatch.setenv("PYTEST_PLUGINS", "_sagaproof_pytest")
+
+    def run(project: Any, *arguments: str, code: int = 0) -> str:
+        returned = cli.main(["init", str(project.path), "--from-test", *arguments])
+        output = "".join(capsys.readouterr())
+        assert returned == code, output
+        return output
+
+    return run
+
+
+@pytest.mark.integration
+def test_dry_run_write_keep_and_force(example: Any, init: Any) -> None:
+    project = example({**SHOP, "pytest.ini": "[pytest]\naddopts = -p xdist -n2"})
+    before, file = set(project.path.iterdir()), project.path / "test_orders_saga_checkout.py"
+
+    assert HOLD in init(project, "test_orders.py", "--dry-run")
+    assert set(project.path.iterdir()) == before
+    assert "findings in" in init(project, "test_orders.py")
+    assert set(project.path.iterdir()) == {*before, file}
+    file.write_text("# mine")
+    assert "--force replaces it" in init(project, "test_orders.py")
+    assert file.read_text() == "# mine"
+    init(project, "test_orders.py", "--force")
+    assert HOLD in file.read_text()
+
+
+@pytest.mark.integration
+def test_writes_nothing_if_the_generated_test_does_not_run(example: Any, init: Any) -> None:
+    orders = projects.ORDERS.replace('send("DELETE"', 'send("GET"')
+    project = example({**SHOP, "orders": orders})
+    before = set(project.path.iterdir())
+
+    assert "no mock responds to GET https://shop.test/holds/h1" in init(project, "test_orders.py", code=3)
+    assert "could not run a test for" in init(project, "test_orders.py::test_missing", code=3)
+    assert set(project.path.iterdir()) == before
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize(
+    ("files", "writes", "expected"),
+    [
+        (
+            projects.PYTEST_HTTPX,
+            3,
+            ["saga=book,", '"POST /hotels", ref="id", undo="POST /hotels/{hotel_id}/'],
+        ),
+        (projects.MOTO, 2, ['"s3.PutObject", ref="Key", undo="s3.DeleteObject", by="Key", upsert=True']),
+        (projects.FLASK, 2, ['saga="POST /carts/{cart_id}/checkout"', 'result.json.get("status") ==', HOLD]),
+        (projects.FASTAPI, 2, ["from web import checkout", HOLD]),
+        (projects.DJANGO, 2, ["saga=Checkout.post,", HOLD]),
+    ],
+    ids=["pytest-httpx", "moto", "flask", "fastapi", "django"],
+)
+def test_libraries(
+    example: Any, init: Any, files: Mapping[str, str], writes: int, expected: list[str]
+) -> None:
+    project = example(files)
+    scan = project.pytester.runpytest_subprocess("--saga-scan", "test_it.py")
+    assert scan.ret == 0
+    assert f"test_it: {writes} writes" in scan.stdout.str()
+
+    output = init(project, "test_it.py", "--dry-run")
+
+    assert [text for text in ["findings in", *expected] if text not in output] == [], output
