@@ -127,6 +127,23 @@ def test_leaves_explored_tests_and_worlds_alone(example: Any) -> None:
     ran.says("No test makes several external writes")
 
 
+def test_an_unsupported_client_is_reported_and_fails_no_test(example: Any) -> None:
+    test = """
+        import pytest
+        import urllib3
+
+        @pytest.fixture
+        def old_urllib3(monkeypatch):
+            monkeypatch.delattr(urllib3.HTTPConnectionPool, "_get_timeout")
+
+        def test_it(old_urllib3):
+            pass
+    """
+    ran = example({"test_it": test}).run("--saga-scan").came_to(0, passed=1)
+
+    ran.shows(r"1 not scanned: urllib3 \S+ is not supported")
+
+
 @pytest.mark.integration
 def test_works_under_xdist(example: Any) -> None:
     ran = example({**SHOP, **RESPONSES}).run("--saga-scan", "-n2", apart=True).came_to(0, passed=2)

@@ -6,6 +6,7 @@ import os
 import shlex
 from collections import Counter
 from collections.abc import Generator, Iterator
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any, Final
 
@@ -16,10 +17,11 @@ from sagaproof._intercept.interceptors import is_active
 from sagaproof._plugin.write_watcher import WriteWatcher, safe_route
 from sagaproof._wire.messages import Target
 from sagaproof._wire.suggestions import address_for
+from sagaproof.errors import InternalError
 
 __all__ = ["Scan", "relative_nodeid"]
 
-_WRITES: Final = pytest.StashKey[list[str]]()
+_RESULT: Final = pytest.StashKey[dict[str, Any]]()
 _MAX_LISTED: Final = 10
 _NOTHING_FOUND: Final = (
     "Writes are POST, PUT, PATCH and DELETE requests and AWS operations that your code makes with httpx,",
@@ -33,6 +35,7 @@ class Scan:
     def __init__(self, config: pytest.Config) -> None:
         self._config = config
         self._scanned: dict[str, tuple[list[str], bool]] = {}
+        self._errors: Counter[str] = Counter()
 
     @pytest.hookimpl(wrapper=True, trylast=True)
     def pytest_runtest_call(self, item: pytest.Item) -> Generator[None, object, object]:
@@ -40,24 +43,32 @@ class Scan:
         if not isinstance(item, pytest.Function) or hasattr(item.obj, "sagaproof_exploration") or is_active():
             return (yield)
         watcher = WriteWatcher(item)
-        try:
-            with watcher.watching():
+        with ExitStack() as stack:
+            try:
+                stack.enter_context(watcher.watching())
+            except InternalError as error:  # an unsupported version of a client must not fail the test
+                item.stash[_RESULT] = {"error": error.what}
                 return (yield)
-        finally:
-            item.stash[_WRITES] = [_describe(write.target) for write in watcher.writes]
+            try:
+                return (yield)
+            finally:
+                item.stash[_RESULT] = {"writes": [_describe(write.target) for write in watcher.writes]}
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_makereport(
         self, item: pytest.Item, call: pytest.CallInfo[None]
     ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
         report = yield
-        if call.when == "call" and _WRITES in item.stash:
-            report.sagaproof_writes = item.stash[_WRITES]  # type: ignore[attr-defined]
+        if call.when == "call" and _RESULT in item.stash:
+            report.sagaproof_scan = item.stash[_RESULT]  # type: ignore[attr-defined]
         return report
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
-        if hasattr(report, "sagaproof_writes"):
-            self._scanned[report.nodeid] = (report.sagaproof_writes, report.passed)
+        result = getattr(report, "sagaproof_scan", {})
+        if "writes" in result:
+            self._scanned[report.nodeid] = (result["writes"], report.passed)
+        elif "error" in result:
+            self._errors[result["error"]] += 1
 
     def pytest_terminal_summary(self, terminalreporter: Any) -> None:
         if not hasattr(self._config, "workerinput"):
@@ -76,6 +87,8 @@ class Scan:
                 yield f"    and {len(counts) - _MAX_LISTED} more"
             yield f"  sagaproof init --from-test {shlex.quote(name)}"
             yield ""
+        for error, count in self._errors.items():
+            yield f"{count} not scanned: {error}"
         scanned = f"{len(self._scanned)} scanned"
         if found:
             tests = "1 test makes" if len(found) == 1 else f"{len(found)} tests make"

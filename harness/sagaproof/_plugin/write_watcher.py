@@ -41,6 +41,7 @@ _READ_PATH: Final = re.compile(
 )
 _SECRET_NAME: Final = re.compile(r"secret|token|passw|key|credential|auth", re.IGNORECASE)
 _RANDOM_TEXT: Final = re.compile(r"(?=.*[A-Z].*[A-Z].*[A-Z].*[A-Z]).{16,}|[a-z]{24,}")
+_CAMEL_CASE: Final = re.compile(r"([A-Z][a-z]{2,})+")
 _SECRET_MIN: Final = 6
 
 
@@ -76,7 +77,8 @@ def looks_like_read(target: Target) -> bool:
 def is_secret(text: str) -> bool:
     """Whether a text looks like a token, or contains a credential from the environment."""
     secrets = (value for name, value in os.environ.items() if _SECRET_NAME.search(name))
-    return bool(_RANDOM_TEXT.fullmatch(text)) or any(len(s) >= _SECRET_MIN and s in text for s in secrets)
+    is_random = _RANDOM_TEXT.fullmatch(text) and not _CAMEL_CASE.fullmatch(text)
+    return bool(is_random) or any(len(s) >= _SECRET_MIN and s in text for s in secrets)
 
 
 def safe_route(method: str, path: str, ids: tuple[str, ...] = ()) -> str:
