@@ -37,7 +37,7 @@ WRITES = [
     write("POST /parcels", irreversible=True),
 ]
 HOLD = {"data": {"id": "hold_1"}}
-REJECTIONS = {"families": ["rejection"], "skip_checks": {"no-unwind-past-pivot": "needs other faults"}}
+REJECTIONS = {"families": ["rejection"]}
 FORGOTTEN = {"no-silent-residue shop.post_parcels.1=422", "rejected-pivot-unwinds shop.post_parcels.1=422"}
 
 forms = pytest.mark.parametrize("fixed", [False, True], ids=["buggy", "fixed"])
@@ -276,7 +276,57 @@ def test_ref_binds_the_undo_to_its_write(ref, response):
     assert [(effect.ref, effect.undoes) for effect in history.effects] == [("h1", None), ("h1", 0)]
 
 
-def pay(*, keyed, alerts=False):
+@forms
+def test_an_update_is_compensated_by_writing_the_old_value_back(fixed):
+    def saga(send):
+        send("PATCH", "/tickets/7", {"status": "pending"})
+        send("PATCH", "/tickets/7", {"status": "solved"})
+        try:
+            send("POST", "/parcels", {})
+        except httpx.HTTPError:
+            if fixed:
+                send("PATCH", "/tickets/7", {"status": "open"})
+            raise
+
+    @respx.mock
+    def test():
+        respx.route().respond(json={})
+        saga(sender(httpx))
+
+    shop = observed(URL, writes=[write("PATCH /tickets/{id}", undo="PATCH /tickets/{id}"), WRITES[1]])
+    found = findings(explored(test, "shop.post_parcels.1=422", saga=saga, systems=[shop]))
+    assert found == (set() if fixed else FORGOTTEN)
+
+
+@pytest.mark.parametrize(
+    ("undo", "compensates"),
+    [
+        ({"order": "o-1"}, True),
+        ({}, True),
+        ({"hold": "hold_1"}, True),
+        ({"order": "o-2"}, False),
+        ({"hold": "h2"}, False),
+    ],
+)
+def test_an_undo_without_by_is_matched_by_reference_or_shared_arguments(undo, compensates):
+    def saga(send):
+        send("POST", "/holds", {"order": "o-1", "sku": "mug"})
+        try:
+            send("POST", "/parcels", {})
+        except httpx.HTTPError:
+            send("POST", "/releases", undo)
+            raise
+
+    def test():
+        with on_respx() as (send, _):
+            saga(send)
+
+    shop = observed(URL, canned=True, writes=[write("POST /holds", undo="POST /releases"), WRITES[1]])
+    found = findings(explored(test, "shop.post_parcels.1=422", saga=saga, systems=[shop]))
+    assert (found == set()) is compensates
+
+
+def pay(*, keyed, alerts=False, patient=False):
     """Charge with one retry; a request carries a new timestamp and trace id each time."""
     key = str(uuid.uuid4())
     for attempt in range(2):
@@ -289,7 +339,11 @@ def pay(*, keyed, alerts=False):
         headers = {"Idempotency-Key": key} if keyed else {}
         try:
             return httpx.post(f"{URL}/charges", json=body, headers=headers).raise_for_status().json()["id"]
-        except (httpx.HTTPError, ValueError):
+        except (httpx.HTTPError, ValueError) as error:
+            status = error.response.status_code if isinstance(error, httpx.HTTPStatusError) else None
+            if patient and status in {400, 401, 403, 405, 422}:
+                raise
+            time.sleep(2 * patient)
             if attempt:
                 if alerts:
                     httpx.post("https://pager.test/pages", json={"text": f"check the charge with key {key}"})
@@ -318,6 +372,10 @@ def explore_payment(plan=None, options=None, **saga_options):
 def test_a_declared_key_makes_a_retry_safe_despite_timestamps_and_random_ids(keyed):
     campaign = explore_payment(options={"families": ["lost answer", "silence", "slow"]}, keyed=keyed)
     assert findings(campaign) == (set() if keyed else {"applied-once shop.post_charges.1=lost"})
+
+
+def test_a_correct_saga_passes_with_the_default_faults():
+    assert explore_payment(keyed=True, alerts=True, patient=True).status.exit_code == 0
 
 
 @pytest.mark.parametrize("alerts", [False, True])
@@ -364,7 +422,7 @@ def test_the_stripe_sdk_charges_twice_without_a_key_of_its_own(monkeypatch, fixe
     )
 
 
-# AWS ----------------------------------------------------------------------------------------------------------
+# AWS ------------------------------------------------------------------------------------------------------
 
 
 @pytest.fixture(scope="module")
@@ -430,7 +488,7 @@ def test_boto3_on_moto(aws, plan, fixed, checks, messages, raised):
     assert [link.type for link in campaign.replayed.ending.errors[:1]] == ([raised] if raised else [])
 
 
-# Objects ------------------------------------------------------------------------------------------------------
+# Objects --------------------------------------------------------------------------------------------------
 
 
 @dataclass
@@ -550,7 +608,7 @@ def test_an_undeclared_method_that_changes_the_object_is_an_error():
     assert "count" not in error
 
 
-# Errors -------------------------------------------------------------------------------------------------------
+# Errors ---------------------------------------------------------------------------------------------------
 
 
 def error_of(*writes, canned=True, address=URL):

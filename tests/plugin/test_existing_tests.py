@@ -12,7 +12,8 @@ APP = """
     import httpx
 
     def send(method, path, body=None):
-        return httpx.request(method, f"https://shop.test{path}", json=body, timeout=5).raise_for_status().json()
+        response = httpx.request(method, f"https://shop.test{path}", json=body, timeout=5)
+        return response.raise_for_status().json()
 
     def order(sku, fixed):
         hold = send("POST", "/holds", {"sku": sku})["id"]
@@ -53,7 +54,7 @@ HEAD = """
 
     WRITES = [write("POST /holds", undo="DELETE /holds/{id}"), write("POST /parcels", irreversible=True)]
     shop = observed("https://shop.test", canned=True, writes=WRITES)
-    REJECTIONS = {"families": ["rejection"], "skip_checks": {"no-unwind-past-pivot": "needs other faults"}}
+    REJECTIONS = {"families": ["rejection"]}
     FEW = {"systems": [shop], **REJECTIONS}
     forms = pytest.mark.parametrize("fixed", [False, True], ids=["buggy", "fixed"])
 """
@@ -248,7 +249,9 @@ def test_async_fixtures_with_pytest_httpx(project, module, mark, options):
 
 def test_without_saga_an_async_body_runs_on_the_loop_of_its_fixtures(project):
     made = project(
-        ASYNC_TEST.format(module="pytest_asyncio", mark="asyncio").replace("saga=order_async", "faults=1")
+        ASYNC_TEST.format(module="pytest_asyncio", mark="asyncio").replace(
+            "saga=order_async", 'faults=1, skip_checks={"no-unwind-past-pivot": "needs other faults"}'
+        )
     )
     only_the_buggy_form_fails(made.run("-p", "pytest_httpx", *ASYNCIO))
 

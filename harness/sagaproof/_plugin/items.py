@@ -76,9 +76,14 @@ class ItemRuns:
         item = self._item
 
         def set_up() -> None:
-            for name, definition in _definitions(item).items():
-                if name in self._shared or definition.scope != "function":
-                    item.funcargs[name] = require(item, "_request").getfixturevalue(name)
+            # pytest skips the fixtures that have a value already.
+            rebuilt = {name for name, one in _definitions(item).items() if one.scope == "function"}
+            rebuilt.difference_update(self._shared)
+            item.funcargs.update(dict.fromkeys(rebuilt))
+            try:
+                type(item).setup(item)
+            finally:
+                item.funcargs = {name: one for name, one in item.funcargs.items() if name not in rebuilt}
 
         def run() -> None:
             __tracebackhide__ = True
@@ -88,7 +93,7 @@ class ItemRuns:
             finally:
                 item._report_sections += self._sections  # noqa: SLF001  # the output of the last run
 
-        vars(item).update(setup=set_up, runtest=run, teardown=lambda: None)
+        vars(item).update(setup=set_up, runtest=run)
 
     @contextmanager
     def _item_suspended(self) -> Iterator[None]:
@@ -138,7 +143,7 @@ class ItemRuns:
         copy.own_markers = list(item.own_markers)
         copy.stash[_COPY] = True
         require(copy._request, "_fixture_defs").update(require(item._request, "_fixture_defs"))  # noqa: SLF001
-        if not isinstance(copy.instance, unittest.TestCase):
+        if not issubclass(item.cls or object, unittest.TestCase):
             # Async plugins would warn that the function is not async; it runs its body itself.
             names = item._fixtureinfo.argnames  # noqa: SLF001
             copy.runtest = lambda: copy.obj(**{name: copy.funcargs[name] for name in names})
@@ -188,7 +193,7 @@ class ItemRuns:
         """Return the loop that pytest-asyncio, anyio or unittest has set up for the async fixtures."""
         functions = [inspect.unwrap(one.func) for one in _definitions(self._item).values()]
         is_async = any(inspect.iscoroutinefunction(f) or inspect.isasyncgenfunction(f) for f in functions)
-        if not is_async and not isinstance(self._copy.instance, unittest.IsolatedAsyncioTestCase):
+        if not is_async and not issubclass(self._item.cls or object, unittest.IsolatedAsyncioTestCase):
             return None
         with warnings.catch_warnings():
             warnings.simplefilter("ignore", DeprecationWarning)

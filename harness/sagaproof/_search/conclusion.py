@@ -79,9 +79,11 @@ class Conclusion:
         """A check that applies and was never reached is a gap, unless so few faults cannot reach it."""
         needed = getattr(check, "faults_needed", 1)
         enough = self._campaign.settings.faults >= needed
+        # Correct code often cannot reach a check with the few faults that a `saga=` test starts with.
+        is_existing_test = self._subject.host is not None and self._subject.host.is_strict
         faults = "a fault" if needed == 1 else f"{needed} faults"
         why = "applies and was never reached" if enough else f"is only reached with {faults} or more"
-        return Gap("check", check.slug, f"check {check.slug} {why}", spoils=enough)
+        return Gap("check", check.slug, f"check {check.slug} {why}", spoils=enough and not is_existing_test)
 
     def _note_skipped(self) -> None:
         campaign = self._campaign

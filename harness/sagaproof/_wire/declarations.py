@@ -172,7 +172,8 @@ def write(
 
     `route` is `"POST /orders/{order_id}/holds"`, a method name, or an AWS operation (`"s3.PutObject"`).
     `undo` is the route that compensates it, and `by` the field of that call which names the object; the
-    default is its last path parameter, or whichever field holds a known reference.
+    default is its last path parameter, or whichever field holds a known reference. An update can be its own
+    undo.
 
     `ref` says where the reference of the created object is: a dotted path into the response or the request
     (`"data.id"`; attributes and list indexes work too), a response header (`"Location"`), `"."` for the
@@ -189,7 +190,6 @@ def write(
         "has an undo, so it is not irreversible": undo is not None and irreversible,
         "is an alert, which has no undo and is not the pivot": alert and (undo is not None or irreversible),
         "has by= but no undo=": by is not None and undo is None,
-        "is its own undo": parsed == inverse,
         f"has ref={ref!r}, which is neither a path nor a function": not (
             ref is None or callable(ref) or (type(ref) is str and ref)
         ),
@@ -198,7 +198,7 @@ def write(
         if found:
             raise UsageError(f"write({route!r}) {problem}", advice="Remove or correct one of the options.")
     _check_name(name)
-    upsert = parsed.method in {"PUT", "DELETE"} if upsert is None else upsert
+    upsert = parsed.method in {"PUT", "DELETE"} or parsed == inverse if upsert is None else upsert
     return Write(parsed, inverse, ref, by, irreversible, upsert, alert, key, name)
 
 

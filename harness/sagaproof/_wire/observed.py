@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 import os
-from collections import Counter
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from typing import Any, Final, NamedTuple
 
-from sagaproof._model.fault import FORWARDED, NO_HTTP
-from sagaproof._model.operation import EffectClass, Operation
+from sagaproof._model.history import mask
+from sagaproof._model.operation import Operation
 from sagaproof._taps.reply import Reply
 from sagaproof._wire.declarations import Address, Observed, Route, Write
 from sagaproof._wire.dialect import json_response
+from sagaproof._wire.endpoints import READ, REF, Endpoint, endpoints_of, link_of, read_operation, reference_of
 from sagaproof._wire.messages import AWS, Failure, Request, Response, Target, header
-from sagaproof._wire.normalize import Normalizer, leaves, plain, prints_itself, read_path
+from sagaproof._wire.normalize import Normalizer, leaves, plain, read_path
 from sagaproof._world.delivery import Delivery, Handled
 from sagaproof._world.operation import Declared
 from sagaproof._world.system import System
@@ -21,12 +21,6 @@ from sagaproof._world.table import Table
 from sagaproof.errors import UsageError
 
 __all__ = ["BackendFailed", "NotMocked", "ObservedSystem"]
-
-_READ: Final = "read"
-"""The operation of all reads that are not declared."""
-
-_REF: Final = "<ref>"
-"""The field that holds a reference; no request has a field of this name."""
 
 _NOT_APPLIED: Final = frozenset({307, 308})
 _CANNED: Final = {"id": "canned", "ok": True, "status": "succeeded", "data": {}}
@@ -44,16 +38,6 @@ class BackendFailed(Exception):
         super().__init__(f"connection {failure.value}")
 
 
-class _Endpoint(NamedTuple):
-    """A declared route: the write that it is, if any, and the writes that it compensates."""
-
-    route: Route
-    operation: Operation
-    write: Write | None
-    undoes: tuple[Write, ...]
-    key: str | None
-
-
 class _Forwarded(NamedTuple):
     """A request on its way to the backend, with its arguments as they were sent."""
 
@@ -68,7 +52,7 @@ class ObservedSystem(System):
     of the current run, because the code under test may catch them.
     """
 
-    effects = Table(volatile=(_REF,))
+    effects = Table(volatile=(REF,))
 
     def __init__(self, spec: Observed) -> None:
         self.name = spec.name  # type: ignore[misc]  # each instance is a system of its own
@@ -79,9 +63,11 @@ class ObservedSystem(System):
         self.errors: list[UsageError] = []
         self.notes: dict[str, None] = {}
         self.called: set[str] = set()
-        self._endpoints = {endpoint.operation.name: endpoint for endpoint in _endpoints(spec)}
+        self.is_fault_free = True
+        self._usual_calls: set[str] = set()
+        self._endpoints = {endpoint.operation.name: endpoint for endpoint in endpoints_of(spec)}
         operations = [endpoint.operation for endpoint in self._endpoints.values()]
-        operations.append(Operation(self.name, _READ, EffectClass.READ, keyed=False, traits=_traits(spec)))
+        operations.append(read_operation(spec))
         self._declared = {
             one.name: Declared(one, dict, "", 200, {}, frozenset(), takes_if_match=False)
             for one in operations
@@ -129,7 +115,7 @@ class ObservedSystem(System):
             if one.write is not None and not one.write.alert and name not in self.called
         ]
 
-    def _match(self, method: str, path: str) -> tuple[_Endpoint, dict[str, str]] | None:
+    def _match(self, method: str, path: str) -> tuple[Endpoint, dict[str, str]] | None:
         for endpoint in self._by_specificity:
             parameters = endpoint.route.match(method, path)
             if parameters is not None:
@@ -143,9 +129,9 @@ class ObservedSystem(System):
         matched = self._match(request.target.method, path)
         fields = request.fields()
         if matched is None:
-            self.called.add(_READ)
-            args = self.normalizer.arguments(f"{self.name}.{_READ}", {"path": path, **fields}, forward=True)
-            return Delivery(_READ, args, request=_Forwarded(request, fields))
+            self.called.add(READ)
+            args = self.normalizer.arguments(f"{self.name}.{READ}", {"path": path, **fields}, forward=True)
+            return Delivery(READ, args, request=_Forwarded(request, fields))
         endpoint, parameters = matched
         operation = endpoint.operation
         self.called.add(operation.name)
@@ -154,9 +140,21 @@ class ObservedSystem(System):
         forward = not (endpoint.undoes or operation.escalates)
         unkeyed = {name: value for name, value in fields.items() if name != endpoint.key}
         args = self.normalizer.arguments(operation.full, unkeyed, forward=forward)
+        if self._writes_back(endpoint, args):
+            endpoint = self._endpoints[f"undo_{operation.name}"]
+            operation = endpoint.operation
         if endpoint.undoes:
             args[str(operation.ref)] = self._compensated(endpoint, fields)
         return Delivery(operation.name, args, key, request=_Forwarded(request, fields))
+
+    def _writes_back(self, endpoint: Endpoint, args: Mapping[str, Any]) -> bool:
+        """Whether a call to a write that is its own undo compensates: no fault-free run makes that call."""
+        if endpoint.write is None or endpoint.write.undo != endpoint.route:
+            return False
+        call = repr((endpoint.operation.name, mask(args, frozenset(self._references))))
+        if self.is_fault_free:
+            self._usual_calls.add(call)
+        return call not in self._usual_calls
 
     def encode(self, reply: Reply) -> Response:
         """Return the backend's own response, or an injected error as JSON."""
@@ -164,7 +162,7 @@ class ObservedSystem(System):
             reply.wire if isinstance(reply.wire, Response) else json_response(reply.status or 200, reply.body)
         )
 
-    def _key(self, endpoint: _Endpoint, request: Request, fields: Mapping[str, Any]) -> str | None:
+    def _key(self, endpoint: Endpoint, request: Request, fields: Mapping[str, Any]) -> str | None:
         operation = endpoint.operation
         if endpoint.key is None:
             if self.spec.key is None and operation.writes and header(request.headers, "idempotency-key"):
@@ -182,14 +180,11 @@ class ObservedSystem(System):
         entry = self.keys.get(key, self.clock.now())
         return key if entry is None or entry.operation == operation.name else f"{key} for {operation.name}"
 
-    def _compensated(self, endpoint: _Endpoint, fields: Mapping[str, Any]) -> str | None:
+    def _compensated(self, endpoint: Endpoint, fields: Mapping[str, Any]) -> str | None:
         """Return the reference of the object that an undo names."""
-        links = [link for one in endpoint.undoes if (link := _link(one))]
+        links = [link for one in endpoint.undoes if (link := link_of(one))]
         if not links:
-            values = (text for _, text in leaves(plain(fields)))
-            return next(
-                (self.normalizer.known_as(v) for v in values if self.created_by(v) in endpoint.undoes), None
-            )
+            return self._inferred(endpoint, fields)
         if not any(link in fields or read_path(fields, link) is not None for link in links):
             raise self._error(
                 f"by={links[0]!r} is not a field of {endpoint.route}",
@@ -197,6 +192,20 @@ class ObservedSystem(System):
             )
         value = next((found for link in links if (found := read_path(fields, link)) is not None), None)
         return None if value is None else self.normalizer.known_as(value)
+
+    def _inferred(self, endpoint: Endpoint, fields: Mapping[str, Any]) -> str | None:
+        """Find the object of an undo without `by`: by a reference, else by shared arguments."""
+        values = dict(leaves(plain(fields)))
+        for value in values.values():
+            if self.created_by(value) in endpoint.undoes:
+                return self.normalizer.known_as(value)
+        for row in reversed(self.effects.rows.values()):
+            given = dict(leaves(row["arguments"]))
+            shared = given.keys() & values.keys()
+            agrees = all(given[name] == values[name] for name in shared) and bool(shared or not values)
+            if agrees and row["operation"] in endpoint.operation.undoes:
+                return None if row[REF] is None else str(row[REF])
+        return None
 
     # Forwarding -----------------------------------------------------------------------------------------
 
@@ -246,25 +255,28 @@ class ObservedSystem(System):
     def _record(self, write: Write, operation: Operation, delivery: Delivery) -> dict[str, str | None]:
         value = None if write.alert else self._reference(write, delivery.request.fields)
         ref = None if value is None else self.normalizer.identifier(operation.full, "ref", value)
-        row = {"operation": operation.name, _REF: ref, "arguments": delivery.args}
+        row = {"operation": operation.name, REF: ref, "arguments": delivery.args}
         if ref is not None:
             self._references[ref] = write
         if write.upsert:
             for key, other in self.effects.rows.items():
-                if other["operation"] == operation.name and other["arguments"] == delivery.args:
+                is_same_object = ref is not None and other[REF] == ref and write.undo is not None
+                if other["operation"] == operation.name and (
+                    is_same_object or other["arguments"] == delivery.args
+                ):
                     self.effects.put(key, row)
-                    return {_REF: ref}
+                    return {REF: ref}
         self.effects.put(self.ids.next(operation.name) if ref is None or ref in self.effects else ref, row)
-        return {_REF: ref}
+        return {REF: ref}
 
-    def _compensate(self, endpoint: _Endpoint, delivery: Delivery) -> bool:
+    def _compensate(self, endpoint: Endpoint, delivery: Delivery) -> bool:
         """Remove the row that an undo names; return whether it named an object of this run."""
         operation = endpoint.operation
         ref = delivery.args[str(operation.ref)]
         rows = [
             key
             for key, row in self.effects.rows.items()
-            if row["operation"] in operation.undoes and row[_REF] == ref
+            if row["operation"] in operation.undoes and row[REF] == ref
         ]
         if rows:
             self.effects.drop(rows[-1])
@@ -279,24 +291,23 @@ class ObservedSystem(System):
             return False
         # A second refund pays twice. Deleting or cancelling an object that the path names does not.
         if endpoint.route.method == "POST" and not endpoint.route.parameters:
-            row = {"operation": operation.name, _REF: ref, "arguments": delivery.args}
+            row = {"operation": operation.name, REF: ref, "arguments": delivery.args}
             self.effects.put(self.ids.next(operation.name), row)
         return True
 
     def _reference(self, write: Write, fields: Mapping[str, Any]) -> object:
         """Read the reference of the object that a write created."""
         response = self._response
-        result = response.decoded()
         try:
-            found = next((one for one in _candidates(write, response, result, fields) if _is_id(one)), None)
+            found = reference_of(write, response, fields)
         except Exception as error:
             problem = f"ref= of {write.route} raised {type(error).__name__}: {error}"
             raise self._error(problem, "It receives the decoded response.") from error
-        if found is None and (write.ref is not None or _link(write)):
+        if found is None and (write.ref is not None or link_of(write)):
             given = "no reference was found" if write.ref is None else f"ref={write.ref!r} reads nothing"
             raise self._error(
                 f"{given} in the response to {write.route}",
-                f"Set ref= to the field that names the new object; the response has {_listed(result)}.",
+                f"Set ref= to the id of the new object; the response has {_listed(response.decoded())}.",
             )
         return found
 
@@ -308,85 +319,8 @@ class ObservedSystem(System):
         self.notes.setdefault(text)
 
 
-def _candidates(write: Write, response: Response, result: Any, fields: Mapping[str, Any]) -> Iterator[object]:
-    """Yield the values that may be the reference, the most likely first."""
-    if callable(write.ref):
-        yield write.ref(result)
-    elif write.ref == ".":
-        yield result
-    elif write.ref is not None:
-        yield read_path(result, write.ref)
-        yield read_path(fields, write.ref)
-        value = header(response.headers, write.ref)
-        yield value.rstrip("/").rpartition("/")[2] if value and write.ref.lower() == "location" else value
-    else:
-        link = _link(write)
-        if link:
-            yield read_path(fields, link)
-        for name in filter(None, (link, "id")):
-            yield read_path(result, name)
-            yield read_path(result, f"data.{name}")
-        if write.undo is not None:
-            yield result
-
-
-def _is_id(value: object) -> bool:
-    """Whether a value can name an object: a string, a number, or something that prints as one (a UUID)."""
-    if isinstance(value, str | int):
-        return not isinstance(value, bool) and value != ""
-    return prints_itself(value) and isinstance(plain(value), str | int)
-
-
-def _link(write: Write) -> str | None:
-    """Return the field of the undo that names the object, if the declaration says which."""
-    parameters = [] if write.undo is None else write.undo.parameters
-    return write.by or (parameters[-1] if parameters else None)
-
-
 def _listed(value: object) -> str:
     return ", ".join([path for path, _ in leaves(plain(value)) if path][:12]) or "no fields"
-
-
-def _traits(spec: Observed) -> frozenset[str]:
-    return frozenset({FORWARDED} if spec.is_http else {FORWARDED, NO_HTTP})
-
-
-def _endpoints(spec: Observed) -> Iterator[_Endpoint]:
-    writes = {one.route: one for one in spec.writes}
-    names = _operation_names(spec.routes, writes)
-    for route, name in names.items():
-        write = writes.get(route)
-        undoes = tuple(one for one in spec.writes if one.undo == route)
-        cls = EffectClass.COMPENSABLE if write or undoes else EffectClass.READ
-        if write is not None and (write.alert or write.irreversible):
-            cls = EffectClass.CONVERGENT if write.alert else EffectClass.IRREVERSIBLE
-        own_key = None if write is None else write.key
-        key = own_key if isinstance(own_key, str) else spec.key
-        if own_key is False or cls is EffectClass.READ:
-            key = None
-        operation = Operation(
-            spec.name,
-            name,
-            cls,
-            ref=(_link(undoes[0]) if undoes else None) or _REF,
-            undoes=tuple(names[one.route] for one in undoes),
-            escalates=write is not None and write.alert,
-            keyed=key is not None,
-            traits=_traits(spec),
-            key_lifetime_s=System.key_lifetime_s,
-        )
-        yield _Endpoint(route, operation, write, undoes, key)
-
-
-def _operation_names(routes: list[Route], writes: Mapping[Route, Write]) -> dict[Route, str]:
-    """Name each route; routes that would share a name are numbered."""
-    seen = Counter({_READ: 1})
-    names = {}
-    for route in routes:
-        name = (writes[route].name if route in writes else None) or route.name
-        seen[name] += 1
-        names[route] = name if seen[name] == 1 else f"{name}_{seen[name]}"
-    return names
 
 
 def _no_fixtures(name: str) -> Any:

@@ -1,0 +1,148 @@
+"""The tests that `tests.bench.existing_tests` times, each run plainly and explored in one pytest session."""
+
+import gc
+import json
+import os
+import resource
+import sqlite3
+import ssl
+import time
+from contextlib import closing
+from functools import wraps
+from pathlib import Path
+
+import fastapi
+import fastapi.testclient
+import httpx
+import pytest
+import requests
+import responses
+from tests.intercept.support import Shop, serving
+
+from sagaproof import explore, observed, write
+
+URL = "https://shop.test"
+ROUNDS = int(os.environ.get("BENCH_ROUNDS", "1"))
+MEMORY_RUNS = int(os.environ.get("BENCH_MEMORY_RUNS", "100"))
+PLAIN_RUNS = 16
+WRITES = [write("POST /holds", ref="data.id", undo="DELETE /holds/{id}"), write("POST /parcels")]
+# Under these faults every run makes all calls, as the plain test does.
+WHOLE_RUNS = {"faults": 2, "families": ["clock", "slow"], "runs": PLAIN_RUNS}
+SSL_CONTEXT = ssl.create_default_context()  # shared, because only explored runs would have it cached
+HOLD = {"data": {"id": "h1"}}
+
+app = fastapi.FastAPI()
+samples = []
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _write_samples():
+    yield
+    Path(os.environ["BENCH_SAMPLES"]).write_text(json.dumps(samples), encoding="utf-8")
+
+
+@pytest.fixture(autouse=True)
+def _sample(request):
+    """Note when each run begins. The time to the next one covers set-up, test, judging and teardown."""
+    samples.append((request.node.originalname, request.node.callspec.params["round_"], time.process_time()))
+
+
+def order(post):
+    holds = [post("/holds", {"sku": sku})["data"]["id"] for sku in ("mug", "lamp")]
+    return post("/parcels", {"holds": holds})
+
+
+def by(client, url=URL):
+    return lambda path, body: client.post(url + path, json=body, timeout=5).json()
+
+
+@app.post("/checkout")
+def checkout(db: str):
+    with closing(sqlite3.connect(db)) as connection, connection:
+        connection.execute("create table orders (parcel)")
+        connection.execute(
+            "insert into orders values (?)", [order(by(requests, os.environ["SHOP_URL"]))["id"]]
+        )
+
+
+class Stock:
+    def post(self, path, body):
+        return {"data": {"id": body.get("sku")}, "id": path}
+
+
+@pytest.fixture
+def client(monkeypatch):
+    with serving(Shop().handle) as url, fastapi.testclient.TestClient(app) as client:
+        monkeypatch.setenv("SHOP_URL", url)
+        yield client
+
+
+def on_respx(respx_mock, round_):  # noqa: ARG001
+    respx_mock.post(f"{URL}/holds").respond(201, json=HOLD)
+    respx_mock.post(f"{URL}/parcels").respond(201, json={"id": 1})
+    with httpx.Client(verify=SSL_CONTEXT, trust_env=False) as http:
+        assert order(by(http)) == {"id": 1}
+
+
+@responses.activate
+def on_responses(round_):  # noqa: ARG001
+    responses.post(f"{URL}/holds", json=HOLD)
+    responses.post(f"{URL}/parcels", json={"id": 1})
+    assert order(by(requests)) == {"id": 1}
+
+
+def on_fastapi(client, tmp_path, round_):  # noqa: ARG001
+    assert client.post("/checkout", params={"db": str(tmp_path / "db")}).status_code == 200
+
+
+def on_object(round_):  # noqa: ARG001
+    assert order(Stock().post)["id"] == "/parcels"
+
+
+def define(name, body, saga, service):
+    """Define the plain and the explored test; `round_` makes them take turns."""
+
+    def copy():
+        return wraps(body)(lambda *args, **kwargs: body(*args, **kwargs))  # noqa: PLW0108
+
+    rounds = pytest.mark.parametrize("round_", range(ROUNDS), scope="module")
+    repeated = pytest.mark.usefixtures("_repeated")
+    globals()[f"test_{name}_plain"] = rounds(repeated(copy()))
+    globals()[f"test_{name}_explored"] = rounds(explore(saga=saga, systems=[service], **WHOLE_RUNS)(copy()))
+
+
+@pytest.fixture(params=range(PLAIN_RUNS))
+def _repeated():
+    pass
+
+
+define("respx", on_respx, order, observed(URL, writes=WRITES))
+define("responses", on_responses, order, observed(URL, writes=WRITES))
+define("fastapi", on_fastapi, checkout, observed("$SHOP_URL", writes=WRITES))
+define("object", on_object, order, observed(Stock, writes=[write("post")]))
+
+
+def persistent(post):
+    """Five writes, each tried three times, so that there are many plans."""
+    for sku in "abcde":
+        for _ in range(3):
+            try:
+                post("/holds", {"sku": sku})["data"]
+                break
+            except (httpx.HTTPError, ValueError, KeyError):
+                pass
+
+
+@pytest.mark.parametrize("round_", [0])
+@explore(saga=persistent, systems=[observed(URL, writes=WRITES[:1])], faults=3, runs=MEMORY_RUNS)
+def test_memory(respx_mock, tmp_path, monkeypatch, round_):  # noqa: ARG001
+    samples.pop()
+    test_memory.runs = getattr(test_memory, "runs", 0) + 1
+    if test_memory.runs % (MEMORY_RUNS // 10) == 0:
+        gc.collect()
+        pages = int(Path("/proc/self/statm").read_text(encoding="ascii").split()[1])
+        samples.append(("memory", test_memory.runs, pages * resource.getpagesize() / 2**20))
+    monkeypatch.chdir(tmp_path)
+    respx_mock.post(f"{URL}/holds").respond(201, json=HOLD)
+    with httpx.Client(verify=SSL_CONTEXT, trust_env=False) as http:
+        persistent(by(http))
