@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import sys
 import threading
 import time
 from pathlib import Path
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 __all__ = ["Share", "share_of"]
+
+_THREAD_CPU_CLOCK: Final = 6
+"""The low bits of the id of a thread's CPU clock on Linux: `CPUCLOCK_PERTHREAD_MASK | CPUCLOCK_SCHED`."""
 
 
 class Share(NamedTuple):
@@ -18,18 +22,25 @@ class Share(NamedTuple):
 
 
 def share_of(thread: int) -> Share:
-    """What a thread, by its `ident`, had of the processors so far."""
+    """What a thread, by its `ident`, had of the processors so far. All zero if the thread has ended."""
     native = threading.get_native_id()
     if thread != threading.get_ident():
         native = next((one.native_id or 0 for one in threading.enumerate() if one.ident == thread), 0)
+    if not native:
+        return Share()
     try:
         had, waited_for, _ = Path(f"/proc/self/task/{native}/schedstat").read_bytes().split()
         return Share(int(had) / 1e9, int(waited_for) / 1e9)
-    except (OSError, ValueError):  # not on Linux
-        return Share(_processor_time(thread))
+    except (OSError, ValueError):  # the kernel has no such statistics, or the thread has just ended
+        return Share(_processor_time(thread, native))
 
 
-def _processor_time(thread: int) -> float:
-    if not hasattr(time, "pthread_getcpuclockid"):
+def _processor_time(thread: int, native: int) -> float:
+    """The CPU time of a thread that may end at any moment."""
+    try:
+        if sys.platform == "linux":
+            # Not `pthread_getcpuclockid`: for a thread that has ended, it reads freed memory there.
+            return time.clock_gettime(~native << 3 | _THREAD_CPU_CLOCK)
+        return time.clock_gettime(time.pthread_getcpuclockid(thread))
+    except (AttributeError, OSError):
         return 0.0
-    return time.clock_gettime(time.pthread_getcpuclockid(thread))
