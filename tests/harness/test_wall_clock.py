@@ -9,15 +9,18 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, date, datetime
+from typing import Any
 
 import cryptography.fernet
 import pydantic
 import pytest
+import time_machine
 
 from sagaproof._run import real_time
 from sagaproof._run.module_state import ModuleState
 from sagaproof._run.virtual_time import VirtualTime
 from sagaproof._world.clock import START, Clock
+from sagaproof.errors import InternalError
 
 DATETIME = datetime
 
@@ -81,3 +84,19 @@ def test_cryptography_can_be_imported(virtual: VirtualTime) -> None:
     fernet = cryptography.fernet.Fernet(cryptography.fernet.Fernet.generate_key())
     assert fernet.extract_timestamp(fernet.encrypt(b"x")) == START
     assert ModuleState().resets() == []
+
+
+@pytest.mark.parametrize("name", ["_tick", "_requested", "_destination_timestamp_ns"])
+def test_a_private_name_that_time_machine_has_moved_is_reported(
+    monkeypatch: pytest.MonkeyPatch, name: str
+) -> None:
+    original = time_machine.Traveller.__init__
+
+    def init(traveller: time_machine.Traveller, *args: Any, **kwargs: Any) -> None:
+        original(traveller, *args, **kwargs)
+        delattr(traveller, name)
+
+    monkeypatch.setattr(time_machine.Traveller, "__init__", init)
+    with pytest.raises(InternalError, match=f"time_machine is not supported.*{name}"), VirtualTime():
+        pass
+    assert not time_machine.escape_hatch.is_travelling()

@@ -34,8 +34,9 @@ def require(owner: object, name: str, *parameters: str) -> Any:
         module = owner.__name__ if isinstance(owner, ModuleType) else owner.__module__
         library = module.partition(".")[0].lstrip("_")
         version = getattr(sys.modules.get(library), "__version__", "")
+        release = f"{library} {version}" if version else f"this version of {library}"
         raise InternalError(
-            f"{library} {version} is not supported: {getattr(owner, '__name__', module)}.{name} has changed",
+            f"{release} is not supported: {getattr(owner, '__name__', module)}.{name} has changed",
             advice=f"Use another version of {library}, and please report this.",
         )
     return found

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from weakref import WeakKeyDictionary
 
+from sagaproof._intercept.patching import require
 from sagaproof._run import real_time
 
 __all__ = ["wall_clock"]
@@ -49,7 +50,8 @@ def wall_clock(read_ns: Callable[[], int | None]) -> Iterator[None]:
     `travel` wins, in whichever order the two start and stop.
     """
     real_ns = time_machine.escape_hatch.time.time_ns
-    stack = time_machine.traveller_stack
+    stack = require(time_machine, "traveller_stack")
+    require(require(time_machine, "Traveller"), "time_ns")
 
     def time_ns() -> int:
         virtual = read_ns()
@@ -61,6 +63,8 @@ def wall_clock(read_ns: Callable[[], int | None]) -> Iterator[None]:
     traveller.time_ns = time_ns  # type: ignore[method-assign]
     stack.insert(0, stack.pop())
     try:
+        for name in ("_tick", "_requested", "_destination_timestamp_ns"):
+            require(traveller, name)
         with _virtual_ticks(read_ns):
             yield
     finally:
