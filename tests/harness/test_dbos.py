@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import random
 import subprocess
 import sys
@@ -43,6 +44,13 @@ def buy_and_wait() -> str:
     order = buy_tea()
     DBOS.sleep(3600)
     SEEN.append(order)
+    return "completed"
+
+
+@DBOS.workflow()
+async def buy_and_wait_async() -> str:
+    await asyncio.to_thread(TAPPED[0], item="tea", key="tea")
+    await asyncio.sleep(3600)
     return "completed"
 
 
@@ -104,6 +112,13 @@ def test_backoff_and_sleep_take_virtual_time_and_no_real_one(run: RunUnder) -> N
     history = run(buy_and_wait, "shop.buy.1=503/2")
     assert [event.seconds for event in history.events if isinstance(event, Slept)] == [60.0, 120.0, 3600.0]
     assert time.monotonic() - began < 60
+
+
+@pytest.mark.parametrize("plan", ["", "shop.buy.1=crash-after"])
+def test_asyncio_sleep_in_a_workflow_takes_virtual_time(run: RunUnder, plan: str) -> None:
+    history = run(buy_and_wait_async, plan)
+    slept = [event.seconds for event in history.events if isinstance(event, Slept)]
+    assert (history.claim, slept) == (Claim.COMPLETED, [3600.0])
 
 
 def test_a_step_whose_result_is_written_is_not_run_again(run: RunUnder) -> None:

@@ -14,6 +14,7 @@ from sagaproof._drivers.dbos_time import POLL_S, apart, nap
 from sagaproof._drivers.dbos_writes import lost, tap_writes
 from sagaproof._model.faults import FAULTS
 from sagaproof._taps.handle import WorldHandle
+from sagaproof._taps.polling import polling
 from sagaproof._taps.stopped import SagaStopped
 from sagaproof.errors import UsageError
 
@@ -70,14 +71,16 @@ def start(workflow: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str,
 
 def wait(handle: Any) -> Any:
     """The result of a workflow, also where the process dies over it."""
-    return handle.get_result()
+    with polling():
+        return handle.get_result()
 
 
 def last_workflow(world: WorldHandle) -> Any:
     """The handle of the workflow that was started last, once none is unfinished; None if there is none."""
-    while DBOS.list_workflows(status=_UNFINISHED, limit=1, load_input=False, load_output=False):
-        _refuse(world)
-        nap()
+    with polling():
+        while DBOS.list_workflows(status=_UNFINISHED, limit=1, load_input=False, load_output=False):
+            _refuse(world)
+            nap()
     started = DBOS.list_workflows(has_parent=False, sort_desc=True, limit=1)
     return DBOS.retrieve_workflow(started[0].workflow_id) if started else None
 

@@ -20,6 +20,7 @@ from types import ModuleType
 from typing import Any, Final
 from unittest import mock
 
+from sagaproof._taps.polling import polling
 from sagaproof._taps.site import caller_site
 
 __all__ = ["POLL_S", "apart", "nap"]
@@ -62,11 +63,12 @@ def _stand_ins(refuse: Callable[[], None]) -> dict[str, dict[str, Any]]:
     def poll(seconds: float) -> None:
         if caller_site():  # somebody waits for a workflow, which may never end now
             refuse()
-        nap(min(seconds, POLL_S))
+        with polling():
+            nap(min(seconds, POLL_S))
 
     real = {"time": _like(time, time=_now, sleep=poll)}
     # `DBOS.sleep` writes down when it ends, and a new process sleeps the rest: both in time of the run.
-    polling = {"time": _like(time, sleep=poll)}
+    polls = {"time": _like(time, sleep=poll)}
     ids = {"generate_uuid": lambda: str(_uuid4()), "uuid": _like(uuid, uuid4=_uuid4)}
     chance = {"random": _chance, **ids}
     loop = {"asyncio": _like(asyncio, sleep=_sleep)}
@@ -78,8 +80,8 @@ def _stand_ins(refuse: Callable[[], None]) -> dict[str, dict[str, Any]]:
         "dbos._outcome": loop,
         "dbos._queue": chance,
         "dbos._scheduler": chance,
-        "dbos._sys_db": {**polling, **chance},
-        "dbos._sys_db_postgres": polling,
+        "dbos._sys_db": {**polls, **chance},
+        "dbos._sys_db_postgres": polls,
         # It names subqueries at random: those of DBOS, and as often as its threads happen to ask.
         "sqlalchemy.sql.selectable": {"os": _like(os, urandom=_chance.randbytes)},
     }
@@ -94,7 +96,7 @@ def _like(module: ModuleType, **others: Any) -> ModuleType:
 
 
 async def _sleep(seconds: float) -> None:
-    """A wait of the saga in the event loop of DBOS, which is a real one: in virtual time it takes none."""
+    """A wait of the saga in the event loop of DBOS. It does not wait for the polling threads of DBOS."""
     time.sleep(seconds)  # noqa: ASYNC251  # moves the clock of the run
 
 

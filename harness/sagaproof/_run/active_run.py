@@ -37,8 +37,11 @@ class ActiveRun:
         self.on_sleep = on_sleep
         self.seconds_max = seconds_max
         self.has_adopted = False
+        self.owner = get_ident()
+        self.foreground = {self.owner}
+        """The owner, and the threads that were handed the saga with `VirtualTime.adopt`."""
         self.thread_count = threading.active_count()
-        others = stacks().keys() - {get_ident()}
+        others = stacks().keys() - {self.owner}
         known = {thread.ident: thread for thread in threading.enumerate()} if others else {}
         self._outside = {ident: known.get(ident) for ident in others}
         self._busy_before = busy_threads() if others else frozenset()

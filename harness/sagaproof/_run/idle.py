@@ -46,17 +46,18 @@ def is_idle(frame: FrameType) -> bool:
     return False
 
 
-def is_blocked(frame: FrameType) -> bool:
+def is_blocked(frame: FrameType, *, indefinitely: bool = False) -> bool:
     """Whether the thread with this innermost frame waits for another thread and has not been woken yet.
 
     This covers `Thread.join` and everything built on `threading.Condition`: events, queues and futures.
+    With `indefinitely`, a wait that has a timeout does not count.
     """
     code = frame.f_code
     if code is not _CONDITION_WAIT and code.co_qualname not in _JOIN:
         return False
     names = frame.f_locals
     timeout = names.get("timeout")
-    if timeout is not None and 0 <= timeout <= _SHORT_WAIT_S:
+    if timeout is not None and timeout >= 0 and (indefinitely or timeout <= _SHORT_WAIT_S):
         return False
     if code is _CONDITION_WAIT:
         return names.get("waiter") in getattr(names.get("self"), "_waiters", ())

@@ -14,8 +14,9 @@ from typing import Any, Final
 from sagaproof._run import real_time
 from sagaproof._run.active_run import ActiveRun
 from sagaproof._run.idle import is_blocked, is_idle
-from sagaproof._run.pool_work import current_job, jobs_about_to_start
-from sagaproof._run.where import stacks
+from sagaproof._run.pool_work import current_job, jobs_about_to_start, pending_jobs
+from sagaproof._run.where import frames_of, is_of_user, stacks, tasks_of_user
+from sagaproof._taps.polling import is_polling
 from sagaproof._taps.stopped import SagaStopped
 from sagaproof._world.clock import Clock
 
@@ -48,6 +49,8 @@ class LoopWaiter(ABC):
     def __init__(self, loop: Any, grace_s: float = GRACE_S) -> None:
         self._loop = loop
         self._grace_s = grace_s
+        self._leads = True
+        """Whether the run is waiting for this loop, so that its timers are a reason to advance the clock."""
         self._queries: set[asyncio.Future[Any]] = set()
         self._poll = loop._selector.select  # noqa: SLF001
         self._new_future = loop.create_future
@@ -78,6 +81,14 @@ class LoopWaiter(ABC):
     def _without_timer(self) -> Events:
         """Handle a wait that no timer, socket or thread of the run can end."""
 
+    def _may_jump(self) -> bool:
+        """Whether the loop may advance the clock now. If not, `_hold` decides when its next timer is due."""
+        return True
+
+    def _hold(self, timeout: float) -> float:
+        """How much longer to wait in real time for a timer that may not advance the clock."""
+        return timeout
+
     def _create_future(self) -> asyncio.Future[Any]:
         future: asyncio.Future[Any] = self._new_future()
         # aiosqlite creates one future for each call that it passes to the thread of a connection.
@@ -103,7 +114,12 @@ class LoopWaiter(ABC):
         events: Events = self._poll(0)
         step = _HANDOVER_S
         while not events and self._clock() is clock and clock.elapsed == elapsed:
-            left = self._patience(clock, timeout) - (real_time.monotonic() - begun)
+            if timeout is None or self._may_jump():
+                left = self._patience(clock, timeout) - (real_time.monotonic() - begun)
+            else:
+                left, begun = self._hold(timeout), real_time.monotonic()
+                if left <= 0:
+                    break
             if self._has_callbacks():
                 break
             if left <= 0:
@@ -129,6 +145,41 @@ class LoopWaiter(ABC):
     def _has_io(self) -> bool:
         files = self._loop._selector.get_map()  # noqa: SLF001
         return bool(self._queries) or len(files) > 1  # one is the loop's own wake-up socket
+
+    def _follows_another_loop(self) -> bool:
+        """Whether another loop is about to advance the clock, which must pass earlier timers first."""
+        return any(
+            waiter is not self
+            and clock is self._clock()
+            and due < math.inf
+            and waiter._leads  # noqa: SLF001
+            and not waiter._awaits_executor()  # noqa: SLF001
+            for waiter, clock, due in _waiting.copy().values()
+        )
+
+    def _is_awaited(self, run: ActiveRun) -> bool:
+        """Whether the run is waiting for this loop, which is in a background thread.
+
+        It is if nothing else can wake any of its threads. It is also if the loop has tasks of the user's and
+        the user's code waits in all other threads, whatever the threads of libraries are doing.
+        """
+        if jobs_about_to_start(run):
+            return False
+        frames, waiting = stacks(), _waiting.copy()
+        workers = {job.thread.ident for job in pending_jobs(run) if job.thread}
+        stalled = not self._has_io()
+        for ident in frames.keys() - {get_ident()} - self._unrelated_threads():
+            frame = frames[ident]
+            if ident in waiting:
+                other = waiting[ident][0]
+                stalled = stalled and not (other._has_io() or other._has_callbacks())  # noqa: SLF001
+            elif not (is_idle(frame) or is_blocked(frame, indefinitely=True)):
+                stalled = False
+                is_waiting = is_blocked(frame) or is_polling(ident)
+                is_saga = ident == run.owner or ident in workers or any(map(is_of_user, frames_of(frame)))
+                if is_saga and not is_waiting:
+                    return False
+        return stalled or bool(tasks_of_user(self._loop))
 
     def _patience(self, clock: Clock, timeout: float | None) -> float:
         """How long to wait in real time, because something else may still wake the loop."""

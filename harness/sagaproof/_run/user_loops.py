@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 import asyncio
+import sys
 from asyncio.selector_events import BaseSelectorEventLoop
 from collections.abc import Iterator
 from contextlib import contextmanager
 from threading import get_ident
 from typing import Any, Final, NamedTuple
-from weakref import WeakSet
+from weakref import ref
 
 from sagaproof._run import real_time
 from sagaproof._run.active_run import MONOTONIC_START, ActiveRun, run_of_thread
 from sagaproof._run.loop_waiter import Events, LoopWaiter, too_long
-from sagaproof._run.pool_work import pending_jobs
-from sagaproof._run.where import sites_of_loop
+from sagaproof._run.pool_work import current_job, pending_jobs
+from sagaproof._run.where import frames_of, sites_of_loop, tasks_of_user
+from sagaproof._taps.stopped import SagaStopped
 from sagaproof._world.clock import Clock
 
 __all__ = ["loops_follow_runs", "switch_loops"]
@@ -23,6 +25,8 @@ _DIGITS: Final = 6
 """Jumps are rounded to microseconds, so that they do not depend on the loop's time when the run began."""
 
 _REAL_WAIT_S: Final = 0.05
+
+_RUN_UNTIL_COMPLETE: Final = asyncio.BaseEventLoop.run_until_complete.__code__
 
 
 class _Source(NamedTuple):
@@ -40,6 +44,9 @@ class _UserLoop(LoopWaiter):
 
     `loop.time()` is continuous across switches between real and virtual time, so pending timers and
     deadlines keep their remaining time.
+
+    A loop in a background thread advances the clock only while the run waits for it. Otherwise a timer of
+    its own is due when the clock reaches it or its delay has passed in real time, whichever is first.
     """
 
     def __init__(self, loop: Any, run: ActiveRun, *, is_new: bool) -> None:
@@ -47,9 +54,11 @@ class _UserLoop(LoopWaiter):
         start = MONOTONIC_START if is_new else real_time.monotonic() - run.clock.elapsed
         self._source = _Source(run, start)
         self._reached = 0.0
+        self._held: tuple[object, float] = (None, 0.0)
+        self._stopped_in: ActiveRun | None = None
         loop.time = self.time
         loop._clock_resolution = max(loop._clock_resolution, 10**-_DIGITS)  # noqa: SLF001
-        _attached.add(self)
+        _attached.add(ref(self, _attached.discard))
 
     def time(self) -> float:
         """The replacement for `loop.time`."""
@@ -73,6 +82,23 @@ class _UserLoop(LoopWaiter):
     def _awaits_executor(self) -> bool:
         return any(job.loop is self._loop for job in pending_jobs(self._source.run))
 
+    def _may_jump(self) -> bool:
+        run = self._source.run
+        if run is None or not _is_in_background(run):
+            self._leads = True
+            return True
+        self._leads = run is not self._stopped_in and self._is_awaited(run)
+        return self._leads or self._follows_another_loop()
+
+    def _hold(self, timeout: float) -> float:
+        timer, now = self._loop._scheduled[0], real_time.monotonic()  # noqa: SLF001
+        if self._held[0] is not timer:
+            self._held = (timer, now)
+        left = self._held[1] + timeout - now
+        if left <= 0:  # only this loop's time moves on
+            self._source = self._source._replace(offset=self._source.offset + timeout)
+        return left
+
     def _advance(self, clock: Clock, seconds: float) -> float:
         self._reached = self.time() + seconds
         seconds = round(seconds, _DIGITS)
@@ -81,16 +107,42 @@ class _UserLoop(LoopWaiter):
 
     def _after_jump(self, seconds: float) -> None:
         run = self._source.run
-        if run is not None:
+        if run is None:
+            return
+        try:
             run.on_sleep(seconds)
             if run.clock.elapsed > run.seconds_max:
                 raise too_long(run.seconds_max, sites_of_loop(self._loop))
+        except SagaStopped as stop:
+            if not _is_in_background(run) or not _runs_forever():
+                raise
+            self._stop_tasks(run, stop)
+
+    def _stop_tasks(self, run: ActiveRun, stop: SagaStopped) -> None:
+        """Raise `stop` in the user's tasks. The loop must survive: its owner still has to shut it down."""
+        awaited: set[Any] = {getattr(task, "_fut_waiter", None) for task in tasks_of_user(self._loop)}
+        futures = [one for one in awaited if one and not one.done() and not isinstance(one, asyncio.Task)]
+        for future in futures:
+            future.set_exception(stop)
+        if not futures:
+            self._stopped_in = run
 
     def _without_timer(self) -> Events:
         return list(self._poll(_REAL_WAIT_S))
 
 
-_attached: Final[WeakSet[_UserLoop]] = WeakSet()
+_attached: Final[set[ref[_UserLoop]]] = set()
+"""Not a `WeakSet`, which cannot be copied while another thread adds to it."""
+
+
+def _is_in_background(run: ActiveRun) -> bool:
+    """Whether the calling thread was started by the run and is not running a job of a pool."""
+    return get_ident() not in run.foreground and current_job() is None
+
+
+def _runs_forever() -> bool:
+    """Whether the calling thread's loop was started with `run_forever` rather than for one coroutine."""
+    return all(frame.f_code is not _RUN_UNTIL_COMPLETE for frame in frames_of(sys._getframe()))  # noqa: SLF001
 
 
 def _attach(loop: Any, *, may_be_new: bool) -> None:
@@ -108,8 +160,9 @@ def switch_loops() -> None:
     running = asyncio._get_running_loop()  # noqa: SLF001
     if isinstance(running, BaseSelectorEventLoop):
         _attach(running, may_be_new=False)
-    for waiter in list(_attached):
-        waiter.switch()
+    for reference in _attached.copy():
+        if waiter := reference():
+            waiter.switch()
 
 
 @contextmanager

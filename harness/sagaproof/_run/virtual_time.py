@@ -112,6 +112,7 @@ class VirtualTime:
         run, setup = ActiveRun.current, self._setup
         if run is not None:
             run.adopt()
+            run.foreground.add(get_ident())
             switch_loops()
         elif setup is not None:
             setup[1].add(get_ident())

@@ -11,7 +11,16 @@ from typing import Any
 
 from sagaproof._taps.site import is_foreign
 
-__all__ = ["frames_of", "is_of_user", "place", "site_of_frame", "site_of_task", "sites_of_loop", "stacks"]
+__all__ = [
+    "frames_of",
+    "is_of_user",
+    "place",
+    "site_of_frame",
+    "site_of_task",
+    "sites_of_loop",
+    "stacks",
+    "tasks_of_user",
+]
 
 _is_foreign = lru_cache(maxsize=4096)(is_foreign)
 
@@ -68,6 +77,11 @@ def site_of_task(task: asyncio.Task[Any]) -> str:
         if is_of_user(frame):
             return place(frame)
     return place(frames[0]) if frames else ""
+
+
+def tasks_of_user(loop: asyncio.AbstractEventLoop) -> list[asyncio.Task[Any]]:
+    """The tasks of a loop that are suspended in the user's code."""
+    return [task for task in asyncio.all_tasks(loop) if any(map(is_of_user, _awaiting(task.get_coro())))]
 
 
 def _awaiting(coroutine: Any) -> Iterator[FrameType]:
