@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from sagaproof._taps.handle import WorldHandle
 
 _OPTIONS = (
-    ("--saga-faults", "K", int, "put up to K faults into one run (default 2)"),
+    ("--saga-faults", "K", int, "put up to K faults into one run (default 2; 1 with saga=)"),
     (
         "--saga-plan",
         "PLAN",

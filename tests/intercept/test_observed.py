@@ -252,6 +252,7 @@ def test_concurrent_calls_to_a_server_give_the_same_history_in_every_run():
         (None, {"json": {"id": "h1"}}),
         (None, {"json": {"data": {"id": "h1"}}}),
         (None, {"json": "h1"}),
+        (None, {"json": {"data": {"hold_id": "h1", "shop_id": "s1"}}}),
         ("holds.0.hold_id", {"json": {"holds": [{"hold_id": "h1"}]}}),
         ("X-Hold", {"headers": {"x-hold": "h1"}}),
         ("Location", {"headers": {"location": f"{URL}/holds/h1"}}),
@@ -262,7 +263,7 @@ def test_concurrent_calls_to_a_server_give_the_same_history_in_every_run():
 )
 def test_ref_binds_the_undo_to_its_write(ref, response):
     def saga():
-        httpx.post(f"{URL}/holds", json={"name": "h1"})
+        httpx.post(f"{URL}/holds", json={"name": "h1" if ref == "name" else "mug", "shop": "s1"})
         httpx.delete(f"{URL}/holds/h1")
 
     @respx.mock
@@ -374,6 +375,19 @@ def test_a_declared_key_makes_a_retry_safe_despite_timestamps_and_random_ids(key
     assert findings(campaign) == (set() if keyed else {"applied-once shop.post_charges.1=lost"})
 
 
+def test_a_key_that_was_applied_is_not_rejected_when_it_is_repeated():
+    options = {"faults": 2, "families": ["lost answer", "rejection"]}
+    keyed, unkeyed = (findings(explore_payment(None, options, keyed=k, patient=True)) for k in (True, False))
+    assert any(found.endswith(":2=422") for found in unkeyed)
+    assert not any(found.endswith(":2=422") for found in keyed)
+
+
+@pytest.mark.parametrize("families", [None, ["+cancel"]])
+def test_an_async_saga_is_cancelled_only_on_request(families):
+    campaign, _ = explore_order("respx-async", families=families)
+    assert any("=cancel" in found for found in findings(campaign)) is bool(families)
+
+
 def test_a_correct_saga_passes_with_the_default_faults():
     assert explore_payment(keyed=True, alerts=True, patient=True).status.exit_code == 0
 
@@ -448,6 +462,7 @@ def aws():
             "ClientError",
         ),
         ("aws.sqs_SendMessage.1=422", True, set(), 0, "ClientError"),
+        ("aws.sqs_SendMessage.1=401", True, set(), 0, "ClientError"),
         ("aws.sqs_SendMessage.1=503", True, set(), 1, None),
         ("aws.sqs_SendMessage.1=refused/all", True, set(), 0, "EndpointConnectionError"),
         ("aws.sqs_SendMessage.1=lost", True, {"applied-once"}, 2, None),
@@ -479,7 +494,7 @@ def test_boto3_on_moto(aws, plan, fixed, checks, messages, raised):
         assert aws.s3.get_object(Bucket="invoices", Key="7.pdf")["Body"].read() == b"%PDF"
 
     writes = [
-        write("s3.PutObject", undo="s3.DeleteObject", by="Key", upsert=True),
+        write("s3.PutObject", undo="s3.DeleteObject"),
         write("sqs.SendMessage", irreversible=True),
     ]
     campaign = explored(test, plan, saga=publish, systems=[observed("aws", writes=writes)])

@@ -406,6 +406,29 @@ def test_a_handler_called_through_an_async_client(project):
     only_the_buggy_form_fails(ran)
 
 
+def test_a_status_that_was_sent_counts_although_a_background_task_fails(project):
+    ran = project("""
+        from fastapi import BackgroundTasks, FastAPI
+        from fastapi.testclient import TestClient
+
+        app = FastAPI()
+
+        @app.post("/checkout")
+        def checkout(tasks: BackgroundTasks):
+            tasks.add_task(order, "mug", True)
+
+        @explore(saga=checkout, **FEW)
+        def test_checkout(mocked):
+            assert TestClient(app).post("/checkout").status_code == 200
+    """).run()
+    ran.came_to(1, failed=1).says("completed-is-complete")
+
+
+def test_a_route_that_is_never_requested_is_an_error(project):
+    ran = project(FLASK.replace('"POST /checkout"', '"POST /buy"') + REQUEST).run("-k", "fixed")
+    ran.says("never calls the saga POST /buy; it requests GET /health, POST /checkout")
+
+
 def test_a_function_below_a_handler_is_judged_by_its_own_outcome(project):
     tests = FASTAPI.format(keyword="def", sleep="return 'sorry'") + REQUEST.replace(
         "saga=checkout", "saga=order"

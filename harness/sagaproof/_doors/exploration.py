@@ -96,8 +96,12 @@ class Exploration:
 
     def settings(self, *, below: Sequence[Options] = (), above: Sequence[Options] = ()) -> Settings:
         """The settings of the test between other layers of options. `saga=` starts with one passing fault."""
-        defaults = Options() if self.saga is None else Options(faults=1, durations=("once",))
-        return self.conditioned(settings_of([defaults, *below, self.options, *above]))
+        layers = [*below, self.options, *above]
+        if self.saga is not None:
+            cancels = any(name.endswith("cancel") for layer in layers for name in layer.families or ())
+            exclude = {} if cancels else {"*=cancel*": 'pass families=["+cancel"] to cancel the saga'}
+            layers.insert(0, Options(faults=1, durations=("once",), exclude=exclude))
+        return self.conditioned(settings_of(layers))
 
     def conditioned(self, settings: Settings) -> Settings:
         """These settings, with faults on certain calls only as `when=` says."""

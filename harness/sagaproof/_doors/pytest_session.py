@@ -186,7 +186,12 @@ class PytestSession:
 
     def _explore(self, item: pytest.Function, exploration: Exploration, runs: ItemRuns | None) -> None:
         __tracebackhide__ = True
-        campaign = self._campaign(item, exploration, runs)
+        campaign = None
+        try:
+            campaign = self._campaign(item, exploration, runs)
+        finally:
+            if runs is not None and (campaign is None or self._plan is not None):
+                runs.show_output()  # the test itself failed, or one plan was replayed
         if self._replayed_in > 1 and _did_not_fit(campaign):
             pytest.skip(f"the plan does not fit: {campaign.errors[0]}")
         self._conclude(item, campaign)

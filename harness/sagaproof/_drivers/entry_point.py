@@ -9,6 +9,7 @@ from contextlib import ExitStack, contextmanager
 from functools import partial
 from types import FrameType, FunctionType
 from typing import Any, Final, Protocol
+from unittest import mock
 
 from sagaproof._intercept.patching import Patches, hooked
 from sagaproof._taps.site import is_foreign
@@ -84,6 +85,8 @@ class EntryPoint:
         self.is_async = inspect.iscoroutinefunction(saga)
         self.calls = 0
         self.address: tuple[str, int] | None = None
+        self.status: int | None = None
+        self.seen_requests: list[str] = []
         self._saga = saga
         self._request: int | None = None
 
@@ -107,8 +110,10 @@ class EntryPoint:
                 )
 
         def on_response(response: Any) -> None:
-            if isinstance(saga, Route) and saga.match(*request_line(response)) is not None:
-                found(as_request=True)
+            if isinstance(saga, Route):
+                self.seen_requests.append(" ".join(request_line(response)))
+                if saga.match(*request_line(response)) is not None:
+                    found(as_request=True)
 
         def on_call(original: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
             assert isinstance(saga, FunctionType)
@@ -138,8 +143,15 @@ class EntryPoint:
         def on_request(index: int, client: Any, send: Callable[[], Any]) -> Any:
             if index != self._request:
                 return send()
-            self.address = requests.address
-            return runs.enter_async(send) if self.is_async else runs.enter(partial(in_portal, client, send))
+            self.address, self.status = requests.address, None
+            if self.is_async:
+                return enter_async(client, send)
+            with self._noting_status(client):
+                return runs.enter(partial(in_portal, client, send))
+
+        async def enter_async(client: Any, send: Callable[[], Any]) -> Any:
+            with self._noting_status(client):
+                return await runs.enter_async(send)
 
         def in_portal(client: Any, send: Callable[[], Any]) -> Any:
             # Starlette's client runs the application in a thread that a fixture may have started.
@@ -153,6 +165,26 @@ class EntryPoint:
                 stack.enter_context(watching_test_clients(requests.send, requests.send_async))
             if isinstance(self._saga, FunctionType):
                 stack.enter_context(hooked(self._saga, on_call))
+            yield
+
+    @contextmanager
+    def _noting_status(self, client: Any) -> Iterator[None]:
+        """Keep the status that an ASGI application sends; its test client raises if a background task fails."""
+        transport = getattr(client, "_transport", None)
+        app = getattr(transport, "app", None)
+        if app is None or "WSGI" in type(transport).__name__:
+            yield
+            return
+
+        async def noting(scope: Any, receive: Any, send: Callable[[Any], Awaitable[None]]) -> None:
+            async def send_message(message: Any) -> None:
+                if message["type"] == "http.response.start":
+                    self.status = message["status"]
+                await send(message)
+
+            await app(scope, receive, send_message)
+
+        with mock.patch.object(transport, "app", noting):
             yield
 
 

@@ -175,8 +175,9 @@ class HostedSaga(HostedTest):
         self._has_passed = True
         self.driver.asynchronous = entry.is_async
         if not entry.calls:
+            seen = f"; it requests {', '.join(entry.seen_requests[:8])}" if entry.seen_requests else ""
             raise UsageError(
-                f"the test never calls the saga {entry.name}",
+                f"the test never calls the saga {entry.name}{seen}",
                 advice="Name a function that the test body calls, or a route that its test client requests.",
             )
         if entry.calls > 1:
@@ -187,7 +188,9 @@ class HostedSaga(HostedTest):
 
     def claim(self, result: Any) -> object:
         """Return the outcome that a result reports."""
-        is_own_result = self._outcome is not None
+        if isinstance(result, Claim) and (self._claim is None or self._entry.is_request):
+            return result
+        is_own_result = self._outcome is not None  # and not that of `recover`
         if self._claim is not None and is_own_result:
             return self._claim(result)
         if self._entry.is_request and is_own_result:
@@ -230,7 +233,8 @@ class HostedSaga(HostedTest):
         try:
             result = self._call()
         except Exception as error:
-            self._outcome = _raiser(error)
+            if self._failed_after_success(error):
+                return Claim.COMPLETED
             raise
         self._outcome = lambda: result
         return result
@@ -239,10 +243,17 @@ class HostedSaga(HostedTest):
         try:
             result = await self._call()
         except Exception as error:
-            self._outcome = _raiser(error)
+            if self._failed_after_success(error):
+                return Claim.COMPLETED
             raise
         self._outcome = lambda: result
         return result
+
+    def _failed_after_success(self, error: Exception) -> bool:
+        """Keep the error for the test, and return whether the client had been sent a success before it."""
+        self._outcome = _raiser(error)
+        status = self._entry.status
+        return status is not None and status < 400 and not isinstance(error, SagaproofError)
 
     def _call_test(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
         self._call_body(self._entry.entering(self), args, kwargs)

@@ -9,7 +9,8 @@ from __future__ import annotations
 import copy
 import io
 import json
-from collections.abc import Callable
+from collections import ChainMap
+from collections.abc import Callable, Mapping
 from contextlib import ExitStack
 from contextvars import ContextVar
 from types import ModuleType
@@ -34,7 +35,7 @@ _ERRORS: Final = {
     Failure.RESET: ConnectionClosedError,
 }
 _CODES: Final = {
-    401: "ExpiredToken",
+    401: "InvalidClientTokenId",
     403: "AccessDenied",
     404: "ResourceNotFoundException",
     409: "ConflictException",
@@ -42,7 +43,7 @@ _CODES: Final = {
     503: "ServiceUnavailable",
 }
 
-_call: ContextVar[tuple[dict[str, Any], float] | None] = ContextVar("sagaproof_aws_call", default=None)
+_call: ContextVar[tuple[Mapping[str, Any], float] | None] = ContextVar("sagaproof_aws_call", default=None)
 
 
 def install(_library: ModuleType, _stack: ExitStack) -> None:
@@ -55,7 +56,8 @@ def install(_library: ModuleType, _stack: ExitStack) -> None:
 
 def _make_api_call(original: Callable[..., Any], client: Any, operation_name: str, api_params: Any) -> Any:
     """Keep the parameters, which are serialized by the time of the attempt."""
-    token = _call.set((api_params, client.meta.config.read_timeout))
+    # botocore adds idempotency tokens to them in place, and also replaces bytes by streams.
+    token = _call.set((ChainMap(dict(api_params), api_params), client.meta.config.read_timeout))
     try:
         return original(client, operation_name, api_params)
     finally:

@@ -196,7 +196,8 @@ def can_forward(fault: Fault, operation: Operation) -> bool:
     """Whether the fault is possible without knowing more about an observed service than its declaration."""
     if FORWARDED not in operation.traits:
         return True
-    if NO_HTTP in operation.traits and fault.learnt in {Learnt.TORN, Learnt.GARBAGE, Learnt.EMPTY}:
+    needs_http = fault.learnt in {Learnt.TORN, Learnt.GARBAGE, Learnt.EMPTY} or fault.retry_after is not None
+    if needs_http and NO_HTTP in operation.traits:
         return False
     key_policy = fault.outlasts_key or fault.stored
     return fault.learnt not in _API_SPECIFIC and fault.applied is not Applied.TWICE_CHANGED and not key_policy

@@ -87,11 +87,8 @@ class ItemRuns:
 
         def run() -> None:
             __tracebackhide__ = True
-            try:
-                with self._item_suspended():
-                    explore()
-            finally:
-                item._report_sections += self._sections  # noqa: SLF001  # the output of the last run
+            with self._item_suspended():
+                explore()
 
         vars(item).update(setup=set_up, runtest=run)
 
@@ -173,6 +170,10 @@ class ItemRuns:
             finalizers[:] = [one for one in finalizers if not _belongs_to(one, copy)]
         self._sections = copy._report_sections  # noqa: SLF001
         vars(copy).clear()
+
+    def show_output(self) -> None:
+        """Add what the last run printed and logged to the report of the item."""
+        self._item._report_sections += self._sections  # noqa: SLF001
 
     def fixture(self, name: str) -> Any:
         """Return the value of a fixture in the current run; `name` may go on with attributes."""

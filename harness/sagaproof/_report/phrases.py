@@ -126,4 +126,5 @@ def brief_args(args: Mapping[str, object]) -> str:
             word = one_line(str(value))
             if word and len(word) <= _VALUE_MAX:
                 words.append(word)
+    words = words or [one_line(value) for value in args.values() if isinstance(value, str)]
     return shorten(" ".join(words), _BRIEF_MAX)

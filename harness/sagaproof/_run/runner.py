@@ -209,6 +209,7 @@ class Runner:
         with dispatcher.observing(strict=strict, entry=entry), self._crash(plan) as apart:
             self._live(script, gate, apart)
             self._rest(gate, apart)
+        self._around.has_completed_run = True
         for system in dispatcher.observed:
             for note in system.notes:
                 self._around.note(note)

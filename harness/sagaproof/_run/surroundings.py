@@ -78,6 +78,7 @@ class Surroundings:
         self._noted: dict[str, None] = {}
         self._kept_chance: object = None
         self._is_setting_up = False
+        self.has_completed_run = False
 
     def __enter__(self) -> Self:
         with ExitStack() as stack:
@@ -180,7 +181,7 @@ class Surroundings:
         said += [f"no operation answers {request}" for request in self._tap.unrouted]
         said += [f"waits in real time: {wait}" for wait in self._watchdog.real_waits]
         for system in self._tap.observed:
-            if uncalled := ", ".join(map(str, system.uncalled())):
+            if self.has_completed_run and (uncalled := ", ".join(map(str, system.uncalled()))):
                 said.append(f"declared for {system.name} but never called: {uncalled}")
         return said[:_NOTES_MAX]
 

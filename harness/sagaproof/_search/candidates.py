@@ -8,7 +8,7 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from sagaproof._model.event import Called, Ended, Noted, Sent
-from sagaproof._model.fault import Applied, Fault, Learnt, applicable
+from sagaproof._model.fault import FORWARDED, Applied, Fault, Learnt, applicable
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass, Operation
@@ -69,7 +69,12 @@ class Candidates:
     def _places(self, history: History) -> Iterator[tuple[Called | Noted | Sent, tuple[_Option, ...]]]:
         points = _points(history)
         for called in self._first_rounds(points) if history.ending.how == "hung" else points:
-            yield called, self._at(history.operations[called.point.operation], called.phase)
+            operation = history.operations[called.point.operation]
+            options = self._at(operation, called.phase)
+            if FORWARDED in operation.traits and _repeats_applied_key(history, called):
+                # The service responds from its memory of the key, before it would validate anything.
+                options = tuple(option for option in options if FAULTS[option.fault].family != "rejection")
+            yield called, options
 
     def _first_rounds(self, points: list[Called | Noted | Sent]) -> Iterator[Called | Noted | Sent]:
         """Without the later rounds of its loop: a run without an end has as many as its limits allow."""
@@ -157,6 +162,14 @@ class Candidates:
             name = fault.name if times != ALL else f"{fault.name}/all"
             self.excluded[operation.full, name] = reason
         return not reason
+
+
+def _repeats_applied_key(history: History, called: Called | Noted | Sent) -> bool:
+    """Whether a call carries an idempotency key under which an earlier attempt was applied."""
+    if not isinstance(called, Called) or called.key is None:
+        return False
+    position = history.events.index(called)
+    return any(e.key == called.key and history.applied_at[e.id] < position for e in history.effects)
 
 
 def _wants_a_new_process(fault: Fault) -> bool:

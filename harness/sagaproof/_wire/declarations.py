@@ -21,6 +21,9 @@ _PARAMETER: Final = re.compile(r"\{([^\W\d]\w*)\}")
 _VARIABLE: Final = re.compile(r"\$(\w+)(/.*)?")
 _VERSION: Final = re.compile(r"v\d+(\.\d+)?|api|[\d.-]+")
 _NAME: Final = re.compile(r"[A-Za-z_]\w*", re.ASCII)
+_UPSERTS: Final = frozenset(
+    {"PUT", "DELETE", "s3.PutObject", "s3.CopyObject", "s3.DeleteObject", "dynamodb.PutItem", "dynamodb.DeleteItem"}
+)
 _GENERIC_WORDS: Final = frozenset({"api", "www", "url", "uri", "base", "endpoint", "host", "fake", "mock"})
 
 
@@ -181,7 +184,8 @@ def write(
     `id`.
 
     `irreversible` marks the pivot, such as an email. `upsert` says that repeating the call changes nothing
-    more; that is the default for PUT and DELETE. `alert` marks a call that notifies a person. `key` replaces
+    more; that is the default for PUT, DELETE, S3 objects and DynamoDB items.
+    `alert` marks a call that notifies a person. `key` replaces
     the idempotency key of the service for this call, and `key=False` says that it has none. `name` is the
     name of the operation in plans and reports.
     """
@@ -198,7 +202,7 @@ def write(
         if found:
             raise UsageError(f"write({route!r}) {problem}", advice="Remove or correct one of the options.")
     _check_name(name)
-    upsert = parsed.method in {"PUT", "DELETE"} or parsed == inverse if upsert is None else upsert
+    upsert = (parsed.method or parsed.path) in _UPSERTS or parsed == inverse if upsert is None else upsert
     return Write(parsed, inverse, ref, by, irreversible, upsert, alert, key, name)
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import Any, Final, NamedTuple
@@ -10,7 +11,7 @@ from sagaproof._model.fault import FORWARDED, NO_HTTP
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._wire.declarations import Observed, Route, Write
 from sagaproof._wire.messages import Response, header
-from sagaproof._wire.normalize import plain, prints_itself, read_path
+from sagaproof._wire.normalize import leaves, plain, prints_itself, read_path
 from sagaproof._world.keys import LIFETIME_S
 
 __all__ = ["READ", "REF", "Endpoint", "endpoints_of", "link_of", "read_operation", "reference_of"]
@@ -20,6 +21,8 @@ READ: Final = "read"
 
 REF: Final = "<ref>"
 """The field that holds a reference; no request has a field of this name."""
+
+_ID_FIELD: Final = re.compile(r"(data\.)?\w+(_id|Id|Arn)")
 
 
 class Endpoint(NamedTuple):
@@ -113,8 +116,19 @@ def _candidates(write: Write, response: Response, result: Any, fields: Mapping[s
         for name in filter(None, (link, "id")):
             yield read_path(result, name)
             yield read_path(result, f"data.{name}")
+        yield from _likely_ids(write, result, fields)
         if write.undo is not None:
             yield result
+
+
+def _likely_ids(write: Write, result: Any, fields: Mapping[str, Any]) -> Iterator[object]:
+    """Yield the key of an S3 object or a DynamoDB item, or the only id in a result that was not sent."""
+    if write.route.path.startswith(("s3.", "dynamodb.")):
+        yield from (value for _, value in leaves(plain(fields.get("Key") or fields.get("Item"))))
+    sent = {value for _, value in leaves(plain(fields))}
+    new = {value for path, value in leaves(plain(result)) if _ID_FIELD.fullmatch(path) and value not in sent}
+    if len(new) == 1:
+        yield from new
 
 
 def _is_id(value: object) -> bool:

@@ -307,7 +307,8 @@ class ObservedSystem(System):
             given = "no reference was found" if write.ref is None else f"ref={write.ref!r} reads nothing"
             raise self._error(
                 f"{given} in the response to {write.route}",
-                f"Set ref= to the id of the new object; the response has {_listed(response.decoded())}.",
+                f"Set ref= to the id of the new object; the response has {_listed(response.decoded())}, "
+                f"and the request has {_listed(fields)}.",
             )
         return found
 
@@ -320,7 +321,8 @@ class ObservedSystem(System):
 
 
 def _listed(value: object) -> str:
-    return ", ".join([path for path, _ in leaves(plain(value)) if path][:12]) or "no fields"
+    paths = [path for path, _ in leaves(plain(value)) if path and not path.startswith("ResponseMetadata")]
+    return ", ".join(paths[:12]) or "no fields"
 
 
 def _no_fixtures(name: str) -> Any:
