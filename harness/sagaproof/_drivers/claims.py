@@ -35,7 +35,9 @@ def read_claim(value: object, claim: Callable[[Any], object] | None = None) -> C
         except ValueError:
             pass
     if claim is not None:
-        raise UsageError(f"claim= made {said!r} of {value!r}, which is no claim", advice=f"Return a bool or {_WORDS}.")
+        raise UsageError(
+            f"claim= made {said!r} of {value!r}, which is no claim", advice=f"Return a bool or {_WORDS}."
+        )
     raise UsageError(
         f"the saga returned {value!r}, which is no claim",
         advice=f"Return None or {_WORDS}, or translate it with claim=.",

@@ -16,7 +16,7 @@ from sagaproof._taps.site import is_foreign
 from sagaproof._wire.declarations import Route
 from sagaproof.errors import UsageError
 
-__all__ = ["EntryPoint", "called_by_framework", "request_line", "saga_of", "watching_test_clients"]
+__all__ = ["EntryPoint", "address_of", "called_by_framework", "request_line", "saga_of", "watching_test_clients"]
 
 _TEST_CLIENTS: Final = (
     ("httpx", "Client", "send"),  # also Starlette's and FastAPI's TestClient
@@ -144,20 +144,7 @@ class EntryPoint:
             if index != self._request:
                 return send()
             self.address, self.status = requests.address, None
-            if self.is_async:
-                return enter_async(client, send)
-            with self._noting_status(client):
-                return runs.enter(partial(in_portal, client, send))
-
-        async def enter_async(client: Any, send: Callable[[], Any]) -> Any:
-            with self._noting_status(client):
-                return await runs.enter_async(send)
-
-        def in_portal(client: Any, send: Callable[[], Any]) -> Any:
-            # Starlette's client runs the application in a thread that a fixture may have started.
-            if getattr(client, "portal", None) is not None:
-                client.portal.call(runs.adopt_thread)
-            return send()
+            return (self._request_async if self.is_async else self._request_sync)(runs, client, send)
 
         requests = _Requests(on_request)
         with ExitStack() as stack:
@@ -167,9 +154,23 @@ class EntryPoint:
                 stack.enter_context(hooked(self._saga, on_call))
             yield
 
+    def _request_sync(self, runs: _Runs, client: Any, send: Callable[[], Any]) -> Any:
+        def saga() -> Any:
+            # Starlette's client runs the application in a thread that a fixture may have started.
+            if getattr(client, "portal", None) is not None:
+                client.portal.call(runs.adopt_thread)
+            return send()
+
+        with self._noting_status(client):
+            return runs.enter(saga)
+
+    async def _request_async(self, runs: _Runs, client: Any, send: Callable[[], Any]) -> Any:
+        with self._noting_status(client):
+            return await runs.enter_async(send)
+
     @contextmanager
     def _noting_status(self, client: Any) -> Iterator[None]:
-        """Keep the status that an ASGI application sends; its test client raises if a background task fails."""
+        """Keep the status that an ASGI application sends, in case a background task raises after it."""
         transport = getattr(client, "_transport", None)
         app = getattr(transport, "app", None)
         if app is None or "WSGI" in type(transport).__name__:
@@ -220,11 +221,7 @@ class _Requests:
 
     @contextmanager
     def _open(self, args: tuple[Any, ...], *, is_async: bool) -> Iterator[None]:
-        url = getattr(args[0], "url", None) if args else None
-        has_host = hasattr(url, "host")
-        self.address = (
-            (url.host, url.port or (443 if url.scheme == "https" else 80)) if url and has_host else None
-        )
+        self.address = address_of(args)
         self.index, self.is_open, self.is_async = self.index + 1, True, is_async
         try:
             yield
@@ -245,6 +242,14 @@ def watching_test_clients(around: Callable[..., Any], around_async: Callable[...
         yield
     finally:
         patches.restore()
+
+
+def address_of(args: tuple[Any, ...]) -> tuple[str, int] | None:
+    """Return the host and port in the arguments of an httpx client's `send`; None for other clients."""
+    url = getattr(args[0], "url", None) if args else None
+    if url is None or not hasattr(url, "host"):
+        return None
+    return url.host, url.port or (443 if url.scheme == "https" else 80)
 
 
 def request_line(response: Any) -> tuple[str, str]:

@@ -21,7 +21,7 @@ from sagaproof._drivers.hosted import TestCall
 from sagaproof._intercept.patching import require
 from sagaproof.errors import UsageError
 
-__all__ = ["ItemRuns", "current_call", "is_copy", "per_test_fixtures", "uses_our_world"]
+__all__ = ["ItemRuns", "copy_of", "current_call", "is_copy", "per_test_fixtures", "uses_our_world"]
 
 _OUTPUT_FIXTURES: Final = frozenset({"capsys", "capsysbinary", "capteesys", "capfd", "capfdbinary", "caplog"})
 _COPY: Final = pytest.StashKey[bool]()
@@ -32,6 +32,20 @@ _calls: Final[dict[object, TestCall]] = {}
 def current_call(body: object) -> TestCall | None:
     """Return what to call in place of a test body while a copy of its item runs."""
     return _calls.get(body)
+
+
+def copy_of(item: pytest.Function) -> Any:
+    """Return a new item for the same test, with a new class instance and no fixtures set up."""
+    copy = type(item).from_parent(
+        item.parent,
+        name=item.name,
+        callspec=getattr(item, "callspec", None),
+        fixtureinfo=require(item, "_fixtureinfo"),
+        keywords=dict(item.keywords),
+        originalname=item.originalname,
+    )
+    copy.own_markers = list(item.own_markers)
+    return copy
 
 
 def is_copy(item: pytest.Item) -> bool:
@@ -129,15 +143,7 @@ class ItemRuns:
 
     def _copied(self) -> Any:
         item: Any = self._item
-        copy = type(item).from_parent(
-            item.parent,
-            name=item.name,
-            callspec=getattr(item, "callspec", None),
-            fixtureinfo=item._fixtureinfo,  # noqa: SLF001
-            keywords=dict(item.keywords),
-            originalname=item.originalname,
-        )
-        copy.own_markers = list(item.own_markers)
+        copy = copy_of(item)
         copy.stash[_COPY] = True
         require(copy._request, "_fixture_defs").update(require(item._request, "_fixture_defs"))  # noqa: SLF001
         if not issubclass(item.cls or object, unittest.TestCase):

@@ -19,7 +19,7 @@ from urllib.parse import unquote
 import pytest
 from greenlet import getcurrent
 
-from sagaproof._drivers.entry_point import request_line, watching_test_clients
+from sagaproof._drivers.entry_point import address_of, request_line, watching_test_clients
 from sagaproof._intercept.interceptors import intercepting
 from sagaproof._taps.site import is_foreign
 from sagaproof._wire.messages import Request, Target
@@ -211,9 +211,7 @@ class WriteWatcher:
         if self._request or not is_in_process or any(map(self._is_application, frames)):
             yield responses
             return
-        url = getattr(args[0], "url", None) if args and transport else None
-        address = (url.host, url.port or (443 if url.scheme == "https" else 80)) if url else None
-        request = self._request = ClientRequest(address)
+        request = self._request = ClientRequest(address_of(args))
         try:
             yield responses
         finally:

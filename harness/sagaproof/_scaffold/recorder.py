@@ -18,13 +18,13 @@ from sagaproof._intercept.bridge import bridged
 from sagaproof._intercept.forwarding import forward
 from sagaproof._intercept.interceptors import Result, intercepting
 from sagaproof._intercept.leaks import LeakGuard
-from sagaproof._intercept.patching import require
+from sagaproof._plugin.items import copy_of
 from sagaproof._plugin.write_watcher import WriteWatcher, safe_route
 from sagaproof._run.virtual_time import VirtualTime
 from sagaproof._scaffold.saga_choice import Saga, choose_saga
 from sagaproof._wire.dialect import json_response
 from sagaproof._wire.messages import Failure, Request, Response, Target
-from sagaproof._wire.observed import NotMocked
+from sagaproof._wire.observed import CANNED, NotMocked
 from sagaproof._wire.suggestions import address_for
 from sagaproof._world.clock import Clock
 from sagaproof.errors import UsageError
@@ -33,8 +33,6 @@ __all__ = ["Call", "Recorder", "Recording", "Run"]
 
 _MAX_FAILURES: Final = 25
 """A fault ends after this many requests, so that code which retries forever still returns."""
-
-_CANNED: Final = {"id": "canned", "ok": True, "status": "succeeded", "data": {}}
 
 
 class Call(NamedTuple):
@@ -138,18 +136,9 @@ class Recorder:
             return (yield)
 
     def _run(self, around_call: AbstractContextManager[None]) -> list[pytest.TestReport]:
-        item: Any = self._item
-        copy = type(item).from_parent(
-            item.parent,
-            name=item.name,
-            callspec=getattr(item, "callspec", None),
-            fixtureinfo=require(item, "_fixtureinfo"),
-            keywords=dict(item.keywords),
-            originalname=item.originalname,
-        )
-        copy.own_markers = list(item.own_markers)
         self._around_call = around_call
-        return runtestprotocol(copy, log=False, nextitem=item.parent)
+        parent: Any = self._item.parent  # a collector as the next item keeps the wider scopes set up
+        return runtestprotocol(copy_of(self._item), log=False, nextitem=parent)
 
     def _require_pass(self, reports: list[pytest.TestReport], *, is_repeat: bool = False) -> None:
         for leak in self._guard.leaks:
@@ -236,7 +225,7 @@ class _SagaRun:
             calls[index] = call._replace(is_mocked=False)
             # Some mocks respond only once.
             earlier = (one.response for one in calls if one.request.target == target and one.response)
-            outcome = next(earlier, json_response(200, _CANNED))
+            outcome = next(earlier, CANNED)
         else:
             calls[index] = call._replace(response=outcome if isinstance(outcome, Response) else None)
         return Result(failure or outcome)

@@ -22,7 +22,15 @@ _VARIABLE: Final = re.compile(r"\$(\w+)(/.*)?")
 _VERSION: Final = re.compile(r"v\d+(\.\d+)?|api|[\d.-]+")
 _NAME: Final = re.compile(r"[A-Za-z_]\w*", re.ASCII)
 _UPSERTS: Final = frozenset(
-    {"PUT", "DELETE", "s3.PutObject", "s3.CopyObject", "s3.DeleteObject", "dynamodb.PutItem", "dynamodb.DeleteItem"}
+    {
+        "PUT",
+        "DELETE",
+        "s3.PutObject",
+        "s3.CopyObject",
+        "s3.DeleteObject",
+        "dynamodb.PutItem",
+        "dynamodb.DeleteItem",
+    }
 )
 _GENERIC_WORDS: Final = frozenset({"api", "www", "url", "uri", "base", "endpoint", "host", "fake", "mock"})
 

@@ -20,10 +20,12 @@ from sagaproof._world.system import System
 from sagaproof._world.table import Table
 from sagaproof.errors import UsageError
 
-__all__ = ["BackendFailed", "NotMocked", "ObservedSystem"]
+__all__ = ["CANNED", "BackendFailed", "NotMocked", "ObservedSystem"]
 
 _NOT_APPLIED: Final = frozenset({307, 308})
-_CANNED: Final = {"id": "canned", "ok": True, "status": "succeeded", "data": {}}
+
+CANNED: Final = json_response(200, {"id": "canned", "ok": True, "status": "succeeded", "data": {}})
+"""The response to an undo or an alert that has no mock."""
 
 
 class NotMocked(Exception):
@@ -226,7 +228,7 @@ class ObservedSystem(System):
             if endpoint in self._last_responses:
                 return self._last_responses[endpoint]
             if self.spec.canned and (operation.undoes or operation.escalates):
-                return json_response(200, _CANNED)
+                return CANNED
             raise self._not_mocked(operation, request.target) from error
         if isinstance(outcome, Failure):
             raise BackendFailed(outcome)
