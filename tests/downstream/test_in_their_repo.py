@@ -70,7 +70,7 @@ def expect_all_as_it_should_be(theirs: Any, *options: str) -> str:
     ran = theirs.run("pytest", "-p", "no:cacheprovider", *options)
 
     assert ran.returncode == 0, ran.stdout + ran.stderr
-    assert "7 passed, 2 xfailed" in ran.stdout
+    assert "8 passed, 2 xfailed" in ran.stdout
     found = scenarios(theirs)
     wrong = {name for name, one in found.items() if one["findings"]}
     assert wrong == {"test_the_naive_refund", "test_the_agent_may_give_up_at_any_time"}
@@ -95,7 +95,7 @@ def test_their_tests_pass_with_the_newest_of_all(release: str, theirs: Callable[
     said = expect_all_as_it_should_be(repo, "-n2", "--saga-coverage")
 
     assert f"Python {release}." in said
-    assert "2 workers [9 items]" in said
+    assert "2 workers [10 items]" in said
     assert re.search(r"^src/inn/naive\.py .* 100%", said, re.MULTILINE), "coverage missed their saga"
     assert "undo code not reached: src/inn/right.py:38\n" in said, "of what the workers measured together"
     expect_a_suggestion(repo)

@@ -16,7 +16,14 @@ from sagaproof._taps.site import is_foreign
 from sagaproof._wire.declarations import Route
 from sagaproof.errors import UsageError
 
-__all__ = ["EntryPoint", "address_of", "called_by_framework", "request_line", "saga_of", "watching_test_clients"]
+__all__ = [
+    "EntryPoint",
+    "address_of",
+    "called_by_framework",
+    "request_line",
+    "saga_of",
+    "watching_test_clients",
+]
 
 _TEST_CLIENTS: Final = (
     ("httpx", "Client", "send"),  # also Starlette's and FastAPI's TestClient
