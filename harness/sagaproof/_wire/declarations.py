@@ -6,6 +6,7 @@ import inspect
 import re
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
+from functools import lru_cache
 from ipaddress import ip_address
 from typing import Any, Final, NamedTuple
 from urllib.parse import unquote, urlsplit
@@ -90,6 +91,7 @@ class Address(NamedTuple):
     prefix: str
 
     @classmethod
+    @lru_cache(maxsize=64)
     def parse(cls, url: str) -> Address:
         """Parse a base URL. Raises `UsageError`."""
         try:

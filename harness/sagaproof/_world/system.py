@@ -150,12 +150,12 @@ class System:
             body = self._answer(known, delivery)
             events = tuple(self._emitted)
             return Handled(
-                known.status, body, tuple(self._writes), events=events, wire=self._response_headers
+                known.status, body, tuple(self._writes), events=events, wire=self._response_headers or None
             )
         except Refusal as refusal:
             self._roll_back()
             handled = refused(refusal.status, refusal.code, refusal.message)
-            return handled._replace(wire=self._response_headers)
+            return handled._replace(wire=self._response_headers or None)
         except BaseException:
             self._roll_back()
             raise

@@ -55,7 +55,7 @@ def test_an_effect_that_no_later_process_comes_back_to_is_found(
     assert verdict.state is State.VIOLATED
     what = "bank.issue cr_1 (3), which a process that died had asked for,"
     assert verdict.claim.endswith(f", but {what} stands, and no open case names it")
-    assert said in verdict.claim.partition(",")[0]
+    assert verdict.claim.partition(",")[0] == ("reported a failure" if said == "raised" else f"said '{said}'")
     died_at = plan.partition("=")[0]
     assert f"{when} when the process died at {died_at}, and no later one came back to it" in verdict.because
     assert verdict.calls == (0,)
