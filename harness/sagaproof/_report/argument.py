@@ -38,7 +38,8 @@ def argument(finding: FindingPart) -> Argument:
 def _claim(told: ToldPart) -> str:
     where = f" at {told.where}" if told.where else ""
     if told.claim and told.how == "returned":
-        return f"it said '{told.claim}'{where}"
+        said = "reported a failure" if told.claim == "raised" else f"said '{told.claim}'"
+        return f"it {said}{where}"
     raised = f" {told.errors[0].type}: {told.errors[0].text}" if told.errors else ""
     return f"it {told.how}{raised}{where}" if told.how == "raised" else f"it ended: {told.how}{raised}{where}"
 

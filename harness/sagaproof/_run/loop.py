@@ -90,7 +90,7 @@ def run_on_current_loop(main: Awaitable[T], report: LoopReport) -> T:
     result = wait(asyncio.ensure_future(_start(main)))
     caller = asyncio.current_task()
     if caller is not None and caller.cancelling():
-        raise SagaStopped("did not end before its event loop was interrupted")
+        raise SagaStopped("waited until its event loop was stopped")
     report.left.extend(_described({task for task in asyncio.all_tasks() - before if _is_of_user(task)}))
     return result
 
