@@ -213,6 +213,16 @@ def test_early_imports_are_put_back_exactly(load: Callable[[str, str], ModuleTyp
     assert early.by_default.__kwdefaults__ == {"clock": ORIGINAL["time"]}
 
 
+def test_a_module_that_gets_the_real_sleep_after_a_campaign_is_bound_in_the_next(load):
+    module = load("changing_user_module", "pause = None")
+    with VirtualTime():
+        pass
+    module.pause = real = time.sleep
+    with VirtualTime():
+        assert module.pause is not real
+    assert module.pause is real
+
+
 def test_all_is_put_back_when_a_run_raises() -> None:
     before = time.sleep
 

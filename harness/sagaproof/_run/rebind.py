@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import sys
+import weakref
 from collections.abc import Callable, Mapping
+from functools import lru_cache
 from types import FunctionType, ModuleType
 from typing import Any, Final, TypeGuard
 
@@ -28,6 +30,9 @@ _REAL_WAITERS: Final = frozenset(
     }
 )
 """Modules that measure a real wait with `time.monotonic`, or poll the system with `time.sleep`."""
+
+_clean: Final[dict[str, tuple[weakref.ref[ModuleType], int]]] = {}
+"""The modules that held none of the functions. They are searched again when one of their names changes."""
 
 
 class Rebinding:
@@ -64,19 +69,27 @@ class Rebinding:
         if not is_module(module):
             return
         held = held_by(module)
-        searched = _is_searched(name, held.get("__file__"))
+        file = held.get("__file__")
+        searched = _is_searched(name, file if isinstance(file, str) else None)
         if name in _REAL_WAITERS and isinstance(held.get("time"), ModuleType):
             self._waiters.append((held, held["time"]))
             held["time"] = self._real
         if searched or not first:
             self._touched.append((name, module))
-            _swap(name, held, self._forth if searched else self._back)
+            if first and _is_known_clean(name, module):
+                return
+            found = _swap(name, held, self._forth if searched else self._back)
+            if first and not found:
+                _clean[name] = (weakref.ref(module), _fingerprint(held))
+            else:
+                _clean.pop(name, None)
 
     def restore(self) -> None:
         """Bind the real functions again everywhere, also in modules that were loaded in the meantime."""
         self.scan()
         for name, module in self._touched:
-            _swap(name, held_by(module), self._back)
+            if not _is_known_clean(name, module):
+                _swap(name, held_by(module), self._back)
         for held, before in self._waiters:
             held["time"] = before
         self._touched.clear()
@@ -94,36 +107,53 @@ def held_by(module: ModuleType) -> dict[str, Any]:
     return held
 
 
-def _is_searched(name: str, file: object) -> bool:
+@lru_cache(maxsize=16384)
+def _is_searched(name: str, file: str | None) -> bool:
     if name == "freezegun.api":  # it restores the functions that it holds when a freeze ends
         return True
     if name == "__main__" or name.partition(".")[0] in _RETRYING:
         return True
-    return isinstance(file, str) and not is_foreign(file)
+    return file is not None and not is_foreign(file)
 
 
-def _swap(name: str, held: dict[str, Any], to: Mapping[int, Function]) -> None:
+def _fingerprint(held: dict[str, Any]) -> int:
+    return hash(tuple(map(id, held.values())))
+
+
+def _is_known_clean(name: str, module: ModuleType) -> bool:
+    known = _clean.get(name)
+    return known is not None and known[0]() is module and known[1] == _fingerprint(held_by(module))
+
+
+def _swap(name: str, held: dict[str, Any], to: Mapping[int, Function]) -> bool:
+    """Replace the functions that a module holds, and return whether it held any."""
+    found = False
     for key, value in list(held.items()):
         if id(value) in to:
-            held[key] = to[id(value)]
+            held[key], found = to[id(value)], True
         elif type(value) is FunctionType:
-            _swap_defaults(value, to)
+            found |= _swap_defaults(value, to)
         elif issubclass(type(value), type) and value.__module__ == name:
-            _swap_in_class(value, to)
+            found |= _swap_in_class(value, to)
+    return found
 
 
-def _swap_in_class(owner: type, to: Mapping[int, Function]) -> None:
+def _swap_in_class(owner: type, to: Mapping[int, Function]) -> bool:
+    found = False
     for key, value in list(vars(owner).items()):
         inner = value.__func__ if isinstance(value, (staticmethod, classmethod)) else value
         if id(inner) in to:
             setattr(owner, key, staticmethod(to[id(inner)]) if inner is not value else to[id(inner)])
+            found = True
         elif isinstance(inner, FunctionType):
-            _swap_defaults(inner, to)
+            found |= _swap_defaults(inner, to)
+    return found
 
 
-def _swap_defaults(function: FunctionType, to: Mapping[int, Function]) -> None:
-    defaults, by_name = function.__defaults__, function.__kwdefaults__
-    if defaults and any(id(value) in to for value in defaults):
-        function.__defaults__ = tuple(to.get(id(value), value) for value in defaults)
-    if by_name and any(id(value) in to for value in by_name.values()):
-        function.__kwdefaults__ = {name: to.get(id(value), value) for name, value in by_name.items()}
+def _swap_defaults(function: FunctionType, to: Mapping[int, Function]) -> bool:
+    defaults, by_name = function.__defaults__ or (), function.__kwdefaults__ or {}
+    if to.keys().isdisjoint(map(id, (*defaults, *by_name.values()))):
+        return False
+    function.__defaults__ = tuple(to.get(id(value), value) for value in defaults) or None
+    function.__kwdefaults__ = {name: to.get(id(value), value) for name, value in by_name.items()} or None
+    return True
