@@ -80,9 +80,7 @@ def _judged(ran: Mapping[str, Hits], *, branch: bool) -> dict[str, dict[str, Any
     try:
         files = _reported(judge, ran, branch=branch)
     finally:
-        data = judge.get_data()
-        if hasattr(data, "close"):  # missing in older releases of coverage.py
-            data.close(force=True)  # a database in memory, which Python 3.13 warns of
+        judge.get_data().close(force=True)  # a database in memory, which Python 3.13 warns of
     resolved = {str(Path(file).resolve()): file for file in ran}
     by_path = {str(Path(name).resolve()): found for name, found in files.items()}  # relative, or as it likes
     return {resolved[path]: found for path, found in by_path.items() if path in resolved}

@@ -149,18 +149,20 @@ class System:
         try:
             body = self._answer(known, delivery)
             events = tuple(self._emitted)
-            return Handled(
-                known.status, body, tuple(self._writes), events=events, wire=self._response_headers or None
-            )
+            return Handled(known.status, body, tuple(self._writes), events=events, wire=self._wire())
         except Refusal as refusal:
             self._roll_back()
             handled = refused(refusal.status, refusal.code, refusal.message)
-            return handled._replace(wire=self._response_headers or None)
+            return handled._replace(wire=self._wire())
         except BaseException:
             self._roll_back()
             raise
         finally:
             self._writes, self._emitted, self._response_headers = outer, outer_events, outer_headers
+
+    def _wire(self) -> tuple[tuple[str, str], ...] | None:
+        """Return the headers that the running operation has set, if any."""
+        return self._response_headers or None
 
     def _answer(self, known: Declared, delivery: Delivery) -> Any:
         if delivery.target_key is not None:
