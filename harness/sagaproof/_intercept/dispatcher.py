@@ -17,7 +17,7 @@ from sagaproof._intercept.methods import intercepting_methods
 from sagaproof._model.fault import Learnt
 from sagaproof._taps.cancelling import settle
 from sagaproof._taps.gate import Gate
-from sagaproof._taps.reply import Admission, Reply
+from sagaproof._taps.reply import Reply
 from sagaproof._taps.site import caller_site
 from sagaproof._wire.arguments import Misfit
 from sagaproof._wire.dialect import json_response, outcome_of
@@ -246,7 +246,7 @@ class Dispatcher:
         if not isinstance(system, ObservedSystem):
             return gate.call(system, delivery, timeout_s, blocks=True)
         admission = gate.admit(system, delivery, timeout_s)
-        reply = gate.settle(admission, _resolve(gate, admission), blocks=True)
+        reply = gate.settle(admission, gate.resolve_user_code(admission), blocks=True)
         gate.pause_after(admission)
         return reply
 
@@ -265,18 +265,10 @@ class Dispatcher:
         lock = self._locks.setdefault(asyncio.get_running_loop(), asyncio.Lock())
         async with lock:
             admission = gate.admit(system, delivery, timeout_s)
-            reply = _resolve(gate, admission)
+            reply = gate.resolve_user_code(admission)
         async with lock:  # the calls that are waiting go first
             pass
         return await settle(gate, admission, reply)
-
-
-def _resolve(gate: Gate, admission: Admission) -> Reply:
-    try:
-        return gate.resolve(admission)
-    except Exception as error:
-        gate.raised(admission, error)
-        raise
 
 
 def _method_call(system: ObservedSystem, request: Request) -> Delivery:

@@ -136,7 +136,7 @@ class _Service:
         if is_forwarding():
             yield
             return
-        calls, before = self._declared_calls, _state(vars(instance) if hasattr(instance, "__dict__") else {})
+        calls, before = self._declared_calls, _state(getattr(instance, "__dict__", {}))
         yield
         if calls == self._declared_calls and before != _state(getattr(instance, "__dict__", {})):
             self._dispatcher.undeclared(

@@ -192,7 +192,7 @@ def _guess_pivot(text: str, write: WriteGuess, *, is_last: bool) -> None:
         return
     if _MESSAGE.search(text):
         write.options["irreversible"] = True
-        write.comment = "guess: a message cannot be taken back"
+        write.comment = "guess: a message cannot be undone"
     elif is_last:
         write.options["irreversible"] = True
         write.comment = "guess: the last write, and no undo was seen"

@@ -169,6 +169,14 @@ class Gate:
             self.harms.after_call(admission.operation, admission.point)
         return reply
 
+    def resolve_user_code(self, admission: Admission) -> Reply:
+        """Resolve a call that the user's own code carries out. An exception of it is noted and raised."""
+        try:
+            return self.resolve(admission)
+        except Exception as error:
+            self.raised(admission, error)
+            raise
+
     def raised(self, admission: Admission, error: BaseException) -> None:
         """Note that the called code itself raised, with no effect that we know of."""
         with self._lock:

@@ -16,7 +16,7 @@ from sagaproof._taps.awaited import is_async, require_at_hand
 from sagaproof._taps.cancelling import settle
 from sagaproof._taps.direct import ErrorFor, see
 from sagaproof._taps.gate import Gate
-from sagaproof._taps.reply import Admission, Reply
+from sagaproof._taps.reply import Admission
 from sagaproof._world.delivery import Delivery
 from sagaproof._world.operation import Declared
 from sagaproof._world.system import System
@@ -214,18 +214,11 @@ class _Tap:
         given = self._signature.bind(*args, **kwargs).arguments
         return Delivery(self._spec.name, {name: steady(value) for name, value in given.items()})
 
-    def _resolved(self, door: Gate, admission: Admission) -> Reply:
-        try:
-            return door.resolve(admission)
-        except Exception as error:
-            door.raised(admission, error)
-            raise
-
     def around_sync(self) -> Callable[..., Any]:
         def tap(*args: Any, **kwargs: Any) -> Any:
             door = self._gate()
             admission = door.admit(self._tools, self._delivery(args, kwargs))
-            reply = door.settle(admission, self._resolved(door, admission))
+            reply = door.settle(admission, door.resolve_user_code(admission))
             door.pause_after(admission)
             require_at_hand(self._spec.name, reply.body)
             return see(reply, self._spec.errors)
@@ -239,7 +232,7 @@ class _Tap:
             outcomes = [await _outcome(fn, args, kwargs) for _ in range(_deliveries(admission))]
             self._tools.outcomes.extend(outcomes)  # from here on nothing else can run in between
             try:
-                reply = self._resolved(door, admission)
+                reply = door.resolve_user_code(admission)
             finally:
                 self._tools.outcomes.clear()
             waits = reply.learnt is Learnt.CANCELLED
