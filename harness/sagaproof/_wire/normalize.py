@@ -14,6 +14,7 @@ from enum import Enum
 from typing import Any, Final, TypeAlias
 
 from sagaproof._model.steady import steady
+from sagaproof.saga.redaction import REDACTED, is_secret
 
 __all__ = ["Normalizer", "leaves", "plain", "prints_itself", "read_path"]
 
@@ -21,15 +22,11 @@ Path: TypeAlias = tuple[str, ...]
 
 _VARIES: Final = "<varies>"
 _TIME: Final = "<time>"
-_REDACTED: Final = "<redacted>"
 _DEPTH_MAX: Final = 12
 _TEXT_MAX: Final = 2000
 _ALIAS_MIN: Final = 4
 _TIMESTAMP: Final = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:?\d\d)?")
 _TIME_FIELD: Final = re.compile(r"(^|_)(at|ts|time|timestamp|created|updated)$|[a-z]At$")
-_SECRET_FIELD: Final = re.compile(
-    r"passw(or)?d|secret|authorization|api[_-]?key|(^|(access|refresh|auth)[_-]?)token$", re.IGNORECASE
-)
 _EPOCH_MIN: Final = 1e9
 
 
@@ -88,9 +85,7 @@ class Normalizer:
             return _VARIES
         if isinstance(value, dict):
             return {
-                name: _REDACTED
-                if _SECRET_FIELD.search(name)
-                else self._normal(inner, (*path, name), shortest)
+                name: REDACTED if is_secret(name) else self._normal(inner, (*path, name), shortest)
                 for name, inner in value.items()
             }
         if isinstance(value, list):
