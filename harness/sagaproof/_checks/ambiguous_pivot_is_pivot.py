@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from sagaproof._checks.answers import told_text
-from sagaproof._checks.doubt import SILENT_FAULTS, in_doubt, is_silence, pivot_calls
+from sagaproof._checks.doubt import in_doubt, pivot_calls
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._checks.say import asked_for, call_text, effect_text
+from sagaproof._model.certainty import SILENT_FAULTS, is_silence
 from sagaproof._model.effect import Effect
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.operation import EffectClass
@@ -16,7 +17,7 @@ __all__ = ["AmbiguousPivotIsPivot"]
 class AmbiguousPivotIsPivot:
     """An ambiguous pivot is a pivot (O19).
 
-    If a call of class 5 ended in silence (a timeout, a torn or unreadable answer, a 5xx other than 503, a
+    If a call of class 5 ended in silence (a timeout, a torn or unreadable answer, any 5xx, a
     dead process), then no undo of an effect from before it is invoked until it is known what became of it,
     also where by luck it was not applied. It is known by a success, by a fence or a cancellation that was
     answered, or by a read that says applied or failed. A read that says absent settles nothing, since the

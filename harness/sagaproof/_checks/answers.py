@@ -1,4 +1,4 @@
-"""What an answer tells its caller for certain, and how findings put it into words."""
+"""What the content of an answer says, and how findings put it into words."""
 
 from __future__ import annotations
 
@@ -8,20 +8,12 @@ from typing import Final
 from sagaproof._model.event import Told
 from sagaproof._model.fault import Learnt
 
-__all__ = ["POOR", "error_code", "is_definite", "is_nothing_to_undo", "is_poor", "told_text"]
+__all__ = ["POOR", "error_code", "is_nothing_to_undo", "is_poor", "told_text"]
 
 POOR: Final = frozenset({Learnt.BARE, Learnt.RENAMED, Learnt.NULLS})
 """Answers that tell a success and lack something."""
 
 _GONE: Final = frozenset({404, 410})
-_AMBIGUOUS_4XX: Final = frozenset({408, 409})  # gave up waiting; may be about one's own earlier success
-
-
-def is_definite(told: Told) -> bool:
-    """Whether a failure says for certain that nothing was applied: 4xx, refused, an error in the answer."""
-    if told.learnt == Learnt.STATUS:
-        return told.status is not None and told.status < 500 and told.status not in _AMBIGUOUS_4XX
-    return told.learnt in {Learnt.REFUSED, Learnt.SOFT}
 
 
 def is_poor(told: Told) -> bool:

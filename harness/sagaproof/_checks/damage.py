@@ -17,8 +17,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from sagaproof._checks.doubt import is_silence
 from sagaproof._checks.protocol import Verdict
+from sagaproof._model.certainty import is_silence
 from sagaproof._model.claim import Claim
 from sagaproof._model.event import Applied, Died, Noted, Restarted, Spoiled
 from sagaproof._model.fault import Harm

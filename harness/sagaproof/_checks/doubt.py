@@ -6,51 +6,19 @@ from collections.abc import Iterator, Mapping
 from typing import Final
 
 from sagaproof._checks.answers import error_code
+from sagaproof._model.certainty import is_silence
 from sagaproof._model.event import Told
-from sagaproof._model.fault import Fault, Learnt
-from sagaproof._model.faults import FAULTS
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
 
-__all__ = ["SILENT_FAULTS", "found_at", "in_doubt", "is_found", "is_silence", "pivot_calls"]
+__all__ = ["found_at", "in_doubt", "is_found", "pivot_calls"]
 
-_SILENT: Final = frozenset(
-    {
-        Learnt.TIMEOUT,
-        Learnt.RESET,
-        Learnt.TORN,
-        Learnt.GARBAGE,
-        Learnt.EMPTY,
-        Learnt.ACCEPTED,
-        Learnt.CANCELLED,
-    }
-)
-_UNAVAILABLE: Final = 503  # the service says that it did not take the call up: RFC 9110, section 15.6.4
 _GONE: Final = frozenset({404, 410})
 _FINAL: Final = frozenset(
     {"applied", "fenced", "failed", "rejected", "declined", "refused", "cancelled", "canceled", "void"}
 )
 """States of which no later read shows another. `absent` is none: the call may still be on its way."""
-
-
-def is_silence(told: Told) -> bool:
-    """Whether an answer leaves it open what became of its call: none, one that cannot be read, or a 5xx.
-
-    Not so a 503: to take it for 'not done' is usual, and retries rest on it.
-    """
-    if told.learnt == Learnt.STATUS:
-        return (told.status or 0) >= 500 and told.status != _UNAVAILABLE
-    return told.learnt in _SILENT
-
-
-def _is_silent(fault: Fault) -> bool:
-    by_status = fault.learnt is Learnt.STATUS and (fault.status or 0) >= 500 and fault.status != _UNAVAILABLE
-    return by_status or fault.learnt in _SILENT or fault.learnt is Learnt.DEATH
-
-
-SILENT_FAULTS: Final = frozenset(name for name, fault in FAULTS.items() if _is_silent(fault))
-"""The kinds of fault after which nobody knows what became of the call."""
 
 
 def pivot_calls(history: History) -> Iterator[Call]:

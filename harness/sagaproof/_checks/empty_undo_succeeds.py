@@ -5,9 +5,10 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from sagaproof._checks.agent_second_thoughts import untold_steps
-from sagaproof._checks.answers import is_definite, is_nothing_to_undo, told_text
+from sagaproof._checks.answers import is_nothing_to_undo, told_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._checks.say import asked_for
+from sagaproof._model.certainty import is_definite
 from sagaproof._model.effect import Effect
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass

@@ -5,10 +5,11 @@ from __future__ import annotations
 from itertools import pairwise
 from typing import Final
 
-from sagaproof._checks.answers import is_definite, is_nothing_to_undo, told_text
+from sagaproof._checks.answers import is_nothing_to_undo, told_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._checks.rate_limit import due, too_soon
 from sagaproof._checks.say import asked_for, call_text, times_text
+from sagaproof._model.certainty import is_definite
 from sagaproof._model.event import Asked, Noted, Notified, Told
 from sagaproof._model.fault import Learnt
 from sagaproof._model.history import Arrival, Call, History
@@ -17,8 +18,8 @@ from sagaproof._model.point import Phase
 
 __all__ = ["ErrorsClassified"]
 
-_MAY_PASS: Final = frozenset({408, 409, 412, 421, 423, 425, 428, 429})
-"""4xx after which the same request may succeed: too slow, too early, too often, a conflict, a lock."""
+_MAY_PASS: Final = frozenset({412, 421, 423, 425, 428, 429})
+"""Definite 4xx after which the same request may succeed: a precondition, a lock, too early, too often."""
 
 _CREDENTIALS: Final = frozenset({401, 403, 407})
 """4xx that may be mended once by other credentials (RFC 9110, 15.5.2, 15.5.4, 15.5.8)."""
@@ -72,7 +73,7 @@ def _is_reached(call: Call, arrival: Arrival) -> bool:
 
 def _is_for_good(call: Call, told: Told) -> bool:
     """Whether a call was refused in a way that no repetition changes."""
-    if told.learnt != Learnt.STATUS or told.status is None or not 400 <= told.status < 500:
+    if told.learnt != Learnt.STATUS or not is_definite(told):
         return False
     if (call.phase is Phase.UNDO or call.operation.undoes) and is_nothing_to_undo(told):
         return False  # what is still on its way may be there the next time

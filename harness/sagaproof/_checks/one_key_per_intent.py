@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from sagaproof._checks.answers import is_definite, told_text
+from sagaproof._checks.answers import told_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._checks.say import asked_for, call_text, site_text
+from sagaproof._model.certainty import is_definite
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.timestamps import volatile_fields, without_volatile
 

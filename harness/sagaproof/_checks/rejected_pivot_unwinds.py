@@ -8,24 +8,22 @@ from sagaproof._checks.answers import told_text
 from sagaproof._checks.doubt import pivot_calls
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._checks.say import asked_for, effect_text, said
+from sagaproof._model.certainty import is_definite, says_not_applied
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Died, Told
-from sagaproof._model.fault import Applied, Learnt
+from sagaproof._model.fault import Learnt
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass
 
 __all__ = ["RejectedPivotUnwinds"]
 
-_NOT_FOR_GOOD: Final = frozenset({408, 409, 425, 429})
+_TRY_LATER: Final = frozenset({425, 429})
 _REFUSALS: Final = frozenset(
     name
     for name, fault in FAULTS.items()
-    if fault.applied is Applied.NO
-    and fault.learnt is Learnt.STATUS
-    and 400 <= (fault.status or 0) < 500
-    and fault.status not in _NOT_FOR_GOOD
+    if says_not_applied(fault) and fault.learnt is Learnt.STATUS and fault.status not in _TRY_LATER
 )
 _TAKEN_BACK: Final = frozenset({EffectClass.REVERSIBLE, EffectClass.COMPENSABLE})
 
@@ -69,8 +67,7 @@ def _is_refused(call: Call) -> bool:
 
 
 def _is_refusal(told: Told) -> bool:
-    status = told.status or 0
-    return told.learnt == Learnt.STATUS and 400 <= status < 500 and status not in _NOT_FOR_GOOD
+    return is_definite(told) and told.learnt == Learnt.STATUS and told.status not in _TRY_LATER
 
 
 def _is_past_return(history: History) -> bool:

@@ -20,7 +20,6 @@ __all__ = [
     "Scope",
     "applicable",
     "can_forward",
-    "says_not_applied",
 ]
 
 
@@ -163,12 +162,6 @@ class Fault:
         if self.scope is Scope.SYSTEM:
             return at.partition(".")[0] == operation.partition(".")[0]
         return at == operation
-
-
-def says_not_applied(fault: Fault) -> bool:
-    """Whether its caller knows for certain that nothing was applied: it was refused, or never sent."""
-    refused = fault.status is not None and 400 <= fault.status < 500 and fault.applied is Applied.NO
-    return refused or fault.learnt in {Learnt.REFUSED, Learnt.SOFT}
 
 
 def applicable(fault: Fault, operation: Operation, phase: Phase) -> bool:

@@ -21,7 +21,8 @@ from typing import Final, NamedTuple
 
 from sagaproof._checks.full_picture import FullPicture
 from sagaproof._checks.original_error_kept import OriginalErrorKept
-from sagaproof._model.fault import Harm, Learnt, says_not_applied
+from sagaproof._model.certainty import says_not_applied
+from sagaproof._model.fault import Harm, Learnt
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.plan import Injection, Plan
 from sagaproof._model.point import Point

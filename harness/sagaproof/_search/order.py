@@ -12,7 +12,8 @@ from functools import cache, partial
 from operator import itemgetter
 from typing import NamedTuple
 
-from sagaproof._model.fault import Learnt, says_not_applied
+from sagaproof._model.certainty import says_not_applied
+from sagaproof._model.fault import Learnt
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass

@@ -8,7 +8,8 @@ from typing import Any
 
 from sagaproof._checks.account import failed_before
 from sagaproof._checks.answers import POOR
-from sagaproof._checks.doubt import SILENT_FAULTS, pivot_calls
+from sagaproof._checks.doubt import pivot_calls
+from sagaproof._model.certainty import SILENT_FAULTS, says_not_applied
 from sagaproof._model.event import (
     Answered,
     Applied,
@@ -28,7 +29,7 @@ from sagaproof._model.event import (
     Told,
     Woke,
 )
-from sagaproof._model.fault import Fault, Learnt, says_not_applied
+from sagaproof._model.fault import Fault, Learnt
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.history import History, mask
 from sagaproof._model.operation import EffectClass, Operation

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from sagaproof._checks.answers import is_nothing_to_undo
-from sagaproof._checks.doubt import SILENT_FAULTS
 from sagaproof._checks.protocol import Facts
+from sagaproof._model.certainty import SILENT_FAULTS
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._sometimes.kinds import DUPLICATES, FORGETTING, LATE, UNSENT, has_met
 from sagaproof._sometimes.sometimes import Sometimes

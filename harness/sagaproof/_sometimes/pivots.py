@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from sagaproof._checks.answers import is_definite
-from sagaproof._checks.doubt import SILENT_FAULTS, in_doubt, is_found, is_silence, pivot_calls
+from sagaproof._checks.doubt import in_doubt, is_found, pivot_calls
 from sagaproof._checks.protocol import Facts
+from sagaproof._model.certainty import SILENT_FAULTS, is_definite, is_silence
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._sometimes.kinds import REFUSALS

@@ -1,0 +1,71 @@
+"""What an answer proves about its call. Checks and the search ask here and have no rule of their own.
+
+The rule is that of the runtime ("What an error says" in docs/saga_runtime.md): "not applied" needs proof.
+"""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Final
+
+from sagaproof._model.event import Told
+from sagaproof._model.fault import Applied, Fault, Learnt
+from sagaproof._model.faults import FAULTS
+
+__all__ = ["SILENT_FAULTS", "Certainty", "certainty_of", "is_definite", "is_silence", "says_not_applied"]
+
+
+class Certainty(StrEnum):
+    """What the caller knows from one attempt."""
+
+    SUCCESS = "success"
+    DEFINITE = "not applied"
+    INDEFINITE = "may have been applied, or may still be"
+    API_SPECIFIC = "only the API can tell"
+    """A 409, or an exception of the called code itself. No check requires or forbids either reading."""
+
+
+_CONFLICT: Final = 409
+_REQUEST_TIMEOUT: Final = 408
+_WITHOUT_STATUS: Final[dict[str, Certainty]] = {
+    **dict.fromkeys(
+        (Learnt.ANSWER, Learnt.BARE, Learnt.RENAMED, Learnt.NULLS, Learnt.STALE), Certainty.SUCCESS
+    ),
+    **dict.fromkeys((Learnt.OTHER_REF, Learnt.OTHER_AMOUNT), Certainty.SUCCESS),
+    **dict.fromkeys((Learnt.REFUSED, Learnt.SOFT), Certainty.DEFINITE),
+    **dict.fromkeys((Learnt.RAISED, "raised"), Certainty.API_SPECIFIC),
+}
+
+
+def certainty_of(learnt: str, status: int | None) -> Certainty:
+    """Classify what a caller saw. Every 5xx is indefinite, and so is any `Learnt` that is not listed here.
+
+    An error that follows a redirect therefore needs a `Learnt` of its own, not `STATUS` or `REFUSED`.
+    """
+    if learnt != Learnt.STATUS:
+        return _WITHOUT_STATUS.get(learnt, Certainty.INDEFINITE)
+    if status == _CONFLICT:
+        return Certainty.API_SPECIFIC
+    is_refusal = status is not None and 400 <= status < 500 and status != _REQUEST_TIMEOUT
+    return Certainty.DEFINITE if is_refusal else Certainty.INDEFINITE
+
+
+def is_definite(told: Told) -> bool:
+    """Whether an error proves that this attempt was not applied."""
+    return certainty_of(told.learnt, told.status) is Certainty.DEFINITE
+
+
+def is_silence(told: Told) -> bool:
+    """Whether an answer leaves the outcome of this attempt unknown."""
+    return certainty_of(told.learnt, told.status) is Certainty.INDEFINITE
+
+
+def says_not_applied(fault: Fault) -> bool:
+    """Whether a fault applies nothing and gives its caller a definite error."""
+    return fault.applied is Applied.NO and certainty_of(fault.learnt, fault.status) is Certainty.DEFINITE
+
+
+SILENT_FAULTS: Final = frozenset(
+    name for name, fault in FAULTS.items() if certainty_of(fault.learnt, fault.status) is Certainty.INDEFINITE
+)
+"""The faults that leave the outcome of their call unknown."""
