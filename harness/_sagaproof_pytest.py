@@ -56,6 +56,8 @@ _OPTIONS = (
 )
 _FLAGS = (*(flag for flag, *_ in _OPTIONS), "--saga-coverage", "--saga-stable", "--saga-scan")
 
+_SETTINGS_BYTES_MAX = 16 * 1024 * 1024
+
 _SEES_LINES_ONCE = (3, 14)
 """From this Python on coverage.py measures in a way that does not tell under which plan a line ran."""
 
@@ -200,8 +202,17 @@ def _measures(config: pytest.Config, args: list[str]) -> bool:
         return "--saga-coverage" in args
     import tomllib  # noqa: PLC0415  # takes longer than all the rest of this module
 
-    settings: dict[str, Any] = tomllib.loads(project.read_text(encoding="utf-8")).get("tool", {})
-    return bool(settings.get("sagaproof", {}).get("coverage"))
+    try:
+        return bool(tomllib.loads(_text_of(project))["tool"]["sagaproof"]["coverage"])
+    except (ValueError, RecursionError, LookupError, TypeError):  # reported when the settings are read
+        return False
+
+
+def _text_of(project: Path) -> str:
+    """Read pyproject.toml leniently, without importing sagaproof."""
+    with project.open("rb") as file:
+        data = file.read(_SETTINGS_BYTES_MAX)
+    return data.decode("utf-16" if data.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8-sig", "replace")
 
 
 def _leads_workers(config: pytest.Config) -> bool:
@@ -209,7 +220,7 @@ def _leads_workers(config: pytest.Config) -> bool:
     if config.getoption("dist", "no") == "no" or hasattr(config, "workerinput"):
         return False
     project = config.rootpath / "pyproject.toml"
-    return project.is_file() and "[tool.sagaproof" in project.read_text(encoding="utf-8")
+    return project.is_file() and "[tool.sagaproof" in _text_of(project)
 
 
 def _uses(item: pytest.Item) -> bool:

@@ -12,6 +12,7 @@ from sagaproof._doors import cli_gates
 from sagaproof._doors.cli_exit import Finished
 from sagaproof._doors.cli_output import Output
 from sagaproof._doors.closing import Closing
+from sagaproof._input import REPORT_BYTES_MAX, read_text, reason
 from sagaproof._report.console import print_scenario, print_summary
 from sagaproof._report.diff import difference
 from sagaproof._report.diff_text import diff_lines
@@ -94,11 +95,10 @@ def _read(files: list[Path], *, merges: bool, diffs: bool) -> list[Source]:
 def _source(path: Path) -> Source:
     path = path / _FILE if path.is_dir() else path
     try:
-        text = path.read_text(encoding="utf-8")
-    except (OSError, UnicodeDecodeError) as error:
-        why = error.strerror if isinstance(error, OSError) else "it is no text"
+        text = read_text(path, REPORT_BYTES_MAX)
+    except (OSError, ValueError) as error:
         advice = "Name the report.json that a run has written, or its folder."
-        raise UsageError(f"{path} cannot be read: {why}", advice=advice) from error
+        raise UsageError(f"{path} cannot be read: {reason(error)}", advice=advice) from error
     return Source(str(path), from_json(text, where=str(path)))
 
 

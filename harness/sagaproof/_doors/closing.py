@@ -99,7 +99,8 @@ class Closing:
         lines = [f"report: {path}" for path in texts]
         if self.write_baseline is not None:
             before = still_needed(self.known, report, self.day)
-            new = write_known(self.write_baseline, report, before, self.day + _HOLDS_FOR)
+            source = self.baseline or (self.write_baseline if self.write_baseline.exists() else None)
+            new = write_known(self.write_baseline, report, before, self.day + _HOLDS_FOR, source)
             reasons = "; give each a reason before it is used" if new else ""
             lines.append(f"baseline: {new} new, {len(before)} kept in {self.write_baseline}{reasons}")
         return lines

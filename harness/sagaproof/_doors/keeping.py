@@ -5,7 +5,6 @@ Saved examples and plans are run first, and only what fails then is kept; result
 
 from __future__ import annotations
 
-import json
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
@@ -18,6 +17,7 @@ from sagaproof._doors.exploration import Exploration, exploration_of
 from sagaproof._doors.options import Options
 from sagaproof._doors.registry import scenario
 from sagaproof._doors.saved_only import saved_only
+from sagaproof._input import REPORT_BYTES_MAX, parse_json, read_text
 from sagaproof._machine.program import as_replay, test_name
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE, Script
@@ -44,7 +44,7 @@ def programs_of(target: str, plan: str | None, script: str | None) -> list[str]:
 def _saved(file: Path, plan: str | None) -> list[str]:
     """The programs in machines.json, as `--saga-report` writes it."""
     try:
-        machines = json.loads(file.read_text(encoding="utf-8"))
+        machines = parse_json(read_text(file, REPORT_BYTES_MAX))
         return _chosen(machines, plan, str(file))
     except (OSError, ValueError, KeyError, TypeError) as error:
         raise UsageError(
@@ -55,6 +55,7 @@ def _saved(file: Path, plan: str | None) -> list[str]:
 
 
 def _chosen(machines: Sequence[Any], plan: str | None, where: str) -> list[str]:
+    plan = None if plan is None else str(Plan.parse(plan))
     found = [one for machine in machines for one in machine["findings"]]
     chosen = [one["program"] for one in found if plan in {None, one["plan"]}]
     if not chosen:

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator
 from itertools import count
 from pathlib import Path
 
+from sagaproof._input import read_text, reason
 from sagaproof._report.whole import write_whole
 from sagaproof.errors import UsageError
 
@@ -24,7 +25,11 @@ def keep_in(file: Path, programs: Iterable[str], *, name: str = "", force: bool 
     A test that is in it already, by whatever name, is left out. Raises `UsageError`, and writes nothing, if
     the file is no Python, or has a test called `name` and `force` is not given.
     """
-    text = file.read_text(encoding="utf-8") if file.exists() else ""
+    try:
+        text = read_text(file).replace("\r\n", "\n") if file.exists() else ""
+    except (OSError, ValueError) as error:
+        advice = "Name another file with --into."
+        raise UsageError(f"{file} cannot be read: {reason(error)}", advice=advice) from error
     names = []
     for program in programs:
         text, kept = with_test(text, program, where=str(file), name=name, force=force)
@@ -66,6 +71,9 @@ def _parsed(text: str, where: str) -> ast.Module:
             where=where,
             advice="Mend it, or name another one with --into.",
         ) from error
+    except (ValueError, RecursionError, MemoryError) as error:  # null bytes, or too deep for the parser
+        advice = "Name another one with --into."
+        raise UsageError(f"Python cannot parse the file: {error!r}", where=where, advice=advice) from error
 
 
 def _functions(module: ast.Module) -> Iterator[Function]:

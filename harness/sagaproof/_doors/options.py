@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import re
-import tomllib
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
+from sagaproof._input import parse_toml, read_text
 from sagaproof._model.faults import FAULTS
 from sagaproof._search.settings import Exclusion, Settings
 from sagaproof._search.shard import Shard
@@ -31,7 +31,7 @@ __all__ = [
 class Options(BaseModel):
     """What a campaign explores, and how far. None: not set here."""
 
-    model_config = ConfigDict(frozen=True, extra="forbid")
+    model_config = ConfigDict(frozen=True, extra="forbid", str_strip_whitespace=True)
 
     faults: int | None = Field(default=None, ge=0, le=5, strict=True)
     statuses: Literal["representative", "all"] | None = None
@@ -96,13 +96,14 @@ def file_options(folder: Path) -> FileOptions:
     """The options in the pyproject.toml of a folder; none if there is none."""
     path = folder / "pyproject.toml"
     try:
-        text = path.read_text(encoding="utf-8")
+        tool = parse_toml(read_text(path)).get("tool")
     except FileNotFoundError:
         return FileOptions()
-    try:
-        table = tomllib.loads(text).get("tool", {}).get("sagaproof", {})
-    except tomllib.TOMLDecodeError as error:
+    except (OSError, ValueError) as error:
         raise UsageError(f"{path} cannot be read: {error}", advice="Mend its syntax.") from error
+    table = tool.get("sagaproof", {}) if isinstance(tool, dict) else {}
+    if not isinstance(table, dict):
+        raise UsageError("tool.sagaproof is no table", where=str(path), advice="Write [tool.sagaproof].")
     found: FileOptions = read(FileOptions, table, f"[tool.sagaproof] in {path}")
     settings_of([found])  # whatever else is wrong with it
     return found
@@ -150,7 +151,7 @@ _GLOB = re.compile(r"[*?\[]")
 
 def cell_of(cell: str, complaint: str = "excludes no known fault") -> tuple[str, str]:
     """The two globs in `mail.send=503`, `mail.send` (every fault there) or `*=503`."""
-    operation, _, fault = cell.partition("=")
+    operation, _, fault = map(str.strip, cell.partition("="))
     if fault and fault not in FAULTS and not _GLOB.search(fault):
         raise UsageError(f"{cell!r} {complaint}", advice=suggest(fault, FAULTS))
     return operation or "*", fault or "*"

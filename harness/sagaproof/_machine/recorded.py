@@ -6,83 +6,62 @@ import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
+from sagaproof._input import BYTES_MAX, parse_json, read_text, reason, require_shallow
+from sagaproof._machine.conversation import turns_of
 from sagaproof._machine.references import by_call_id, is_whole
-from sagaproof._model.script import Answer, IfFailed, Script, ToolCall, calls_of
+from sagaproof._model.script import IfFailed, Script, ToolCall, calls_of
 from sagaproof.errors import UsageError
 
 __all__ = ["around", "recorded"]
 
-_TOOL: Final = ("tool", "name", "function")
-_ARGS: Final = ("args", "arguments", "input")
-_ID: Final = ("call_id", "id", "tool_call_id")
 
+def recorded(source: str | Path | Sequence[Any] | Mapping[str, Any], *, name: str = "recorded") -> Script:
+    """Return the script of a recorded run: a file of JSON or JSON Lines, such a text, or the data itself.
 
-def recorded(source: str | Path | Sequence[Any], *, name: str = "recorded") -> Script:
-    """The script of a recorded run: a JSON file, JSON text, or the list itself.
-
-    Each entry is a call, `{"tool": ..., "args": {...}, "call_id": ...}`, also under the names that providers
-    have for these (`name`, `arguments` or `input`, `id`; arguments may be JSON text); a list of entries is
-    one turn. An argument `{"$answer": CALL_ID, "field": FIELD}` is what an earlier call was answered.
-    Raises `UsageError` for anything else.
+    The run is a conversation of OpenAI (Chat Completions or Responses), Anthropic or LangChain, or a list of
+    calls, `{"tool": ..., "args": {...}, "call_id": ...}`, in which an inner list is one turn. An argument
+    `{"$answer": CALL_ID, "field": FIELD}` is what an earlier call was answered. Raises `UsageError` for
+    anything else.
     """
-    entries = _read(source)
-    if not isinstance(entries, Sequence) or not entries or isinstance(entries, str):
-        advice = 'Write [{"tool": ..., "args": {}}, ...].'
-        raise UsageError(f"{name} holds no list of tool calls", advice=advice)
-    turns: list[ToolCall | tuple[ToolCall, ...]] = []
-    for number, entry in enumerate(entries, start=1):
-        if isinstance(entry, list):
-            turns.append(tuple(_call(one, f"turn {number}") for one in entry))
-        else:
-            turns.append(_call(entry, f"turn {number}"))
-    script = by_call_id(Script(name, tuple(turns)))
+    is_file = isinstance(source, Path) or (isinstance(source, str) and not _is_json(source))
+    place = str(source) if is_file else name
+    try:
+        run = read_text(Path(place)) if is_file else source
+        if isinstance(run, str):
+            run = _parse(run)
+        require_shallow(run)
+    except (OSError, ValueError) as error:
+        raise UsageError(f"the recorded run {place[:200]!r} cannot be read: {reason(error)}") from error
+    script = by_call_id(Script(name, tuple(turns_of(run, place))))
+    if not any(script.every_call()):
+        raise UsageError(f"{place} holds no tool call", advice="Record a run in which the agent uses a tool.")
     if not is_whole(script):
-        says = f"{name} uses the answer of a call that is not made before"
+        says = f"{place} uses the answer of a call that is not made before"
         raise UsageError(says, advice="Mend its $answer.")
     return script
 
 
-def _read(source: str | Path | Sequence[Any]) -> Any:
-    if not isinstance(source, str | Path):
-        return source
-    text = str(source)
+def _is_json(text: str) -> bool:
+    return text.removeprefix("\ufeff").lstrip().startswith(("[", "{"))
+
+
+def _parse(text: str) -> Any:
+    if len(text) > BYTES_MAX:
+        raise ValueError(f"it is larger than the limit of {BYTES_MAX >> 20} MiB")
     try:
-        if not text.lstrip().startswith("["):
-            text = Path(source).read_text(encoding="utf-8")
-        return json.loads(text)
-    except (OSError, ValueError) as error:
-        raise UsageError(f"the recorded run {str(source)[:60]!r} cannot be read: {error}") from error
-
-
-def _call(entry: Any, where: str) -> ToolCall:
-    tool = _first(entry, _TOOL) if isinstance(entry, Mapping) else None
-    if isinstance(tool, Mapping):  # as in {"function": {"name": ..., "arguments": "..."}}
-        entry = {**tool, "id": _first(entry, _ID)}
-        tool = _first(entry, _TOOL)
-    args = _first(entry, _ARGS) if isinstance(entry, Mapping) else None
-    if isinstance(args, str):
+        return parse_json(text)
+    except json.JSONDecodeError as error:
+        if error.msg != "Extra data" or "\n" in error.doc[: error.pos].strip():
+            raise
+    entries = []
+    for number, line in enumerate(text.split("\n"), start=1):
         try:
-            args = json.loads(args)
-        except ValueError as error:
-            raise UsageError(f"the arguments of {tool} are no JSON: {error}", where=where) from error
-    args = {} if args is None else args
-    if not isinstance(tool, str) or not isinstance(args, Mapping):
-        raise UsageError(f"{entry!r} is no tool call", where=where, advice='Write {"tool": ..., "args": {}}.')
-    values = {arg: _value(value) for arg, value in args.items()}
-    return ToolCall(tool, values, str(_first(entry, _ID) or ""))
-
-
-def _first(entry: Mapping[str, Any], names: Sequence[str]) -> Any:
-    return next((entry[name] for name in names if name in entry), None)
-
-
-def _value(value: Any) -> Any:
-    if isinstance(value, Mapping) and "$answer" in value:
-        step = value["$answer"]
-        return Answer(step if isinstance(step, int) else str(step), str(value.get("field", "id")))
-    return value
+            entries += [parse_json(line)] if line.strip() else []
+        except json.JSONDecodeError as error:
+            raise ValueError(f"{error.msg}: line {number} column {error.colno}") from error
+    return entries
 
 
 def around(script: Script) -> Iterator[Script]:

@@ -32,7 +32,7 @@ def by_call_id(script: Script) -> Script:
 def _named(args: Mapping[str, Any], ids: list[str]) -> dict[str, Any]:
     return {
         name: value._replace(step=ids[value.step - 1])
-        if isinstance(value, Answer) and isinstance(value.step, int)
+        if isinstance(value, Answer) and isinstance(value.step, int) and 1 <= value.step <= len(ids)
         else value
         for name, value in args.items()
     }

@@ -4,7 +4,7 @@
 
 OPERATION.N[:ATTEMPT][@RESTART]=FAULT[/TIMES|/all], joined by commas. N counts the logical calls of the
 operation from 1, ATTEMPT the arrivals of that call, RESTART the restarts before it. No character of it
-means anything to a shell.
+means anything to a shell. Spaces around the signs, and the order of the injections, make no difference.
 """
 
 from __future__ import annotations
@@ -23,8 +23,12 @@ __all__ = ["ALL", "EMPTY", "Injection", "Plan"]
 ALL: Final = -1
 """The duration 'until the caller gives up'."""
 
-_POINT = re.compile(r"(?P<operation>[\w-]+\.[\w-]+)\.(?P<n>\d+)(?::(?P<attempt>\d+))?(?:@(?P<restart>\d+))?")
-_FAULT = re.compile(r"(?P<fault>[\w-]+?)(?:/(?P<times>\d+|all))?")
+_LENGTH_MAX: Final = 4000
+
+_POINT = re.compile(
+    r"(?P<operation>[\w-]+\.[\w-]+)\.(?P<n>\d+)(?:\s*:\s*(?P<attempt>\d+))?(?:\s*@\s*(?P<restart>\d+))?"
+)
+_FAULT = re.compile(r"(?P<fault>[\w-]+?)(?:\s*/\s*(?P<times>\d+|all))?")
 
 
 class Injection(NamedTuple):
@@ -76,6 +80,14 @@ class Plan(tuple[Injection, ...]):
 
         `operations` are the full names that may be used; empty means any.
         """
+        if len(text) > _LENGTH_MAX:
+            raise PlanError(
+                f"the plan is longer than the limit of {_LENGTH_MAX} characters",
+                text=f"{text[:60]}...",
+                column=1,
+                advice="Use the plan that is printed beside a finding.",
+            )
+        text = text.removeprefix("\ufeff")
         injections: dict[Point, Injection] = {}
         column = 1
         for part in text.split(",") if text.strip() else ():
@@ -100,9 +112,10 @@ def _injection(part: str, text: str, column: int, operations: Collection[str]) -
     place, equals, rest = part.partition("=")
     if not equals:
         raise PlanError(f"{part!r} has no '='", text=text, column=column, advice="Write POINT=FAULT.")
-    point = _point(place, text, column, operations)
+    point = _point(place.rstrip(), text, column, operations)
+    rest = rest.lstrip()
     match = _FAULT.fullmatch(rest)
-    at = column + len(place) + 1
+    at = column + len(part) - len(rest)
     if not match:
         raise PlanError(
             f"{rest!r} is not a fault", text=text, column=at, advice="Write FAULT, FAULT/3 or FAULT/all."

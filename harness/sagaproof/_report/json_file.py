@@ -7,6 +7,7 @@ from typing import Any
 
 from pydantic import ValidationError
 
+from sagaproof._input import parse_json
 from sagaproof._report.schema import SCHEMA, Report
 from sagaproof._report.unreadable import no_json, other_schema
 from sagaproof.errors import UsageError
@@ -29,8 +30,8 @@ def from_json(text: str, *, where: str = "") -> Report:
     """Read a report back; `where` names its file in errors. Raises `UsageError` on any other text."""
     text = text.removeprefix("\ufeff")  # some editors and shells put it there
     try:
-        found: Any = json.loads(text)
-    except (ValueError, RecursionError) as error:
+        found: Any = parse_json(text)
+    except ValueError as error:
         raise no_json(text, error, where) from error
     schema = found.get("schema") if isinstance(found, dict) else None
     if schema != SCHEMA:

@@ -8,8 +8,10 @@ from difflib import get_close_matches
 from fnmatch import fnmatchcase
 from typing import Any, NamedTuple
 
+from sagaproof._model.plan import Plan
 from sagaproof._report.schema import FindingPart, GatePart, Report, ScenarioPart
 from sagaproof._report.standing import counting, key_of
+from sagaproof.errors import PlanError
 
 __all__ = ["Known", "still_needed", "with_known"]
 
@@ -35,13 +37,13 @@ class Known(NamedTuple):
 
     def fits(self, finding: FindingPart, name: str) -> bool:
         """Whether it is this finding of the scenario `name`."""
-        asked = (
-            (self.check, finding.check),
-            (self.plan, finding.plan),
-            (self.where, " + ".join(finding.where)),
-            (self.claim, finding.claim or ""),
+        return (
+            self.check == finding.check
+            and self.is_of(name)
+            and self.claim in {None, finding.claim or ""}
+            and (self.where is None or _classes(self.where) == _classes(" + ".join(finding.where)))
+            and (self.plan is None or _canonical(self.plan) == finding.plan)
         )
-        return self.is_of(name) and all(want is None or want == found for want, found in asked)
 
     def __str__(self) -> str:
         named = (f"{key} {value!r}" for key, value in self._asdict().items() if value and key in _NAMING)
@@ -49,6 +51,17 @@ class Known(NamedTuple):
 
 
 _NAMING = ("scenario", "plan", "where", "claim")
+
+
+def _classes(where: str) -> list[str]:
+    return sorted("".join(where.split()).split("+"))
+
+
+def _canonical(plan: str) -> str:
+    try:
+        return str(Plan.parse(plan))
+    except PlanError:  # reported with the entry, which then fits nothing
+        return plan
 
 
 def with_known(report: Report, baseline: Iterable[Known], today: date) -> Report:
@@ -115,7 +128,11 @@ def _told(known: list[Known], scenarios: tuple[ScenarioPart, ...], today: date) 
 
 
 def _what_to_do(known: Known, about: list[ScenarioPart]) -> str:
-    """What becomes of an entry that fits nothing: its check may just be misspelt."""
+    """What becomes of an entry that fits nothing: its check or its plan may just be misspelt."""
+    try:
+        Plan.parse(known.plan or "")
+    except PlanError as error:
+        return f"Its plan cannot be read: {error}"
     checks = {row.check for scenario in about for row in scenario.checks}
     if checks and known.check not in checks and (near := get_close_matches(known.check, checks, n=1)):
         return f"There is no such check here. Did you mean {near[0]!r}?"

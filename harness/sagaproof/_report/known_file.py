@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-import tomllib
+import re
 from collections.abc import Iterator, Sequence
 from datetime import date
 from pathlib import Path
@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
+from sagaproof._input import parse_toml, read_text, reason, toml_tokens
 from sagaproof._report.known import Known
 from sagaproof._report.plain import one_line
 from sagaproof._report.schema import Report
@@ -23,10 +24,11 @@ __all__ = ["read_known", "write_known"]
 _HEAD: Final = """\
 # Findings that are known and let pass: each with a reason, and the last day on which it holds.
 """
+_HEADER: Final = re.compile(r"""[ \t]*\[\[\s*["']?known["']?\s*\]\]""")
 
 
 class _Entry(BaseModel):
-    model_config = ConfigDict(frozen=True, extra="forbid")
+    model_config = ConfigDict(frozen=True, extra="forbid", str_strip_whitespace=True)
 
     check: str = Field(min_length=1)
     reason: str = Field(min_length=1)
@@ -39,14 +41,19 @@ class _Entry(BaseModel):
 
 def read_known(path: Path) -> list[Known]:
     """The entries of a baseline. Raises `UsageError` that names the entry and what it lacks."""
+    return _read(path)[1]
+
+
+def _read(path: Path) -> tuple[str, list[Known]]:
     try:
-        table = tomllib.loads(path.read_text(encoding="utf-8"))
+        text = read_text(path)
+        table = parse_toml(text)
     except FileNotFoundError as error:
         raise UsageError(
             f"there is no baseline {path}", advice="Name another file, or write one with --write-baseline."
         ) from error
     except (OSError, ValueError) as error:
-        raise UsageError(f"baseline {path} cannot be read: {error}", advice="Mend its syntax.") from error
+        raise UsageError(f"baseline {path} cannot be read: {reason(error)}", advice="Mend its syntax.") from error
     unknown = [key for key in table if key != "known"]
     if unknown:
         raise UsageError(
@@ -55,7 +62,7 @@ def read_known(path: Path) -> list[Known]:
     entries = table.get("known", [])
     if not isinstance(entries, list):
         raise UsageError("known is no list", where=str(path), advice="Entries are [[known]].")
-    return [_entry(values, f"entry {number} in {path}") for number, values in enumerate(entries, start=1)]
+    return text, [_entry(values, f"entry {n} in {path}") for n, values in enumerate(entries, start=1)]
 
 
 def _entry(values: object, where: str) -> Known:
@@ -63,8 +70,6 @@ def _entry(values: object, where: str) -> Known:
         entry = _Entry.model_validate(values)
     except ValidationError as error:
         raise _usage_error(error, where) from error
-    if not entry.reason.strip():
-        raise UsageError("there is no reason", where=where, advice="Say why it is let pass.")
     return Known(**entry.model_dump())
 
 
@@ -83,16 +88,46 @@ def _usage_error(error: ValidationError, where: str) -> UsageError:
     return UsageError(f"{key} = {first['input']!r} will not do", where=where, advice=f"{first['msg']}.")
 
 
-def write_known(path: Path, report: Report, before: Sequence[Known], expires: date) -> int:
-    """Write a baseline of what was in it `before` and of each finding that counts; the number of new ones.
+def write_known(
+    path: Path, report: Report, before: Sequence[Known], expires: date, source: Path | None = None
+) -> int:
+    """Write a baseline of the entries `before` and of each finding that counts; the number of new ones.
 
-    A new entry has no reason, and is not read before somebody has given one; a comment above it says what was
-    found, and with which plan. Comments that were in the file are lost.
+    Entries that are in the file `source` keep their text and their comments. A new entry has no reason, and
+    is not read before somebody has given one; a comment above it says what was found, and with which plan.
     """
+    old, entries = ("", []) if source is None else _read(source)
+    text, written = _pruned(old.replace("\r\n", "\n"), entries, before)
     new = list(_new(report, expires))
-    texts = [*(_text(one) for one in before), *(f"# {about}\n{_text(one)}" for one, about in new)]
-    write_whole({path: "\n".join([_HEAD, *texts])})
+    texts = [text.rstrip() + "\n" if text.strip() else _HEAD]
+    texts += [_text(one) for one in before if one not in written]
+    texts += [f"# {about}\n{_text(one)}" for one, about in new]
+    write_whole({path: "\n".join(texts).replace("\n", "\r\n" if "\r\n" in old else "\n")})
     return len(new)
+
+
+def _pruned(text: str, entries: list[Known], keep: Sequence[Known]) -> tuple[str, list[Known]]:
+    """Remove the entries that are not kept, each with the comment directly above it; return what is left.
+
+    A comment at the top of the file, or one followed by a blank line, belongs to no entry.
+    """
+    ends = [token.end() for token in toml_tokens(text) if token[0] == "\n"]  # not those inside strings
+    lines = [text[start:end] for start, end in zip([0, *ends], [*ends, len(text)], strict=True)]
+    headers = [at for at, line in enumerate(lines) if _HEADER.match(line)]
+    if not headers:  # an inline array cannot be extended by [[known]]
+        return "".join(f"{token[0]}\n" for token in toml_tokens(text) if token[0].startswith("#")), []
+    dropped: set[int] = set()
+    for entry, start, end in zip(entries, headers, [*headers[1:], len(lines)], strict=True):
+        if entry not in keep:
+            last = max(at for at in range(start, end) if lines[at].strip()[:1] not in {"", "#"})
+            above = start
+            while above and lines[above - 1].lstrip().startswith("#"):
+                above -= 1
+            first = above or start
+            is_spaced = first == above and last + 1 < end and not lines[last + 1].strip()
+            dropped.update(range(first, last + 1 + is_spaced))
+    left = (line for at, line in enumerate(lines) if at not in dropped)
+    return "".join(left), [entry for entry in entries if entry in keep]
 
 
 def _new(report: Report, expires: date) -> Iterator[tuple[Known, str]]:

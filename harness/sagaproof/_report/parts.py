@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 from pathlib import Path
 
+from sagaproof._input import REPORT_BYTES_MAX, read_text
 from sagaproof._report.json_file import as_json, from_json
 from sagaproof._report.schema import Report
 from sagaproof._report.whole import write_whole
@@ -36,8 +37,8 @@ def merge_parts(folder: Path) -> Report:
     problems: list[str] = []
     for path in sorted(folder.glob(f"*{_SUFFIX}")):
         try:
-            reports.append(from_json(path.read_text(encoding="utf-8"), where=f"part {path.name}"))
-        except (UsageError, OSError, UnicodeDecodeError) as error:
+            reports.append(from_json(read_text(path, REPORT_BYTES_MAX), where=f"part {path.name}"))
+        except (UsageError, OSError, ValueError) as error:
             problems.append(f"part {path.name} cannot be read: {error}")
     problems += [
         f"part {path.name} was never finished: its process ended first"

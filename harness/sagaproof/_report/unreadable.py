@@ -17,10 +17,11 @@ _HALF_A_NUMBER: Final = re.compile(r"-|\.|[eE][+-]?")
 _NAME_ONE: Final = "Name the report.json that a run has written, or its folder."
 
 
-def no_json(text: str, error: ValueError | RecursionError, where: str) -> UsageError:
+def no_json(text: str, error: ValueError, where: str) -> UsageError:
     """What to raise for a text that a JSON reader gave up at. Only a report can be torn or damaged."""
     if not _is_ours(text):
-        why = "it is not JSON" if text.strip() else "it is empty"
+        why = "it is not JSON" if isinstance(error, json.JSONDecodeError) else str(error)
+        why = why if text.strip() else "it is empty"
         return UsageError(f"this is no report of sagaproof: {why}", where=where, advice=_NAME_ONE)
     at = error if isinstance(error, json.JSONDecodeError) else None
     if at is not None and _breaks_off(text, at):

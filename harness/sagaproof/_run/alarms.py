@@ -26,7 +26,8 @@ class SignalAlarm:
     def is_free() -> bool:
         """Whether this is the main thread and nobody uses SIGALRM or its timer (pytest-timeout does)."""
         return (
-            threading.current_thread() is threading.main_thread()
+            hasattr(signal, "setitimer")  # not on Windows
+            and threading.current_thread() is threading.main_thread()
             and signal.getsignal(signal.SIGALRM) is signal.SIG_DFL
             and signal.getitimer(signal.ITIMER_REAL) == (0.0, 0.0)
         )

@@ -34,7 +34,8 @@ def raise_in(thread: int, error: type[BaseException]) -> None:
 class _Resend:
     """Sends the alarm when it is dropped: in C alone, so that it is met outside of whatever dropped it."""
 
-    __del__ = staticmethod(partial(_thread.interrupt_main, signal.SIGALRM))
+    if hasattr(signal, "SIGALRM"):  # without it, stops come from a thread and are never insistent
+        __del__ = staticmethod(partial(_thread.interrupt_main, signal.SIGALRM))
 
 
 class InsistentStop(SagaStopped):

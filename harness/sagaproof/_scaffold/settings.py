@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import configparser
 import re
-import tomllib
 from pathlib import Path
 from typing import Any, Final
 
+from sagaproof._input import parse_toml, read_text
 from sagaproof.errors import UsageError
 
 __all__ = ["add_pythonpath", "add_sagaproof_table", "read_config"]
@@ -28,10 +28,10 @@ _PYTEST_SECTIONS: Final = (
 def read_config(path: Path) -> str:
     """Return the text of a configuration file with its line endings, or "" if it does not exist."""
     try:
-        return path.read_bytes().decode("utf-8")
+        return read_text(path)
     except FileNotFoundError:
         return ""
-    except (OSError, UnicodeDecodeError) as error:
+    except (OSError, ValueError) as error:
         raise UsageError(f"{path} cannot be read: {error}", advice="It must be a UTF-8 file.") from error
 
 
@@ -77,13 +77,13 @@ def add_pythonpath(project: Path, pyproject: str, root: str) -> dict[Path, str]:
 def _section(path: Path, text: str, header: str) -> dict[str, Any] | None:
     try:
         if path.suffix == ".toml":
-            table: Any = tomllib.loads(text)
+            table: Any = parse_toml(text)
             for key in header.split("."):
                 table = table.get(key) if isinstance(table, dict) else None
             return table if isinstance(table, dict) else None
         parser = configparser.RawConfigParser(strict=False)
-        parser.read_string(text.removeprefix("\ufeff"))
-    except (tomllib.TOMLDecodeError, configparser.Error) as error:
+        parser.read_string(text)
+    except (ValueError, configparser.Error) as error:
         raise UsageError(f"{path} cannot be read: {error}", advice="Fix its syntax.") from error
     return dict(parser[header]) if parser.has_section(header) else None
 
@@ -99,7 +99,7 @@ def _newline(text: str) -> str:
 
 def _is_toml(text: str) -> bool:
     try:
-        tomllib.loads(text)
-    except tomllib.TOMLDecodeError:
+        parse_toml(text)
+    except ValueError:
         return False
     return True

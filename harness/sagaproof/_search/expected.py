@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from sagaproof._input import parse_json, read_text
 from sagaproof._model.finding import Finding
 from sagaproof._search.campaign import Campaign, Status
 from sagaproof.errors import UsageError
@@ -49,14 +50,16 @@ class Outcome:
 def compare(findings: Iterable[Finding], expected: Path) -> Expectation:
     """Hold findings against the file. Raises `UsageError` if it is not there or cannot be read."""
     try:
-        wanted = {_line(row) for row in json.loads(expected.read_text(encoding="utf-8"))["findings"]}
+        wanted = _lines(parse_json(read_text(expected))["findings"])
     except (OSError, ValueError, KeyError, TypeError) as error:
         raise UsageError(
             f"{expected} cannot be read as expected findings: {error}",
             advice="Write it with `sagaproof run NAME --accept` and read what it holds.",
         ) from error
-    found = {_line(_row(finding)) for finding in findings}
-    return Expectation(tuple(sorted(wanted - found)), tuple(sorted(found - wanted)))
+    found = _lines(map(_row, findings))
+    missing = sorted(line for key, line in wanted.items() if key not in found)
+    surplus = sorted(line for key, line in found.items() if key not in wanted)
+    return Expectation(tuple(missing), tuple(surplus))
 
 
 def write_expected(findings: Iterable[Finding], expected: Path) -> None:
@@ -71,6 +74,14 @@ def _row(finding: Finding) -> dict[str, Any]:
         "where": [str(where) for where in finding.key.classes],
         "claim": None if finding.claim is None else finding.claim.value,
         "plan": str(finding.plan),
+    }
+
+
+def _lines(rows: Iterable[dict[str, Any]]) -> dict[str, str]:
+    """The line of each row, under a key that ignores spaces and the order of its points."""
+    return {
+        "".join(_line({**row, "where": sorted(map(str.strip, row["where"]))}).split()): _line(row)
+        for row in rows
     }
 
 
