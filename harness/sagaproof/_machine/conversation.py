@@ -33,7 +33,7 @@ _NO_CALLS: Final = frozenset(
         *("compaction", "function_call_output", "tool_result", "mcp_tool_result", "mcp_list_tools"),
         *("mcp_approval_request", "mcp_approval_response", "AgentFinish", "server_tool_use"),
         *("server_tool_call", "web_search_call", "file_search_call", "code_interpreter_call"),
-        *("image_generation_call", "tool_search_call", "tool_search_output"),
+        *("image_generation_call", "tool_search_call", "tool_search_output", "container_upload"),
     }
 )
 _MODEL_ROLES: Final = frozenset({"assistant", "ai"})
@@ -51,7 +51,7 @@ def turns_of(run: Any, name: str) -> list[Turn]:
     run = _unwrapped(run)
     if isinstance(run, Mapping):
         keys = [key for key in ("messages", "intermediate_steps", "input") if _is_list(run.get(key))]
-        if keys and _first(run, _TOOL[:1]) is None and "type" not in run:
+        if keys and "tool" not in run and "type" not in run:
             rest = [run] if _is_response(run) else []
             return list(_turns([*run[keys[0]], *rest], name))
         run = [run]
@@ -62,8 +62,10 @@ def turns_of(run: Any, name: str) -> list[Turn]:
 
 def _turns(entries: Sequence[Any], place: str, *, is_one_response: bool = False) -> Iterator[Turn]:
     entries = [_unwrapped(entry) for entry in entries]
-    # The Responses API lists parallel calls as adjacent items, and their outputs after them.
-    groups = is_one_response or any(_type(entry) == "function_call_output" for entry in entries)
+    # In a conversation of the Responses API, adjacent calls are parallel; in a plain list they are not.
+    groups = is_one_response or any(
+        isinstance(entry, Mapping) and (_role(entry) or _holds_no_call(entry)) for entry in entries
+    )
     adjacent: list[ToolCall] = []
     for number, entry in enumerate(entries, start=1):
         where = f"entry {number} of {place}"
@@ -193,6 +195,8 @@ def _unwrapped(entry: Any) -> Any:
         return entry
     if entry.keys() == {"type", "data"} and isinstance(entry["data"], Mapping):
         return {**entry["data"], "type": entry["type"]}
+    if _type(entry) == "non_standard" and "value" in entry:  # a provider's own block, in LangChain
+        return entry["value"]
     path, fields = entry.get("id"), entry.get("kwargs")
     if _type(entry) == "constructor" and isinstance(path, list) and path and isinstance(fields, Mapping):
         kind = str(path[-1])

@@ -1,0 +1,61 @@
+"""Without the POSIX facilities that Windows lacks, exploring works and forking gives a clear message."""
+
+import subprocess
+import sys
+
+import pytest
+
+SCRIPT = """
+import asyncio, multiprocessing, os, signal, sys, time
+
+for module, names in {
+    signal: "SIGALRM SIGKILL setitimer getitimer alarm pthread_kill pthread_sigmask ITIMER_REAL",
+    os: "fork register_at_fork sched_getaffinity",
+    time: "clock_gettime clock_gettime_ns pthread_getcpuclockid",
+}.items():
+    for name in names.split():
+        vars(module).pop(name, None)
+sys.modules["fcntl"] = sys.modules["resource"] = None
+multiprocessing.get_all_start_methods = lambda: ["spawn"]
+
+import httpx
+from sagaproof import explore
+from sagaproof._run.watchdog import Watchdog
+from sagaproof._taps.stopped import SagaStopped
+
+def body(world):
+    world.billing.add_customer("c")
+    for _ in range(2):
+        try:
+            httpx.post("https://billing.test/credits", json={"customer": "c", "amount": 5})
+            return
+        except httpx.TimeoutException:
+            time.sleep(60)
+
+for options in ({}, {"workers": 2}, {"crash": "real", "recover": lambda world: None, "families": ["crash"]}):
+    try:
+        explore(**{"faults": 1, "families": ["lost answer"], "systems": ["billing"], **options})(body)()
+    except AssertionError as error:
+        print(error)
+
+def spin():
+    while True:
+        pass
+
+with Watchdog(0.05) as watchdog:
+    try:
+        watchdog.begin()
+        spin()
+    except SagaStopped as stop:
+        print(stop)
+"""
+
+
+@pytest.mark.slow
+def test_without_alarm_and_fork():
+    done = subprocess.run(
+        [sys.executable, "-c", SCRIPT], capture_output=True, text=True, check=False, timeout=120
+    )
+    assert done.returncode == 0, done.stderr
+    for expected in ("applied-once", "this platform has no fork", "which this system cannot", "hung for"):
+        assert expected in done.stdout
