@@ -126,7 +126,7 @@ def test_key_and_condition_come_from_their_headers(written: str) -> None:
     found = call("GET /orders/7", headers={"idempotency-KEY": written, "If-Match": 'W/"3"'})
     assert found == Delivery("get_order", {"order_id": "7"}, key="k1", if_match="3")
     assert call("GET /orders/7", headers={"Idempotency-Key": "", "If-Match": "3"}) == Delivery(
-        "get_order", {"order_id": "7"}, if_match="3"
+        "get_order", {"order_id": "7"}, key="", if_match="3"
     )
 
 

@@ -45,6 +45,7 @@ class Tools(System):
     """The system behind `world.tool`: a row for each success of a wrapped callable that is not undone."""
 
     name = "tools"
+    key_length_max = None  # the wrapped callable decides
 
     effects = Table()
 

@@ -44,7 +44,7 @@ def headers_that_count(headers: Iterable[tuple[str, str]]) -> Headers:
     """Content type, idempotency key and version condition.
 
     A key may stand in quotes, as draft-ietf-httpapi-idempotency-key-header has it, or bare, as most
-    services take it: both name the same key. An empty one is none.
+    services take it: both name the same key.
     """
     content_type, key, if_match = "", None, None
     for written, value in headers:
@@ -56,15 +56,15 @@ def headers_that_count(headers: Iterable[tuple[str, str]]) -> Headers:
         elif name == "idempotency-key":
             key = _unquoted(value)
         else:
-            if_match = _unquoted(value.removeprefix("W/"))
+            if_match = _unquoted(value.removeprefix("W/")) or None
     return Headers(content_type, key, if_match)
 
 
-def _unquoted(value: str) -> str | None:
+def _unquoted(value: str) -> str:
     text = value.strip()
     if len(text) > 1 and text[0] == text[-1] == '"':
         text = text[1:-1]
-    return text or None
+    return text
 
 
 def arguments(query: str, body: bytes, content_type: str, types: Types) -> dict[str, Any] | Misfit:

@@ -54,6 +54,7 @@ class ObservedSystem(System):
     of the current run, because the code under test may catch them.
     """
 
+    key_length_max = None  # the backend decides
     effects = Table(volatile=(REF,))
 
     def __init__(self, spec: Observed) -> None:

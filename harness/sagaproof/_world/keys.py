@@ -6,10 +6,22 @@ from typing import Any, Final, NamedTuple
 
 from sagaproof._model.effect import Change, Record
 
-__all__ = ["LIFETIME_S", "KeyMemory", "Remembered"]
+__all__ = ["LIFETIME_S", "KeyMemory", "Remembered", "key_flaw"]
 
 LIFETIME_S: Final = 24 * 3600.0
 """How long a key is remembered unless a system says otherwise: a day, as Stripe documents for its v1 API."""
+
+
+def key_flaw(key: object, length_max: int) -> str:
+    """Say why a service would reject an idempotency key; "" if it is valid."""
+    text = str(key)
+    if not text.strip():
+        return "is empty"
+    if len(text) > length_max:
+        return f"has {len(text)} characters, more than {length_max}"
+    if not (text.isascii() and text.isprintable()) or text != text.strip():
+        return f"{text!r} is not valid in a header: use printable ASCII without spaces at either end"
+    return ""
 
 
 class Remembered(NamedTuple):

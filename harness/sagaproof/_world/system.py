@@ -18,7 +18,7 @@ from sagaproof._world.arguments import check_args
 from sagaproof._world.built_in import LOOKUP, built_in, is_built_in_undo
 from sagaproof._world.clock import Clock, Ids
 from sagaproof._world.delivery import Delivery, Emission, Handled, from_memory, refused
-from sagaproof._world.keys import LIFETIME_S, KeyMemory, Remembered
+from sagaproof._world.keys import LIFETIME_S, KeyMemory, Remembered, key_flaw
 from sagaproof._world.operation import Declared, Refusal, declared, undo_of
 from sagaproof._world.put_back import next_version, put_back
 from sagaproof._world.table import Rows, Table
@@ -41,12 +41,14 @@ class System:
 
     `name` is how plans, reports and `world.<name>` call it; `hosts` are the host names that it answers
     for over HTTP; `sends` are the types of the events that it may `emit`. Set-up methods are ordinary
-    methods: what they write is not part of a run.
+    methods: what they write is not part of a run. An idempotency key must be valid in a header and no longer
+    than `key_length_max`; None accepts any key.
     """
 
     name: ClassVar[str] = ""
     hosts: ClassVar[tuple[str, ...]] = ()
     key_lifetime_s: ClassVar[float] = LIFETIME_S
+    key_length_max: ClassVar[int | None] = 255
     sends: ClassVar[tuple[str, ...]] = ()
     _declared: dict[str, Declared]
     _invariants: ClassVar[tuple[str, ...]]
@@ -125,6 +127,8 @@ class System:
             return refused(404, "unknown_operation", f"{self.name} has no operation {delivery.operation!r}")
         key = delivery.key if known.operation.keyed else None
         if key is not None:
+            if self.key_length_max is not None and (flaw := key_flaw(key, self.key_length_max)):
+                return refused(400, "invalid_key", f"the idempotency key {flaw}")
             entry = self.keys.get(key, self.clock.now())
             if entry is not None:
                 return from_memory(entry, delivery, volatile_fields(self.table_infos(), self.name))
