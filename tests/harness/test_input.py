@@ -129,7 +129,7 @@ def test_the_limit_of_nesting_is_exact(parse, text):
 def test_brackets_in_strings_and_comments_are_no_nesting():
     many = "[{." * 200
     assert parse_json(json.dumps([f'"\\{many}'])) == [f'"\\{many}']
-    text = f"# {many}\na = '{many}'\nb = \"\\\"{many}\"\nc = '''\n'{many}'''\nd = \"\"\"\n\"{many}\"\"\"\n"
+    text = f'# {many}\na = \'{many}\'\nb = "\\"{many}"\nc = \'\'\'\n\'{many}\'\'\'\nd = """\n"{many}"""\n'
     assert parse_toml(text) == {"a": many, "b": f'"{many}', "c": f"'{many}", "d": f'"{many}'}
 
 

@@ -5,6 +5,9 @@ import sys
 
 import pytest
 
+from sagaproof._search.fork_pool import ForkPool
+from sagaproof.errors import UsageError
+
 SCRIPT = """
 import asyncio, multiprocessing, os, signal, sys, time
 
@@ -32,7 +35,7 @@ def body(world):
         except httpx.TimeoutException:
             time.sleep(60)
 
-for options in ({}, {"workers": 2}, {"crash": "real", "recover": lambda world: None, "families": ["crash"]}):
+for options in ({}, {"crash": "real", "recover": lambda world: None, "families": ["crash"]}):
     try:
         explore(**{"faults": 1, "families": ["lost answer"], "systems": ["billing"], **options})(body)()
     except AssertionError as error:
@@ -57,5 +60,11 @@ def test_without_alarm_and_fork():
         [sys.executable, "-c", SCRIPT], capture_output=True, text=True, check=False, timeout=120
     )
     assert done.returncode == 0, done.stderr
-    for expected in ("applied-once", "this platform has no fork", "which this system cannot", "hung for"):
+    for expected in ("applied-once", "which this system cannot", "hung for"):
         assert expected in done.stdout
+
+
+def test_workers_need_fork(monkeypatch):
+    monkeypatch.setattr("multiprocessing.get_all_start_methods", lambda: ["spawn"])
+    with pytest.raises(UsageError, match="workers=2: this platform has no fork"):
+        ForkPool(2, None)

@@ -41,8 +41,7 @@ _ROLES: Final = _MODEL_ROLES | {"user", "human", "system", "developer", "tool", 
 _CALL_FIELDS: Final = frozenset({"tool_calls", "function_call"})
 _MAY_HOLD_CALLS: Final = re.compile(r"tool|call|function|parts", re.IGNORECASE)
 _ADVICE: Final = (
-    "Pass the messages of OpenAI, Anthropic or LangChain, or write each call as "
-    '{"tool": ..., "args": {...}}.'
+    'Pass the messages of OpenAI, Anthropic or LangChain, or write each call as {"tool": ..., "args": {...}}.'
 )
 
 

@@ -53,7 +53,9 @@ def _read(path: Path) -> tuple[str, list[Known]]:
             f"there is no baseline {path}", advice="Name another file, or write one with --write-baseline."
         ) from error
     except (OSError, ValueError) as error:
-        raise UsageError(f"baseline {path} cannot be read: {reason(error)}", advice="Mend its syntax.") from error
+        raise UsageError(
+            f"baseline {path} cannot be read: {reason(error)}", advice="Mend its syntax."
+        ) from error
     unknown = [key for key in table if key != "known"]
     if unknown:
         raise UsageError(
