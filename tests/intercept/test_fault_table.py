@@ -31,6 +31,7 @@ from sagaproof._model.plan import EMPTY
 from sagaproof._taps.gate import Gate
 from sagaproof._world.world import World
 from sagaproof.errors import InternalError, UsageError
+from sagaproof.saga.classify import classify
 
 BODY = b'{"amount": 300}'
 HEADERS = {"content-type": "application/json"}
@@ -233,6 +234,7 @@ def test_fault_table(stage, name, fault, seen, applied, applied_in_the_end):
             with pytest.raises(getattr(client, seen)) as caught:
                 client.post(url)
             assert type(caught.value) is getattr(client, seen)
+            assert classify(caught.value) == ("transient" if seen == "refused" else "ambiguous")
         else:
             status, headers, body = client.post(url)
             assert status == seen

@@ -1,20 +1,27 @@
-"""What an error says of the call: refused for good, not arrived, or nobody knows.
-
-By duck typing, so that no HTTP library is loaded for it: the status of the error or of its response, the
-errors of Python itself, the class names of httpx.
-"""
+"""What an error says of the call: refused for good, not arrived, or nobody knows."""
 
 from __future__ import annotations
 
-import socket
+import re
 from datetime import UTC
 from email.utils import parsedate_to_datetime
 from enum import StrEnum
 from typing import Final
 
+from sagaproof.saga.client_errors import (
+    attribute,
+    aws_code,
+    header,
+    is_a,
+    is_invalid,
+    is_unsent,
+    smtp_codes,
+    status_of,
+)
+from sagaproof.saga.earlier_requests import Earlier, earlier_requests
 from sagaproof.saga.errors import NotApplied, NothingToUndo, PartialEffect
 
-__all__ = ["Verdict", "classify", "classify_undo", "retry_after", "status_of"]
+__all__ = ["Verdict", "classify", "classify_undo", "retry_after"]
 
 
 class Verdict(StrEnum):
@@ -38,17 +45,48 @@ _LATER_STATUS: Final = frozenset({425, 429})
 
 _GONE_STATUS: Final = frozenset({404, 410})
 
-_NEVER_SENT: Final = frozenset({"ConnectError", "ConnectTimeout", "PoolTimeout"})
-"""Errors of httpx from before the first byte of a request."""
+_AWS_THROTTLED: Final = re.compile(
+    r"Throttl|^(TooManyRequests|ProvisionedThroughputExceeded)Exception$|^(Request|Bandwidth)LimitExceeded$"
+)
+_AWS_UNCLEAR: Final = re.compile(r"^RequestTimeout|^PriorRequestNotComplete$|InProgress(Exception)?$")
+"""AWS sends status 400 where others send 429, 408 or 409."""
 
 
 def classify(error: Exception) -> Verdict:
-    """Judge an error of a forward call. What is not known is ambiguous, which loses nothing."""
+    """Judge an error of a forward call. It is ambiguous unless no request of the call can be applied."""
     if isinstance(error, NotApplied | PartialEffect):
         return Verdict.DEFINITE
-    if isinstance(error, ConnectionRefusedError | socket.gaierror) or _is_before_sending(error):
+    verdict = _of_last_request(error)
+    if verdict is not Verdict.AMBIGUOUS and earlier_requests(error, _is_refusal):
+        return Verdict.AMBIGUOUS
+    return verdict
+
+
+def classify_undo(error: Exception) -> Verdict:
+    """Judge an error of an undo: what is not found needs no undoing, unless a redirect led elsewhere."""
+    if isinstance(error, NothingToUndo):
+        return Verdict.NOTHING
+    if status_of(error) in _GONE_STATUS and Earlier.REDIRECT not in earlier_requests(error, _is_refusal):
+        return Verdict.NOTHING
+    return classify(error)
+
+
+def _of_last_request(error: Exception) -> Verdict:
+    if is_invalid(error):
+        return Verdict.DEFINITE
+    if codes := smtp_codes(error):
+        return _of_smtp(codes)
+    if is_unsent(error):
         return Verdict.TRANSIENT
-    status = status_of(error)
+    verdict, code = _of_status(status_of(error)), aws_code(error) or ""
+    if verdict is Verdict.DEFINITE and _AWS_UNCLEAR.search(code):
+        return Verdict.AMBIGUOUS
+    if verdict is Verdict.DEFINITE and (_AWS_THROTTLED.search(code) or is_a(error, "stripe.RateLimitError")):
+        return Verdict.TRANSIENT
+    return verdict
+
+
+def _of_status(status: int | None) -> Verdict:
     if status in _LATER_STATUS:
         return Verdict.TRANSIENT
     if status is not None and 400 <= status < 500 and status not in _UNCLEAR_STATUS:
@@ -56,35 +94,22 @@ def classify(error: Exception) -> Verdict:
     return Verdict.AMBIGUOUS
 
 
-def classify_undo(error: Exception) -> Verdict:
-    """Judge an error of an undo: what is not found needs no undoing."""
-    if isinstance(error, NothingToUndo) or status_of(error) in _GONE_STATUS:
-        return Verdict.NOTHING
-    return classify(error)
+def _is_refusal(status: int) -> bool:
+    return _of_status(status) is not Verdict.AMBIGUOUS
 
 
-def status_of(error: Exception) -> int | None:
-    """The HTTP status that an error carries: its own `status` or `status_code`, or that of its response."""
-    for holder in (error, getattr(error, "response", None)):
-        for name in ("status_code", "status"):
-            found = getattr(holder, name, None)
-            if isinstance(found, int):
-                return int(found)
-    return None
-
-
-def _is_before_sending(error: Exception) -> bool:
-    return any(
-        kind.__name__ in _NEVER_SENT and kind.__module__.partition(".")[0] in {"httpx", "httpcore"}
-        for kind in type(error).__mro__
-    )
+def _of_smtp(codes: list[int]) -> Verdict:
+    """4yz and 5yz both mean that the message was not accepted; 4yz invites a retry (RFC 5321, 4.2.1)."""
+    if not all(code in range(400, 600) for code in codes):
+        return Verdict.AMBIGUOUS
+    return Verdict.TRANSIENT if min(codes) < 500 else Verdict.DEFINITE
 
 
 def retry_after(error: Exception, now: float) -> float | None:
     """Seconds that the service asks to wait (RFC 9110, 10.2.3); None if it does not, or not readably."""
-    asked = getattr(error, "retry_after", None)
+    asked = attribute(error, "retry_after")
     if asked is None:
-        asked = _header(getattr(error, "response", None)) or _header(error)
+        asked = header(error, "Retry-After")
     if asked is None:
         return None
     try:
@@ -93,19 +118,10 @@ def retry_after(error: Exception, now: float) -> float | None:
         return _seconds_until(str(asked), now)
 
 
-def _header(holder: object) -> str | None:
-    headers = getattr(holder, "headers", None)
-    get = getattr(headers, "get", None)
-    if get is None:
-        return None
-    found = get("retry-after") or get("Retry-After")
-    return found if found is None else str(found)
-
-
 def _seconds_until(date: str, now: float) -> float | None:
     try:
         moment = parsedate_to_datetime(date)
-    except ValueError:
+    except (ValueError, OverflowError):
         return None
     # A date without a zone is in UTC: HTTP knows no other.
     moment = moment if moment.tzinfo else moment.replace(tzinfo=UTC)

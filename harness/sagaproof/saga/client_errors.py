@@ -1,0 +1,181 @@
+"""Read the errors of client libraries, by class name and attribute, so that none of them is imported."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Iterator, Mapping
+from traceback import walk_tb
+from types import FrameType
+from typing import Any, Final
+
+__all__ = [
+    "attribute",
+    "aws_code",
+    "frames",
+    "header",
+    "is_a",
+    "is_invalid",
+    "is_unsent",
+    "package",
+    "response_of",
+    "smtp_codes",
+    "status_of",
+    "unwrapped",
+]
+
+_SAME_API: Final = {"httpx2": "httpx", "httpcore": "httpx", "httpcore2": "httpx", "aiobotocore": "botocore"}
+
+_UNSENT: Final = (
+    "httpx.ConnectError",
+    "httpx.ConnectTimeout",
+    "httpx.PoolTimeout",
+    "requests.ConnectTimeout",
+    "urllib3.ConnectTimeoutError",  # also NewConnectionError and NameResolutionError
+    "urllib3.EmptyPoolError",
+    "aiohttp.ClientConnectorError",
+    "aiohttp.ConnectionTimeoutError",
+    "botocore.EndpointConnectionError",
+    "botocore.ConnectTimeoutError",
+    "ssl.SSLCertVerificationError",
+)
+_INVALID: Final = (
+    "httpx.InvalidURL",
+    "httpx.UnsupportedProtocol",
+    "requests.InvalidURL",
+    "requests.InvalidSchema",
+    "requests.MissingSchema",
+    "aiohttp.InvalidURL",
+    "botocore.ParamValidationError",
+    "botocore.NoCredentialsError",
+    "smtplib.SMTPNotSupportedError",
+)
+_WRAPPERS: Final = (
+    "requests.ConnectionError",
+    "requests.RetryError",
+    "urllib3.MaxRetryError",
+    "urllib3.ProxyError",
+    "urllib3.SSLError",
+    "urllib.URLError",
+    "botocore.SSLError",
+    "botocore.ProxyConnectionError",
+    "stripe.APIConnectionError",
+)
+_SMTP_REFUSALS: Final = (
+    "smtplib.SMTPConnectError",
+    "smtplib.SMTPHeloError",
+    "smtplib.SMTPAuthenticationError",
+    "smtplib.SMTPSenderRefused",
+    "smtplib.SMTPDataError",
+)
+_SMTP_BEFORE_DATA: Final = frozenset({"connect", "ehlo", "helo", "starttls", "login", "mail", "rcpt"})
+_WRAPPERS_MAX: Final = 8
+
+
+def package(module: str) -> str:
+    """Return the top-level package of a module; forks with the same API get the name of the original."""
+    name = module.partition(".")[0]
+    return _SAME_API.get(name, name)
+
+
+def is_a(value: object, *names: str) -> bool:
+    """Like `isinstance`, with classes named as "package.Class"."""
+    return any(f"{package(kind.__module__)}.{kind.__name__}" in names for kind in type(value).__mro__)
+
+
+def attribute(holder: object, *path: str) -> Any:
+    """Follow attributes; return None if one is missing or raises."""
+    try:
+        for name in path:
+            holder = getattr(holder, name)
+    except Exception:  # noqa: BLE001 - a property of a caller's object
+        return None
+    return holder
+
+
+def frames(error: BaseException, library: str | None = None) -> list[FrameType]:
+    """Return the frames that an error passed through, outermost first; optionally those of one package."""
+    found = [frame for frame, _ in walk_tb(error.__traceback__)]
+    return [one for one in found if library in {None, package(one.f_globals.get("__name__") or "")}]
+
+
+def unwrapped(error: BaseException) -> Iterator[BaseException]:
+    """Yield the error, and each error that a client library has wrapped in it."""
+    yield error
+    for _ in range(_WRAPPERS_MAX):
+        if not is_a(error, *_WRAPPERS):
+            return
+        held = [attribute(error, "reason"), *error.args, *(attribute(error, "kwargs") or {}).values()]
+        inner = next((one for one in held if isinstance(one, BaseException)), None)
+        inner = inner or error.__cause__ or error.__context__
+        if inner is None:
+            return
+        yield (error := inner)
+
+
+def is_unsent(error: BaseException) -> bool:
+    """Whether the last request failed before the service could have seen it."""
+    for one in unwrapped(error):
+        if isinstance(one, ConnectionRefusedError | socket.gaierror) or is_a(one, *_UNSENT):
+            return True
+        if isinstance(one, OSError) and (
+            any(frame.f_code.co_name == "connect" for frame in frames(one, "http"))
+            or any(frame.f_code.co_name in _SMTP_BEFORE_DATA for frame in frames(one, "smtplib"))
+        ):
+            return True
+    return False
+
+
+def is_invalid(error: BaseException) -> bool:
+    """Whether the client itself refused to send the request, and would do so again."""
+    return is_a(error, *_INVALID)
+
+
+def response_of(error: BaseException) -> Any:
+    """Return the response behind an error, if it has one."""
+    for one in unwrapped(error):
+        if is_a(one, "urllib3.MaxRetryError") and is_a(attribute(one, "reason"), "urllib3.ResponseError"):
+            # The error keeps only a text; the response that exhausted the retries is in `increment`.
+            return next((frame.f_locals.get("response") for frame in frames(one, "urllib3")[::-1]), None)
+    return attribute(error, "response")
+
+
+def status_of(error: BaseException) -> int | None:
+    """Return the HTTP status of an error or of its response."""
+    if is_a(error, "aiohttp.ClientResponseError") and is_a(error.__cause__, "aiohttp.HttpProcessingError"):
+        return None  # aiohttp reports a response that it cannot parse as status 400
+    response = response_of(error)
+    names = ("status_code", "status", "http_status")
+    found = [attribute(holder, name) for holder in (error, response) for name in names]
+    found.append(_aws(error, "ResponseMetadata").get("HTTPStatusCode"))
+    return next((int(status) for status in found if isinstance(status, int)), None)
+
+
+def header(error: BaseException, name: str) -> str | None:
+    """Return a header of the response behind an error."""
+    for headers in (
+        attribute(response_of(error), "headers"),
+        attribute(error, "headers"),
+        _aws(error, "ResponseMetadata").get("HTTPHeaders"),
+    ):
+        get = attribute(headers, "get")
+        if callable(get) and (found := get(name.lower()) or get(name)) is not None:
+            return str(found)
+    return None
+
+
+def aws_code(error: BaseException) -> str | None:
+    """Return the error code of a botocore `ClientError`."""
+    return _aws(error, "Error").get("Code")
+
+
+def smtp_codes(error: BaseException) -> list[int]:
+    """Return the reply codes with which an SMTP server refused a whole message; empty for other errors."""
+    if is_a(error, "smtplib.SMTPRecipientsRefused"):
+        refused = attribute(error, "recipients")
+        return [code for code, _ in refused.values()] if isinstance(refused, Mapping) else []
+    return [attribute(error, "smtp_code")] if is_a(error, *_SMTP_REFUSALS) else []
+
+
+def _aws(error: BaseException, section: str) -> Mapping[str, Any]:
+    response = attribute(error, "response") if is_a(error, "botocore.ClientError") else None
+    return response.get(section) or {} if isinstance(response, Mapping) else {}
