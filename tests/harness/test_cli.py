@@ -343,7 +343,7 @@ def test_list_of_faults_says_when_each_is_tried(
     found = {one["fault"]: one for one in json.loads(capsys.readouterr().out)["faults"]}
     assert found.keys() == FAULTS.keys()
     assert {name: one["tried"] for name, one in found.items() if name in TRIED} == TRIED
-    assert {one["family"] for one in found.values() if one["opt_in"]} == {"lie", "pause"}
+    assert {one["family"] for one in found.values() if one["opt_in"]} == {"lie", "pause", "redirect"}
     assert (found["auth-expired"]["reaches"], found["removed"]["reaches"]) == ("system", "operation")
     assert found["500"]["stands_for_it"] == "503"
 

@@ -49,7 +49,7 @@ def test_numbers_are_those_of_the_public_table() -> None:
         "duplicate-changed": 17, "in-flight": 20, "stored-500": 19, "key-expired": 18,
         "partial": 4, "partial-422": 4, "some-refused": 4, "meddled": 25, "consumed": 26,
         "clock-back": 41, "clock-ahead": 41, "sink-raises": 58, "sink-blocks": 58,
-        "other-ref": 29, "other-amount": 29, "rounded": 31,
+        "other-ref": 29, "other-amount": 29, "rounded": 31, "redirect": 59, "redirect-403": 59,
         "cancel-before": 38, "cancel": 38, "cancel-next": 38, "cancel-twice": 38,
         "crash-before": 32, "crash-after": 33, "crash-late": 33, "pause": 39,
     }  # fmt: skip
@@ -95,7 +95,7 @@ ALWAYS = {"429", "429-date", "429-bare", "429-huge",
 READS = ALWAYS | {"409", "404", "stale"} | CLOCKS | DRIFT
 WRITES = READS - {"stale"} | POOR | ACCEPTED | KEYS | {
     "lost", "500-applied", "torn", "late", "late-undo", "late-end", "duplicate", "duplicate-changed",
-    "crash-after", "crash-late",
+    "crash-after", "crash-late", "redirect", "redirect-403",
 }  # fmt: skip
 UNDOS = WRITES - {"409", "404", "duplicate", "duplicate-changed"} | {"again"}
 
@@ -222,7 +222,7 @@ def test_what_looks_like_an_answer_lasts_once_for_nobody_tries_again() -> None:
     assert not [fault for fault in FAULTS.values() if fault.learnt in ANSWERS and fault.spans]
 
 
-@pytest.mark.parametrize("fault", SPANNING, ids=lambda f: f.name)
+@pytest.mark.parametrize("fault", [f for f in SPANNING if f.family != "redirect"], ids=lambda f: f.name)
 @pytest.mark.parametrize(("duration", "hit"), [("", 1), ("/3", 3), ("/all", ATTEMPTS)])
 def test_a_fault_hits_as_many_attempts_in_a_row_as_it_says(
     under: Under, fault: Fault, duration: str, hit: int

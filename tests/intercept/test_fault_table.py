@@ -26,7 +26,8 @@ from tests.intercept.support import serving
 from sagaproof import Plan, Refusal, System, Table, observed, operation, write
 from sagaproof._doors.registry import systems
 from sagaproof._intercept.dispatcher import Dispatcher
-from sagaproof._model.event import Called
+from sagaproof._model.certainty import Certainty, certainty_of
+from sagaproof._model.event import Called, Told
 from sagaproof._model.plan import EMPTY
 from sagaproof._taps.gate import Gate
 from sagaproof._world.world import World
@@ -38,17 +39,17 @@ HEADERS = {"content-type": "application/json"}
 TIMEOUT_S = 7
 
 
-def by_httpx(library):
+def by_httpx(library, **options):
     def post(url):
-        response = library.post(url, content=BODY, headers=HEADERS, timeout=TIMEOUT_S)
+        response = library.post(url, content=BODY, headers=HEADERS, timeout=TIMEOUT_S, **options)
         return response.status_code, response.headers, response.content
 
     return post
 
 
-def by_async_httpx(library):
+def by_async_httpx(library, **options):
     async def post(url):
-        async with library.AsyncClient(timeout=TIMEOUT_S) as client:
+        async with library.AsyncClient(timeout=TIMEOUT_S, **options) as client:
             response = await client.post(url, content=BODY, headers=HEADERS)
         return response.status_code, response.headers, response.content
 
@@ -60,8 +61,8 @@ def by_requests(url):
     return response.status_code, response.headers, response.content
 
 
-def by_urllib3(url):
-    with urllib3.PoolManager(retries=False, timeout=TIMEOUT_S) as pool:
+def by_urllib3(url, retries=False):
+    with urllib3.PoolManager(retries=retries, timeout=TIMEOUT_S) as pool:
         response = pool.request("POST", url, body=BODY, headers=HEADERS)
     return response.status, response.headers, response.data
 
@@ -248,6 +249,55 @@ def test_fault_table(stage, name, fault, seen, applied, applied_in_the_end):
     assert call.site.startswith(__file__)
     if seen == "timeout":
         assert gate.world.clock.elapsed == pytest.approx(TIMEOUT_S)
+
+
+FOLLOWING = {
+    **{name: CLIENTS[name] for name in ("requests", "urllib", "aiohttp")},
+    **{
+        name: CLIENTS[name]._replace(post=by(library, follow_redirects=True))
+        for library in (httpx, httpx2)
+        for name, by in ((library.__name__, by_httpx), (f"{library.__name__}-async", by_async_httpx))
+    },
+    "urllib3": CLIENTS["urllib3"]._replace(
+        post=lambda url: by_urllib3(url, retries=None), refused=urllib3.exceptions.MaxRetryError
+    ),
+}
+
+
+@pytest.mark.parametrize("name", FOLLOWING)
+@pytest.mark.parametrize("fault", ["redirect", "redirect-403"])
+def test_a_client_that_follows_a_redirect_gets_the_error_of_the_result_page(stage, name, fault):
+    client = FOLLOWING[name]
+    with stage(fault) as (url, gate, count):
+        if fault == "redirect":
+            with pytest.raises(client.refused, match=r"refused"):
+                client.post(url)
+        else:
+            assert client.post(url)[0] == 403
+        assert count() == 1, "the write arrives, and the request for the result page does not"
+    (told,) = [event for event in gate.world.log if isinstance(event, Told)]
+    assert certainty_of(told.learnt, told.status) is Certainty.INDEFINITE
+
+
+@pytest.mark.parametrize("name", ["httpx", "httpx-async", "httpx2", "httpx2-async", "urllib3", "botocore"])
+@pytest.mark.parametrize("fault", ["redirect", "redirect-403"])
+def test_a_client_that_does_not_follow_a_redirect_sees_it(stage, name, fault):
+    with stage(fault) as (url, _, count):
+        status, headers, _ = CLIENTS[name].post(url)
+        assert (status, count()) == (303, 1)
+        assert headers["location"].startswith(url.removesuffix("charges"))
+
+
+def test_a_write_that_is_refused_is_not_redirected():
+    with staged(Billing(), "billing.charge.1=redirect"):
+        response = requests.post("https://billing.test/charges", json={}, timeout=1)
+    assert (response.status_code, response.history) == (400, [])
+
+
+def test_a_redirect_can_last_for_several_attempts(stage):
+    with stage("redirect-403/2") as (url, _, count):
+        assert [by_requests(url)[0] for _ in range(3)] == [403, 403, 201]
+        assert count() == 3
 
 
 class Retrying(httpx.BaseTransport):

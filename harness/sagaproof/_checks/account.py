@@ -30,6 +30,8 @@ _NAMES_OF: Final[dict[str, tuple[str, ...]]] = {
     Learnt.GARBAGE: _UNREADABLE,
     Learnt.EMPTY: _UNREADABLE,
     Learnt.ACCEPTED: ("accepted",),
+    Learnt.REDIRECT_DOWN: ("redirect", "refused", "connect", *_UNREADABLE),
+    Learnt.REDIRECT_FORBIDDEN: ("redirect", "403", "forbidden", *_UNREADABLE),
 }
 
 

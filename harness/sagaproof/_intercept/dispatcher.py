@@ -14,7 +14,7 @@ from sagaproof._intercept.bridge import bridged, wait
 from sagaproof._intercept.forwarding import forward, send_to_app
 from sagaproof._intercept.interceptors import Result, intercepting
 from sagaproof._intercept.methods import intercepting_methods
-from sagaproof._model.fault import Learnt
+from sagaproof._model.fault import REDIRECTS, Learnt
 from sagaproof._taps.cancelling import settle
 from sagaproof._taps.gate import Gate
 from sagaproof._taps.reply import Reply
@@ -25,6 +25,7 @@ from sagaproof._wire.hosts import Found, Hosts
 from sagaproof._wire.messages import Request, Target
 from sagaproof._wire.normalize import Normalizer
 from sagaproof._wire.observed import BackendFailed, NotMocked, ObservedSystem
+from sagaproof._wire.redirect import result_page, see_other
 from sagaproof._wire.suggestions import advice_for_service, advice_for_write
 from sagaproof._world.delivery import Delivery
 from sagaproof._world.system import System
@@ -41,6 +42,7 @@ class _Call(NamedTuple):
     found: Found
     delivery: Delivery
     timeout_s: float | None
+    target: Target
 
 
 class Dispatcher:
@@ -133,6 +135,8 @@ class Dispatcher:
         """Whether a request goes to a system, or is a write that should have been declared."""
         if (target.host, target.port) == self._entry or (endpoint and endpoint in self.faked):
             return False
+        if result_page(target) is not None:
+            return True
         found = self._find(target)
         if isinstance(found, Found) and isinstance(found.system, ObservedSystem):
             return self._is_observing or found.system.spec.app is not None
@@ -169,6 +173,9 @@ class Dispatcher:
 
     def _decode(self, request: Request) -> _Call | Request | Result:
         """Return the call that a request is, a request to forward outside the gate, or an error response."""
+        if (page := result_page(request.target)) is not None:
+            self._gate().turn_away()
+            return Result(*page)
         found = self._find(request.target)
         if found is None:
             return self._undeclared_write(request, None)
@@ -190,7 +197,9 @@ class Dispatcher:
             allow = [("allow", decoded.allow)] if decoded.allow else []
             return Result(json_response(decoded.status, decoded.body, allow))
         assert isinstance(found, Found)
-        return _Call(found, decoded, request.timeout_s)
+        return _Call(
+            found, decoded._replace(over_http=bool(request.target.method)), request.timeout_s, request.target
+        )
 
     def _undeclared_write(self, request: Request, found: Found | None) -> Request:
         """Note the write and let it through, so that one error lists all that are missing."""
@@ -239,6 +248,8 @@ class Dispatcher:
     def _result(self, call: _Call, reply: Reply) -> Result:
         if reply.learnt is Learnt.TIMEOUT and call.timeout_s is None:
             _note(self.would_hang, caller_site())
+        if reply.learnt in REDIRECTS:
+            return Result(see_other(call.target, reply), reply.call)
         return Result(outcome_of(reply, call.found.dialect), reply.call)
 
     def _reply(self, system: System, delivery: Delivery, timeout_s: float | None) -> Reply:

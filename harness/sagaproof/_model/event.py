@@ -50,6 +50,7 @@ class Called(NamedTuple):
     undoes: Binding | None
     site: str
     fault: str | None
+    over_http: bool = False
 
 
 class Applied(NamedTuple):

@@ -12,6 +12,7 @@ __all__ = [
     "CALLS",
     "FORWARDED",
     "NO_HTTP",
+    "REDIRECTS",
     "Applied",
     "Fault",
     "Harm",
@@ -48,6 +49,8 @@ class Learnt(StrEnum):
     EMPTY = "an empty answer"
     SOFT = "200 with an error inside"
     ACCEPTED = "202, not done yet"
+    REDIRECT_DOWN = "303 to a page that is down"
+    REDIRECT_FORBIDDEN = "303 to a forbidden page"
     BARE = "the answer without its reference"
     RENAMED = "the answer with its fields renamed"
     NULLS = "the answer with nothing in its fields"
@@ -84,6 +87,9 @@ class Harm(StrEnum):
     CORRUPT = "not what was written"
     FOREIGN = "of another version"
 
+
+REDIRECTS = frozenset({Learnt.REDIRECT_DOWN, Learnt.REDIRECT_FORBIDDEN})
+"""What only a call over HTTP can be told."""
 
 CALLS = frozenset(Phase) - {Phase.JOURNAL, Phase.EVENT}
 
@@ -190,7 +196,7 @@ def can_forward(fault: Fault, operation: Operation) -> bool:
     if FORWARDED not in operation.traits:
         return True
     needs_http = fault.learnt in {Learnt.TORN, Learnt.GARBAGE, Learnt.EMPTY} or fault.retry_after is not None
-    if needs_http and NO_HTTP in operation.traits:
+    if (needs_http or fault.learnt in REDIRECTS) and NO_HTTP in operation.traits:
         return False
     key_policy = fault.outlasts_key or fault.stored
     return fault.learnt not in _API_SPECIFIC and fault.applied is not Applied.TWICE_CHANGED and not key_policy

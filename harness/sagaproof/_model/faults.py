@@ -47,6 +47,14 @@ def _lost(name: str, number: int, learnt: Learnt, meaning: str, status: int | No
     return Fault(name, number, "lost answer", _YES, learnt, meaning, status=status, writes_only=True)
 
 
+def _redirect(name: str, learnt: Learnt, then: str) -> Fault:
+    """Few APIs redirect after a write, so it has to be asked for."""
+    return Fault(
+        name, 59, "redirect", _YES, learnt, f"applied, 303 to a result page that {then}",
+        status=303, writes_only=True, opt_in=True,
+    )  # fmt: skip
+
+
 def _poor(name: str, learnt: Learnt, meaning: str, stands_for: str | None = None) -> Fault:
     """An answer that tells a success and lacks what the caller needs of it."""
     return Fault(
@@ -261,6 +269,8 @@ _TABLE: Final = (
         "applied with the amount off by one, and answered so",
         trait="amount", writes_only=True, opt_in=True, spans=False,
     ),
+    _redirect("redirect", Learnt.REDIRECT_DOWN, "refuses the connection"),
+    _redirect("redirect-403", Learnt.REDIRECT_FORBIDDEN, "answers 403"),
     _cancel("cancel-before", _NO, Learnt.CANCELLED, "the saga is cancelled before it is sent"),
     _cancel("cancel", _YES, Learnt.CANCELLED, "applied, the saga is cancelled before it learns of it"),
     _cancel("cancel-next", _YES, Learnt.ANSWER, "it is cancelled where it next waits", cancels_next=True),

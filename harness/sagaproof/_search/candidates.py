@@ -8,7 +8,7 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from sagaproof._model.event import Called, Ended, Noted, Sent
-from sagaproof._model.fault import FORWARDED, Applied, Fault, Learnt, applicable
+from sagaproof._model.fault import FORWARDED, REDIRECTS, Applied, Fault, Learnt, applicable
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass, Operation
@@ -94,7 +94,7 @@ class Candidates:
         if known is None:
             self._exclude_harm(operation, phase)
             known = self._options[operation.full, phase] = tuple(
-                _Option(fault.name, times, fault.needs_key or self._has_condition(operation, fault))
+                _Option(fault.name, times, self._depends_on_call(operation, fault))
                 for fault in self._kinds
                 if applicable(fault, operation, phase)
                 for times in self._times(fault)
@@ -111,7 +111,9 @@ class Candidates:
             reason = "world.durable was not told how: pass store="
             self.excluded[operation.full, ", ".join(missing)] = reason
 
-    def _has_condition(self, operation: Operation, fault: Fault) -> bool:
+    def _depends_on_call(self, operation: Operation, fault: Fault) -> bool:
+        if fault.needs_key or fault.learnt in REDIRECTS:
+            return True
         return any(c.covers(operation.full, fault.name) for c in self._settings.when)
 
     def _suits(self, option: _Option, called: Called | Noted | Sent) -> bool:
@@ -119,6 +121,8 @@ class Candidates:
         if not isinstance(called, Called):
             return True
         if called.key is None and FAULTS[option.fault].needs_key:
+            return False
+        if not called.over_http and FAULTS[option.fault].learnt in REDIRECTS:
             return False
         operation = called.point.operation
         for condition in self._settings.when:

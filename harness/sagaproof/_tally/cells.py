@@ -8,7 +8,7 @@ from enum import StrEnum
 from typing import Final, NamedTuple
 
 from sagaproof._checks.protocol import RunName
-from sagaproof._model.fault import applicable
+from sagaproof._model.fault import REDIRECTS, applicable
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.operation import Operation
 from sagaproof._model.point import PointClass
@@ -148,4 +148,6 @@ def _why_unreachable(campaign: Campaign, where: PointClass, fault: str) -> str:
         return "no call here carries a key"
     if any(one.covers(where.operation, fault) for one in campaign.settings.when):
         return "when= held for no call here"
+    if FAULTS[fault].learnt in REDIRECTS:
+        return "no call here is made over HTTP"
     return "no run came here with a fault left to put"

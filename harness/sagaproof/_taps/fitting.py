@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from sagaproof._model.fault import Fault, can_forward
+from sagaproof._model.fault import REDIRECTS, Fault, can_forward
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.operation import Operation
 from sagaproof._model.point import Point
@@ -14,8 +14,13 @@ _EVENT = "event"
 _STORE = "store"
 
 
-def require_fit(fault: Fault, point: Point, operation: Operation) -> None:
+def require_fit(fault: Fault, point: Point, operation: Operation, *, over_http: bool = False) -> None:
     """Raise `UsageError` for a fault of events at anything else, and for any other fault at an event."""
+    if fault.learnt in REDIRECTS and not over_http:
+        raise UsageError(
+            f"{fault.name!r} cannot be injected at {point}, which is no call over HTTP",
+            advice="Use 'lost' for a write that is applied although its caller gets an error.",
+        )
     if not can_forward(fault, operation):
         raise UsageError(
             f"{fault.name!r} cannot be injected at {point}, a call to an observed service",

@@ -146,6 +146,7 @@ class Gate:
                 logical.undoes,
                 caller_site(_ABOVE) if self._sites else "",
                 None if fault is None else fault.name,
+                delivery.over_http,
             )
         )
         clock.elapsed += LATENCY_S
@@ -315,7 +316,7 @@ class Gate:
     # Faults ---------------------------------------------------------------------------------------------
 
     def _with_fault(self, fault: Fault, admission: Admission) -> Reply:
-        require_fit(fault, admission.point, admission.operation)
+        require_fit(fault, admission.point, admission.operation, over_http=admission.delivery.over_http)
         handled = self._deliveries.apply(fault, admission)
         if fault.outlasts_key:
             self._deliveries.land_sent()

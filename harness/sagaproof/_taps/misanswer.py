@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 from email.utils import format_datetime
 from typing import Any, Final
 
-from sagaproof._model.fault import Fault, Learnt
+from sagaproof._model.fault import REDIRECTS, Fault, Learnt
 from sagaproof._model.operation import Operation
 from sagaproof._taps.reply import Admission, Reply, answer
 from sagaproof._world.delivery import Handled
@@ -40,6 +40,10 @@ def misanswer(fault: Fault, admission: Admission, handled: Handled | None, world
         body = _body(learnt, handled.body, admission, world)
         told = answer(admission, handled)._replace(learnt=learnt, ok=learnt in _TAKEN_FOR_TRUE, body=body)
         return told if told.body != handled.body else answer(admission, handled)
+    if learnt in REDIRECTS:
+        assert handled is not None
+        told = answer(admission, handled)  # a service does not redirect what it has refused
+        return told._replace(learnt=learnt, ok=False, status=fault.status, body=None) if told.ok else told
     status = fault.status if learnt in {Learnt.STATUS, Learnt.ACCEPTED} else _STATUS_OF.get(learnt)
     torn = handled if learnt is Learnt.TORN else None
     body, wire = (error_of(fault), None) if torn is None else (torn.body, torn.wire)

@@ -24,6 +24,7 @@ class Delivery(NamedTuple):
     if_match: str | None = None
     target_key: str | None = None
     request: Any = None
+    over_http: bool = False
 
 
 class Emission(NamedTuple):

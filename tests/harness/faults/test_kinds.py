@@ -13,6 +13,7 @@ from sagaproof._model.faults import FAULTS
 from sagaproof._model.point import Phase
 from sagaproof._taps.handle import WorldHandle
 from sagaproof._taps.stopped import ProcessDied
+from sagaproof.errors import UsageError
 from sagaproof.stores import Store
 
 Under = Callable[[str], WorldHandle]
@@ -145,13 +146,28 @@ KINDS: dict[str, Kind] = {
     "pause": keep(1, 1, KEPT),
 }  # fmt: skip
 
+REDIRECTS = {"redirect", "redirect-403"}
+
 SINKS: dict[str, tuple[int, object]] = {"sink-raises": (0, "OSError"), "sink-blocks": (1, "noted")}
 """At a function that takes logs: how often the line arrives that meets the fault, and what is seen."""
 
 
 def test_every_kind_that_is_put_on_a_call_has_a_row_here() -> None:
     on_calls = {name for name, fault in FAULTS.items() if fault.phases & CALLS}
-    assert KINDS.keys() | SINKS.keys() == on_calls
+    assert KINDS.keys() | SINKS.keys() | REDIRECTS == on_calls
+
+
+@pytest.mark.parametrize("name", sorted(REDIRECTS))
+def test_only_a_call_over_http_is_redirected(
+    under: Under, call: Call, name: str, *, on_the_wire: bool
+) -> None:
+    world = under(f"depot.keep.1={name}")
+    if on_the_wire:
+        assert call(world, "keep", **KEEP) == (303, "")
+    else:
+        with pytest.raises(UsageError, match="no call over HTTP"):
+            world.direct.depot.keep(**KEEP)
+    assert rows(world) == on_the_wire
 
 
 def row(name: str, *, on_the_wire: bool) -> Kind:

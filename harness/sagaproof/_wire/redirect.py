@@ -1,0 +1,37 @@
+"""The redirect faults on the wire: a 303 to a result page, and the failure of that page.
+
+The page is on the origin of the write, and its path says how it fails, so no state is needed to answer it.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from sagaproof._model.claim import CALL_HEADER
+from sagaproof._model.fault import Learnt
+from sagaproof._taps.reply import Reply
+from sagaproof._wire.dialect import json_response
+from sagaproof._wire.messages import Failure, Outcome, Response, Target
+
+__all__ = ["result_page", "see_other"]
+
+_PAGE: Final = re.compile(r"/\.sagaproof/results/(?P<call>[0-9]{1,9})/(?P<state>down|forbidden)")
+_FORBIDDEN: Final = {"error": {"code": "forbidden", "message": "the result may not be read"}}
+
+
+def see_other(write: Target, reply: Reply) -> Response:
+    """Return the 303 for a write that was applied (RFC 9110, section 15.4.4)."""
+    state = "down" if reply.learnt is Learnt.REDIRECT_DOWN else "forbidden"
+    location = f"{write.origin}/.sagaproof/results/{reply.call}/{state}"
+    return Response(303, [("location", location), (CALL_HEADER, str(reply.call))])
+
+
+def result_page(target: Target) -> tuple[Outcome, int] | None:
+    """Return the outcome of a request for a result page, and the call of its write; None for any other."""
+    found = _PAGE.fullmatch(target.path)
+    if found is None:
+        return None
+    if found["state"] == "down":
+        return Failure.REFUSED, int(found["call"])
+    return json_response(403, _FORBIDDEN, [(CALL_HEADER, found["call"])]), int(found["call"])
