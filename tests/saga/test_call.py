@@ -158,10 +158,10 @@ def test_an_answer_without_the_reference_is_looked_up_else_unknown() -> None:
 
 
 @pytest.mark.parametrize("answer", [{"id": 1, "x": object()}, {"id": 1, "x": math.nan}])
-def test_an_answer_that_is_no_json_costs_the_answer_and_not_the_effect(answer: object) -> None:
+def test_a_field_that_is_no_json_costs_that_field_and_not_the_effect(answer: object) -> None:
     result = one(Script(answer), undo_by_key=True)
     assert result.ok
-    assert result.value is None
+    assert result.value == {"id": 1, "x": None}
     assert "cannot be kept" in result.text
 
 

@@ -8,10 +8,11 @@ from functools import partial
 from typing import Any
 
 from sagaproof.saga import approval, pivot
+from sagaproof.saga.answer import holds_secret, kept_answer
 from sagaproof.saga.core import Core, copied, described
 from sagaproof.saga.effect import EffectClass
 from sagaproof.saga.flight import Flight, refused
-from sagaproof.saga.key import UNDO, key_of, unfit
+from sagaproof.saga.key import UNDO, key_of, key_of_read, unfit
 from sagaproof.saga.record import NotJson
 from sagaproof.saga.repeat import repeated, taken_up
 from sagaproof.saga.result import Result
@@ -42,7 +43,7 @@ async def admit(core: Core, call: Call, *, alone: bool) -> Flight | Result:
         known = ", ".join(sorted(core.setup.tools))
         return refused(f"there is no tool {call.tool!r}. There are: {known}")
     try:
-        kwargs, args = tool.schema.check(call.args)
+        kwargs, args = tool.schema.check(call.args, journalled=tool.cls is not EffectClass.READ)
     except BadArguments as error:
         return refused(f"{tool.name} was not called: {error}")
     if (problem := unfit(call_id)) is not None:
@@ -53,7 +54,8 @@ async def admit(core: Core, call: Call, *, alone: bool) -> Flight | Result:
     if before is not None:
         return before
     if tool.cls is EffectClass.READ:
-        return _over(core) or Flight(tool, kwargs)
+        key = key_of_read(core.state.id, call_id, tool.name, args) if tool.takes_key else ""
+        return _over(core) or Flight(tool, kwargs, read_key=key)
     reason = _over(core) or taken_up(core, call_id, tool, args, kwargs) or _refusal(core, tool, args, call_id)
     permit = call_id
     if reason is None and tool.cls is EffectClass.IRREVERSIBLE:
@@ -125,12 +127,11 @@ async def read_before(core: Core, tool: Tool, args: dict[str, Any]) -> tuple[Any
         return None, refused(
             f"{tool.name} was not called: what it will change cannot be read: {described(read.error)}"
         )
-    try:
-        return copied(read.answer), None
-    except Exception as error:  # noqa: BLE001 - a caller's object
-        return None, refused(
-            f"{tool.name} was not called: what its before gave is not JSON: {described(error)}"
-        )
+    value, _, lost = kept_answer(read.answer)
+    if lost or holds_secret(read.answer):
+        why = lost or "it holds a secret type, which would be journalled as asterisks"
+        return None, refused(f"{tool.name} was not called: what its before gave is not JSON: {why}")
+    return value, None
 
 
 def intend(
@@ -139,6 +140,8 @@ def intend(
     """Write the intent of a call, with what `more` there is to say, and take it for in flight."""
     tool = flight.tool
     key = key_of(core.state.id, call_id)
+    if "approval" in more:  # the key that the person was shown
+        key = core.state.questions[more["approval"]].package["question"]["key"]
     body = {
         "call_id": call_id,
         "tool": tool.name,
@@ -146,7 +149,7 @@ def intend(
         "args": args,
         "key": key,
         "before": before,
-        "undo": {"name": tool.named("undo"), "key": f"{key}{UNDO}"},
+        "undo": {"name": tool.named("undo"), "key": key_of(core.state.id, call_id + UNDO)},
         "at": core.setup.clock(),
         **more,
     }

@@ -10,10 +10,10 @@ from sagaproof.saga.approval_case import question_of
 from sagaproof.saga.case import Case
 from sagaproof.saga.classify import Verdict, classify
 from sagaproof.saga.core import Core, copied, described
-from sagaproof.saga.decision_state import Question
+from sagaproof.saga.decision_state import Question, question_name
 from sagaproof.saga.errors import NotApplied
 from sagaproof.saga.flight import refused
-from sagaproof.saga.key import key_of
+from sagaproof.saga.key import desk_key_field, joined
 from sagaproof.saga.pivot import view_of
 from sagaproof.saga.result import Outcome, Result
 from sagaproof.saga.tool import Tool
@@ -69,7 +69,7 @@ async def send_questions(core: Core) -> bool:
 
 async def _send(core: Core, index: int, question: Question) -> bool:
     setup = core.setup
-    key = key_of(core.state.id, question.desk_key)
+    key = question.key or joined(core.state.id, question.desk_key)
     attempt = partial(core.send, setup.desk.open, Case.from_json(question.package), key)
     trial = Trial(attempt, setup.desk_retry, core.unless_stopped(_judge), setup.clock)
     await core.run(trial, "desk")
@@ -114,6 +114,7 @@ def _asked(core: Core, tool: Tool, args: dict[str, Any], call_id: str) -> Questi
     number = 1 + sum(question.call_id == call_id for question in core.state.questions)
     package = question_of(core, tool, args, call_id)
     body = {"call_id": call_id, "tool": tool.name, "args": copied(args), "number": number, "at": now}
+    body |= desk_key_field(core.state.id, question_name(call_id, number))
     core.write("question", {**body, "package": package, "lifetime_s": core.setup.approval_lifetime_s})
     return core.state.questions[-1]
 

@@ -92,7 +92,7 @@ def _trial(core: Core, flight: Flight, step: StepState | None = None) -> Trial:
     tool = flight.tool
     send = core.setup.port.call if step is None else core.send
     if tool.takes_key:
-        key = core.state.id if step is None else step.key
+        key = flight.read_key if step is None else step.key
         attempt = partial(send, tool.call, **flight.kwargs, **{KEY: key})
     else:
         attempt = partial(send, tool.call, **flight.kwargs)

@@ -51,7 +51,7 @@ async def _make(core: Core, step: StepState, number: int) -> None:
         return
     if step.is_unsettled:
         try:
-            kwargs, _ = tool.schema.check(step.args)
+            kwargs = tool.schema.restore(step.args)
         except BadArguments:
             return
         core.flying.add(step.call_id)
@@ -69,7 +69,7 @@ async def _make_anew(core: Core, name: str, args: dict[str, Any], call_id: str, 
     ):
         return
     try:
-        kwargs, _ = tool.schema.check(args)
+        kwargs = tool.schema.restore(args)
     except BadArguments:
         return
     before, unread = await read_before(core, tool, args)

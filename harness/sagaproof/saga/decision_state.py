@@ -7,7 +7,7 @@ from typing import Any, Self
 
 from sagaproof.saga.key import part
 
-__all__ = ["Decided", "Question"]
+__all__ = ["Decided", "Question", "question_name"]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -49,6 +49,11 @@ class Decided:
         return f"{self.by} decided: {what}{about}{f' ({why})' if why else ''}"
 
 
+def question_name(call_id: str, number: int) -> str:
+    """The name, within its saga, of the `number`-th question about a call."""
+    return f"approval/{part(call_id)}" + (f"/{number}" if number > 1 else "")
+
+
 @dataclass(slots=True)
 class Question:
     """A call that waits for a person: exactly this tool, with these arguments, under this key, once."""
@@ -60,6 +65,7 @@ class Question:
     at: float
     package: dict[str, Any]
     lifetime_s: float | None = None
+    key: str | None = None  # at the desk; see `desk_key_field`
     is_sent: bool = False
     is_used: bool = False
     answer: Decided | None = None
@@ -72,8 +78,7 @@ class Question:
     @property
     def desk_key(self) -> str:
         """What the question is called at the desk, within its saga."""
-        again = f"/{self.number}" if self.number > 1 else ""
-        return f"approval/{part(self.call_id)}{again}"
+        return question_name(self.call_id, self.number)
 
     def is_granted(self, now: float) -> bool:
         """Whether the call may be made: approved, not used, not expired."""

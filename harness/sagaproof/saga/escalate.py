@@ -10,7 +10,7 @@ from sagaproof.saga.case import Case
 from sagaproof.saga.classify import Verdict, classify
 from sagaproof.saga.core import Core, described
 from sagaproof.saga.errors import NotApplied
-from sagaproof.saga.key import key_of
+from sagaproof.saga.key import desk_key_field, joined
 from sagaproof.saga.picture import case_of
 from sagaproof.saga.trial import Trial
 
@@ -26,7 +26,8 @@ async def escalate(core: Core, cause: str | None = None) -> None:
     """
     if core.state.case is None or core.state.decision is not None:
         cause = cause or core.state.cause
-        core.write("case", {"package": case_of(core, cause).to_json(), "cause": cause})
+        key = desk_key_field(core.state.id, _key(core.state.case_number + 1))
+        core.write("case", {"package": case_of(core, cause).to_json(), "cause": cause, **key})
     if core.state.status is None:
         core.write("ended", {"status": "escalated"})
     await send_case(core)
@@ -39,7 +40,7 @@ async def send_case(core: Core) -> bool:
     if not state.case_sent and not state.settled:
         setup = core.setup
         number, case = state.case_number, Case.from_json(state.case)
-        attempt = partial(core.send, setup.desk.open, case, key_of(state.id, _key(number)))
+        attempt = partial(core.send, setup.desk.open, case, state.case_key or joined(state.id, _key(number)))
         trial = Trial(attempt, setup.desk_retry, core.unless_stopped(judge_desk), setup.clock)
         await core.run(trial, "desk")
         if trial.error is not None:

@@ -20,6 +20,7 @@ class Flight:
     kwargs: dict[str, Any]
     step: StepState | None = None
     is_resumed: bool = False
+    read_key: str = ""
 
 
 def refused(reason: str) -> Result:

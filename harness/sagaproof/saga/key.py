@@ -2,15 +2,22 @@
 
 from __future__ import annotations
 
-from typing import Final
+import hashlib
+import json
+import re
+from typing import Any, Final
 from urllib.parse import quote
 
-__all__ = ["UNDO", "key_of", "part", "unfit"]
+__all__ = ["UNDO", "desk_key_field", "joined", "key_of", "key_of_read", "part", "unfit"]
 
 UNDO = "/undo"
 """What the key of an undo has more than that of its call; no id of a call ends so."""
 
 _AS_IT_IS: Final = "".join(chr(sign) for sign in range(0x20, 0x7F) if chr(sign) not in "%/")
+_LENGTH_MAX: Final = 255
+"""Stripe's limit."""
+_BEFORE_DIGEST: Final = "%7E"
+"""An escape that no id produces, since "~" is written as it is."""
 
 
 def part(name: str) -> str:
@@ -18,12 +25,39 @@ def part(name: str) -> str:
     return quote(name, safe=_AS_IT_IS)
 
 
-def key_of(saga: str, within: str) -> str:
-    """The key of something within a saga: "a" and "b/c" give another one than "a/b" and "c".
-
-    It is printable ASCII whatever the names are, for a header of HTTP takes nothing else.
-    """
+def joined(saga: str, within: str) -> str:
+    """Join two names in printable ASCII: "a" and "b/c" give another text than "a/b" and "c"."""
     return f"{part(saga)}/{quote(within, safe=_AS_IT_IS + '/')}"
+
+
+def key_of(saga: str, within: str) -> str:
+    """The key of something within a saga: a valid header value of at most 255 characters."""
+    return _fitted(joined(saga, within))
+
+
+def key_of_read(saga: str, call_id: str, tool: str, args: dict[str, Any]) -> str:
+    """The key of a read. Reads are not journalled, so nothing else stops two of them from sharing an id."""
+    digest = _digest(json.dumps([tool, args], sort_keys=True))[:16]
+    return _fitted(f"{joined(saga, call_id)}{_BEFORE_DIGEST}{digest}")
+
+
+def desk_key_field(saga: str, within: str) -> dict[str, str]:
+    """What a record must store of its desk key. Without the field, the key is `joined(saga, within)`."""
+    key = key_of(saga, within)
+    return {} if key == joined(saga, within) else {"key": key}
+
+
+def _fitted(key: str) -> str:
+    """Escape a space at either end, which HTTP would strip, and shorten a long key with a digest."""
+    key = re.sub(r"^ | $", "%20", key)
+    if len(key) <= _LENGTH_MAX:
+        return key
+    tail = _BEFORE_DIGEST + _digest(key)
+    return re.sub(r"%.?$", "", key[: _LENGTH_MAX - len(tail)]) + tail
+
+
+def _digest(text: str) -> str:
+    return hashlib.sha256(text.encode()).hexdigest()
 
 
 def unfit(name: object) -> str | None:

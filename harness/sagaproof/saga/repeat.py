@@ -27,7 +27,7 @@ def repeated(
         step = core.state.step(call_id)
         if step is None:
             return None
-        if step.tool != tool.name or step.args != args:
+        if step.tool != tool.name or not tool.schema.is_same_call(step.args, args):
             return refused(
                 f"call id {call_id!r} was used before, for {step.tool} with {step.args}. "
                 "Give every call an id of its own"
@@ -76,4 +76,8 @@ def _open(core: Core) -> Iterator[StepState]:
 
 
 def _is_same(core: Core, step: StepState, tool: Tool, args: dict[str, Any]) -> bool:
-    return step.tool == tool.name and step.call_id not in core.flying and step.args == args
+    return (
+        step.tool == tool.name
+        and step.call_id not in core.flying
+        and tool.schema.is_same_call(step.args, args)
+    )

@@ -6,7 +6,8 @@ import logging
 from functools import partial as bound
 from typing import Any, Final
 
-from sagaproof.saga.core import Core, copied, described
+from sagaproof.saga.answer import kept_answer
+from sagaproof.saga.core import Core
 from sagaproof.saga.journal import JournalError
 from sagaproof.saga.record import NotJson
 from sagaproof.saga.result import Outcome
@@ -83,34 +84,26 @@ async def ask(core: Core, tool: Tool, hook: Hook, step: StepState) -> Trial:
 
 async def applied(core: Core, step: StepState, answer: Any, *, looked: bool = False) -> None:
     """Write down that the effect is there, with the reference by which it will be undone."""
-    value, error = _as_json(answer)
-    ref, found = await _reference(core, step, value, looked=looked)
-    if found:
-        return conclude(core, step, Outcome.OK, answer=value, ref=ref, error=error)
     tool = core.tool(step)
-    missing = f"the answer has no {tool.ref if tool else 'reference'!r}, by which it would be undone"
-    return conclude(core, step, Outcome.UNKNOWN, answer=value, error=error or missing)
-
-
-async def _reference(core: Core, step: StepState, value: Any, *, looked: bool) -> tuple[Any, bool]:
-    """The reference in an answer, and whether the step can be undone with what there is."""
-    tool = core.tool(step)
-    name = None if tool is None else tool.ref
-    if tool is None or name is None:
-        return None, True
-    ref = _field(value, name)
+    value, ref, error = kept_answer(answer, None if tool is None else tool.ref)
+    if tool is None or tool.ref is None:
+        return conclude(core, step, Outcome.OK, answer=value, error=error)
     if ref is None and not looked and tool.lookup is not None:
         seen = await ask(core, tool, tool.lookup, step)
         if seen.error is None and isinstance(seen.answer, Found):
-            ref = _field(_as_json(seen.answer.answer)[0], name)
-    return ref, ref is not None or tool.undo_by_key or not tool.cls.is_undone
+            ref = kept_answer(seen.answer.answer, tool.ref).ref
+    if ref is not None or tool.undo_by_key or not tool.cls.is_undone:
+        return conclude(core, step, Outcome.OK, answer=value, ref=ref, error=error)
+    missing = f"the answer has no {tool.ref!r}, by which it would be undone"
+    return conclude(
+        core, step, Outcome.UNKNOWN, answer=value, error=f"{missing}; {error}" if error else missing
+    )
 
 
 def partly_applied(core: Core, step: StepState, answer: object, error: str) -> None:
     """Write down that a part of the work is done: unknown to the agent, an effect to the unwind."""
-    value, _ = _as_json(answer)
     tool = core.tool(step)
-    ref = None if tool is None or tool.ref is None else _field(value, tool.ref)
+    value, ref, _ = kept_answer(answer, None if tool is None else tool.ref)
     conclude(core, step, Outcome.UNKNOWN, answer=value, ref=ref, error=error, partial=True)
 
 
@@ -150,14 +143,3 @@ def _write(core: Core, body: dict[str, Any]) -> None:
     except NotJson as unfit:
         kept = f"its answer cannot be kept: {unfit}"
         core.write("outcome", {**body, "answer": None, "error": body["error"] or kept})
-
-
-def _field(value: Any, name: str) -> Any:
-    return value.get(name) if isinstance(value, dict) else None
-
-
-def _as_json(answer: Any) -> tuple[Any, str | None]:
-    try:
-        return copied(answer), None
-    except Exception as error:  # noqa: BLE001 - a caller's object; its effect is there all the same
-        return None, f"its answer cannot be kept as JSON: {described(error)}"

@@ -40,6 +40,7 @@ class SagaState:
     cause: str | None = None
     case: dict[str, Any] | None = None
     case_number: int = 0
+    case_key: str | None = None  # see `desk_key_field`
     case_sent: bool = False
     status: str | None = None
     settled: str = ""
@@ -165,7 +166,7 @@ def _note(state: SagaState, body: dict[str, Any]) -> None:
 
 
 def _case(state: SagaState, body: dict[str, Any]) -> None:
-    state.case = body["package"]
+    state.case, state.case_key = body["package"], body.get("key")
     state.cause = body["cause"]
     state.case_number += 1
     state.case_sent, state.decision = False, None

@@ -12,6 +12,7 @@ from sagaproof.saga.classify import Verdict
 from sagaproof.saga.effect import EffectClass
 from sagaproof.saga.errors import ToolMistake
 from sagaproof.saga.retry import Retry
+from sagaproof.saga.round_trip import unjournalled_field
 from sagaproof.saga.schema import KEY, Schema, takes_key
 
 __all__ = ["Hook", "Tool", "tool"]
@@ -156,6 +157,8 @@ def _check(made: Tool) -> None:
         raise ToolMistake(f"{where} has an undo that would never run. Declare class 3 or 4, or leave it out")
     if made.approval and made.cls is not EffectClass.IRREVERSIBLE:
         raise ToolMistake(f"{where}: approval=True is for class 5: what can be undone needs none")
+    if made.cls is not EffectClass.READ and (problem := unjournalled_field(made.schema.model)):
+        raise ToolMistake(f"{where}: {problem}")
     for name, hook in made.hooks().items():
         if name != "call" and not _takes_one(hook):
             given = "the arguments" if name == "before" else "a Step"
