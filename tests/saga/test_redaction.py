@@ -68,6 +68,8 @@ def test_credential_in_text_is_replaced_and_nothing_else(template, secret):
         '{"url":"https://pay.test","to":"ada@acme.test"}',
         'charge(token="tok_visa", key="s/call_1", token_count=12)',
         "password: Field required; token: Input should be a valid string",
+        "get_secret: NoCredentialsError: 1 attempt",
+        'login(password="<reda... is still to be done',
         "The Bearer token is missing",
         '{"password": null, "has_password": true}',
         "missing fields: ['password', 'email']",

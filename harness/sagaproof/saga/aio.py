@@ -101,6 +101,7 @@ class AsyncRuntime:
         approval_lifetime_s: float | None = None,
         lease_s: float = LEASE_S,
         attempts_max: int = ATTEMPTS_MAX,
+        redact: Iterable[str] = (),
     ) -> None:
         port = LoopPort()
         self._office = Office(
@@ -116,6 +117,7 @@ class AsyncRuntime:
                 approval_lifetime_s=approval_lifetime_s,
                 lease_s=lease_s,
                 attempts_max=attempts_max,
+                redact=redact,
             )
         )
 

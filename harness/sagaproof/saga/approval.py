@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import logging
 from functools import partial
-from typing import Any, Final
+from typing import Any
 
 from sagaproof.saga.approval_case import question_of
-from sagaproof.saga.case import Case
 from sagaproof.saga.classify import Verdict, classify
 from sagaproof.saga.core import Core, copied, described
 from sagaproof.saga.decision_state import Question, question_name
@@ -20,8 +18,6 @@ from sagaproof.saga.tool import Tool
 from sagaproof.saga.trial import Trial
 
 __all__ = ["permit", "send_questions", "used"]
-
-_LOG: Final = logging.getLogger("sagaproof.saga")
 
 
 async def permit(core: Core, tool: Tool, args: dict[str, Any], call_id: str) -> str | Result:
@@ -70,11 +66,11 @@ async def send_questions(core: Core) -> bool:
 async def _send(core: Core, index: int, question: Question) -> bool:
     setup = core.setup
     key = question.key or joined(core.state.id, question.desk_key)
-    attempt = partial(core.send, setup.desk.open, Case.from_json(question.package), key)
+    attempt = partial(core.send, setup.desk.open, core.redactor.case(question.package), key)
     trial = Trial(attempt, setup.desk_retry, core.unless_stopped(_judge), setup.clock)
     await core.run(trial, "desk")
     if trial.error is not None:
-        _LOG.error("the question %s could not be sent: %s", key, described(trial.error))
+        core.log_error(f"the question {key} could not be sent: {described(trial.error)}")
         return False
     with core.lock:
         if not question.is_sent:
@@ -96,7 +92,7 @@ async def _is_needed(core: Core, tool: Tool, args: dict[str, Any]) -> bool:
     try:
         return bool(await core.setup.port.call(asks, view_of(core, tool, args)))
     except Exception:  # noqa: BLE001 - a caller's function; one that fails has not said that nobody is needed
-        _LOG.exception("approval= failed on %s; a person is asked", tool.name)
+        core.log_error(f"approval= failed on {tool.name}; a person is asked", trace=True)
         return True
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 import threading
+import traceback
 from asyncio import CancelledError
 from collections.abc import Callable, Mapping
 from contextvars import ContextVar
@@ -20,6 +21,7 @@ from sagaproof.saga.lease import ATTEMPTS_MAX, LEASE_S, Lease, LeasedJournal
 from sagaproof.saga.port import Latch, Port
 from sagaproof.saga.rate_limit import RateLimits
 from sagaproof.saga.record import Kind, NotJson, Record
+from sagaproof.saga.redactor import Redactor
 from sagaproof.saga.retry import Retry
 from sagaproof.saga.state import SagaState, StepState
 from sagaproof.saga.step import Step
@@ -32,6 +34,9 @@ WITHIN: ContextVar[str | None] = ContextVar("WITHIN", default=None)
 """The saga of which a call is being made here: it cannot be ended from inside, for it waits for its calls."""
 
 _LOG: Final = logging.getLogger("sagaproof.saga")
+
+_ERRORS: Final = ("error", "cause", "how")
+"""The fields of records that quote errors. Nothing needs the credentials in them."""
 
 _NO_END: Final = (NotJson, CancelledError, KeyboardInterrupt, SystemExit, GeneratorExit)
 
@@ -52,6 +57,7 @@ class Setup:
     leases: LeasedJournal | None = None
     lease_s: float = LEASE_S
     attempts_max: int = ATTEMPTS_MAX
+    redact: tuple[str, ...] = ()
     rate_limits: RateLimits = field(default_factory=RateLimits)
 
 
@@ -75,14 +81,19 @@ class Core:
     is_recovering: bool = False
     lease: Lease | None = None
     stopped: JournalError | None = None
+    redactor: Redactor = field(init=False)
     _latches: list[Latch] = field(default_factory=list)
 
     def __post_init__(self) -> None:
         self.unheard |= self.state.unheard.keys()
+        self.redactor = Redactor(self.state, self.setup.redact)
 
     def write(self, kind: Kind, body: dict[str, Any]) -> None:
         """Append a record and take it into the state. What the journal did not take has not happened."""
         with self.lock:
+            body = body | {
+                name: self.redactor.text(body[name]) for name in _ERRORS if type(body.get(name)) is str
+            }
             record, number = Record(kind, body), self.state.number + 1
             try:
                 self._append(number, record)
@@ -208,7 +219,11 @@ class Core:
         """How errors of a tool are classified: as the tool says, else as usual."""
         usual = classify_undo if undo else classify
         errors = tool.errors
-        return self.unless_stopped(usual if errors is None else partial(_judged, errors, usual))
+        return self.unless_stopped(usual if errors is None else partial(_judged, self, errors, usual))
+
+    def log_error(self, message: str, *, trace: bool = False) -> None:
+        """Log without credentials. `trace` adds the exception that is being handled, as text."""
+        _LOG.error("%s", self.redactor.text(f"{message}\n{traceback.format_exc()}" if trace else message))
 
     def count(self) -> str:
         """The next call id, for a call that came without one."""
@@ -258,13 +273,18 @@ def _unless_stopped(core: Core, judge: Callable[[Exception], Verdict], error: Ex
 
 
 def _judged(
-    errors: Callable[[Exception], Verdict | None], usual: Callable[[Exception], Verdict], error: Exception
+    core: Core,
+    errors: Callable[[Exception], Verdict | None],
+    usual: Callable[[Exception], Verdict],
+    error: Exception,
 ) -> Verdict:
     try:
         said = errors(error)
     except Exception:  # noqa: BLE001 - a caller's function
         # An unwind has to come to its end even so.
-        _LOG.exception("the errors= of a tool failed on %s; it is judged as usual", described(error))
+        core.log_error(
+            f"the errors= of a tool failed on {described(error)}; it is judged as usual", trace=True
+        )
         said = None
     return said or usual(error)
 

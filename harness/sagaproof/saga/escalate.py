@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-import logging
 from functools import partial
-from typing import Final
 
-from sagaproof.saga.case import Case
 from sagaproof.saga.classify import Verdict, classify
 from sagaproof.saga.core import Core, described
 from sagaproof.saga.errors import NotApplied
@@ -15,8 +12,6 @@ from sagaproof.saga.picture import case_of
 from sagaproof.saga.trial import Trial
 
 __all__ = ["close", "escalate", "judge_desk", "send_case"]
-
-_LOG: Final = logging.getLogger("sagaproof.saga")
 
 
 async def escalate(core: Core, cause: str | None = None) -> None:
@@ -39,12 +34,12 @@ async def send_case(core: Core) -> bool:
     assert state.case is not None
     if not state.case_sent and not state.settled:
         setup = core.setup
-        number, case = state.case_number, Case.from_json(state.case)
+        number, case = state.case_number, core.redactor.case(state.case)
         attempt = partial(core.send, setup.desk.open, case, state.case_key or joined(state.id, _key(number)))
         trial = Trial(attempt, setup.desk_retry, core.unless_stopped(judge_desk), setup.clock)
         await core.run(trial, "desk")
         if trial.error is not None:
-            _LOG.error("the case of saga %r could not be sent: %s", state.id, described(trial.error))
+            core.log_error(f"the case of saga {state.id!r} could not be sent: {described(trial.error)}")
             return False
         with core.lock:
             if number == state.case_number:

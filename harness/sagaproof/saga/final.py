@@ -54,7 +54,7 @@ def ending_of(core: Core) -> Ending | None:
     state = core.state
     if state.status is None:
         return None
-    case = None if state.case is None else Case.from_json(state.case)
+    case = None if state.case is None else core.redactor.case(state.case)
     return Ending(
         Status(state.status),
         state.cause,

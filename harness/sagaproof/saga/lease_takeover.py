@@ -115,7 +115,7 @@ class Takeover:
         except Exception as error:
             if lease.attempts < self.setup.attempts_max:
                 raise
-            why = f"recovery failed {lease.attempts} times: {described(error)}"
+            why = f"recovery failed {lease.attempts} times: {core.redactor.text(described(error))}"
             raise await self._park(lease, core.state, why) from error
         if core.lease is not None and core.state.is_closed:
             core.let_go()

@@ -53,6 +53,7 @@ def setup_of(
     approval_lifetime_s: float | None = None,
     lease_s: float = LEASE_S,
     attempts_max: int = ATTEMPTS_MAX,
+    redact: Iterable[str] = (),
 ) -> Setup:
     """The setup of a runtime. Raises `ToolMistake` if two tools have one name."""
     named: dict[str, Tool] = {}
@@ -79,7 +80,15 @@ def setup_of(
         journal if isinstance(journal, LeasedJournal) else None,
         lease_s,
         attempts_max,
+        _names(redact),
     )
+
+
+def _names(redact: object) -> tuple[str, ...]:
+    names = tuple(redact) if isinstance(redact, Iterable) and not isinstance(redact, str) else (None,)
+    if not all(isinstance(name, str) and name.strip("_- ") for name in names):
+        raise SagaMisuse(f"redact={redact!r} is not a list of field names. Pass one, such as ['pin', 'iban']")
+    return tuple(map(str, names))
 
 
 class Office:
@@ -95,7 +104,9 @@ class Office:
         _require_text(saga)
         core = Core(self.setup, SagaState(saga))
         try:
-            core.begin({"goal": goal, "at": self.setup.clock()})
+            # The names are journalled for `sagaproof saga`, which has no runtime.
+            names = {"redact": list(self.setup.redact)} if self.setup.redact else {}
+            core.begin({"goal": goal, "at": self.setup.clock(), **names})
         except Superseded:
             raise SagaMisuse(
                 f"there is a saga {saga!r} already. Take it up with recover(), or give this one another id"

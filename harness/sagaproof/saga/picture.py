@@ -18,13 +18,13 @@ __all__ = ["case_of", "is_outstanding", "missed", "owed", "problems", "steps_of"
 
 def case_of(core: Core, cause: str | None) -> Case:
     """The case for the person on duty."""
-    state = core.state
-    return build_case(
+    state, redactor = core.state, core.redactor
+    case = build_case(
         saga=state.id,
         goal=state.goal,
         cause=cause,
         gave_up=state.is_unwinding,
-        steps=steps_of(core),
+        steps=redactor.steps(steps_of(core)),
         pivot=None if state.pivot is None else state.pivot.call_id,
         undo_failures=[
             UndoFailure(
@@ -39,8 +39,9 @@ def case_of(core: Core, cause: str | None) -> Case:
         notes=[note.body["text"] for note in state.notes],
         number=state.case_number + 1,
         decisions=[decided.line for decided in state.decisions],
-        missed=[note.body for note in missed(state)],
+        missed=[redactor.fields(note.body) for note in missed(state)],
     )
+    return redactor.case(case.to_json())
 
 
 def steps_of(core: Core) -> tuple[CaseStep, ...]:

@@ -26,7 +26,9 @@ _SECRET_NAME: Final = re.compile(
     r"|(^|(access|refresh|auth|api|bearer|session|security|private|csrf|xsrf)_?"
     r"|(^|_)(id|bot|app|user|admin|service|server|personal|reset|vault|github|gitlab|slack|hf)_)token$"
 )
-_DESCRIBES_A_SECRET: Final = re.compile(r"_(ids?|names?|arn|count|type|length|status|amount|at)$")
+_DESCRIBES_A_SECRET: Final = re.compile(
+    r"_(ids?|names?|arn|count|type|length|status|amount|at|error|exception)$"
+)
 _SECRET_IN_A_QUERY: Final = re.compile(r"^(key|sig)$|(signature|token)$")
 _CURSOR: Final = re.compile(r"(page|next|continuation|pagination|sync|idempotency)_?token$")
 _PAYMENT_TOKEN: Final = re.compile(r"(b?tok|pm|src|card)_\w+")
@@ -53,8 +55,9 @@ _IN_A_QUERY: Final = re.compile(r"""[^\s&#"'<>]*[^\s&#"'<>),\\]""")
 _BARE: Final = re.compile(r"""(?i)(?:(?:bearer|basic|token|digest) +)?[^\s&"'<>]*[^\s&"'<>)\]},;\\]""")
 _IN_JSON: Final = re.compile(r"[^\s,\]}<]+")
 _HEADER: Final = re.compile(r"""(?:(?!\\[rn])[^\r\n"'<])+""")
-_PROSE: Final = re.compile(r"[A-Za-z][a-z]*[.:]?")
-_NO_VALUE: Final = frozenset({"None", "null", "True", "true", "False", "false", REDACTED})
+_HEADER_NAME: Final = re.compile(r"(?i)x-|api-key")
+_PROSE: Final = re.compile(r"[A-Za-z][a-z]*\.?|[A-Za-z]+:")
+_NO_VALUE: Final = frozenset({"None", "null", "True", "true", "False", "false"})
 _VALUE_MIN: Final = 6
 """A shorter credential is not searched for in free text, where it would match unrelated words."""
 
@@ -108,14 +111,18 @@ def secrets_in(value: Any, names: Collection[str] = ()) -> set[str]:
     """Collect the text in the secret fields of nested data, to pass as `values`."""
     found: set[str] = set()
     pending = [(value, False)]
+    seen: set[tuple[int, bool]] = set()
     while pending:
         item, secret = pending.pop()
+        if (id(item), secret) in seen:
+            continue
+        seen.add((id(item), secret))
         if isinstance(item, Mapping):
             pending += [(inner, _holds_secret(name, inner, names)) for name, inner in item.items()]
         elif isinstance(item, list | tuple):
             pending += [(inner, secret) for inner in item]
-        elif secret and isinstance(item, str | int):
-            found.add(str(item))
+        elif secret and isinstance(item, str):
+            found.add(item)
     return found
 
 
@@ -154,7 +161,8 @@ def _secret_spans(text: str, names: Collection[str]) -> Iterator[tuple[int, int]
             continue
         start, end = _value_span(text, field, in_query=in_query)
         value = text[start:end]
-        if value and value not in _NO_VALUE and (by_query or _holds_secret(name, value, names)):
+        is_done = REDACTED.startswith(value.partition("...")[0])  # also if it was shortened since
+        if not is_done and value not in _NO_VALUE and (by_query or _holds_secret(name, value, names)):
             yield start, end
             position = end
 
@@ -175,7 +183,9 @@ def _value_span(text: str, field: re.Match[str], *, in_query: bool) -> tuple[int
         pattern = _IN_A_QUERY if in_query else _IN_JSON if field["quoted"] else _BARE
     found = pattern.match(text, start)
     # "password: Field required" is a sentence, "X-Api-Key: abc" a header.
-    if found is None or (field["colon"] and "-" not in field["name"] and _PROSE.fullmatch(found[0])):
+    if found is None or (
+        field["colon"] and not _HEADER_NAME.match(field["name"]) and _PROSE.fullmatch(found[0])
+    ):
         return start, start
     return found.span()
 

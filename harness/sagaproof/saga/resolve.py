@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import logging
 from functools import partial as bound
-from typing import Any, Final
+from typing import Any
 
 from sagaproof.saga.answer import kept_answer
 from sagaproof.saga.core import Core
@@ -17,8 +16,6 @@ from sagaproof.saga.tool import Hook, Tool
 from sagaproof.saga.trial import Trial
 
 __all__ = ["applied", "ask", "conclude", "partly_applied", "resolve"]
-
-_LOG: Final = logging.getLogger("sagaproof.saga")
 
 
 async def resolve(
@@ -53,8 +50,8 @@ async def _look(core: Core, tool: Tool, step: StepState) -> Found | Unseen:
     if seen.error is None and isinstance(seen.answer, Found | Unseen):
         return seen.answer
     if seen.error is None:
-        _LOG.error(
-            "the lookup of %s gave %r: it is to give Found, ABSENT or IN_FLIGHT", tool.name, seen.answer
+        core.log_error(
+            f"the lookup of {tool.name} gave {seen.answer!r}: it is to give Found, ABSENT or IN_FLIGHT"
         )
     return Unseen.IN_FLIGHT
 
@@ -70,7 +67,7 @@ async def _fence(core: Core, tool: Tool, step: StepState) -> Found | Unseen | No
         return shut.answer
     if shut.answer is None or shut.answer is True:
         return None
-    _LOG.error("the fence of %s gave %r: it is to give None or Found", tool.name, shut.answer)
+    core.log_error(f"the fence of {tool.name} gave {shut.answer!r}: it is to give None or Found")
     return Unseen.IN_FLIGHT
 
 
@@ -131,7 +128,9 @@ def conclude(
         _write(core, body)
     except JournalError:
         if outcome is not Outcome.OK:
-            step.error = error  # no outcome, but this process has heard it, and a case can say it
+            step.error = error and core.redactor.text(
+                error
+            )  # no outcome, but this process has heard it, and a case can say it
         raise
     if outcome is Outcome.OK:
         core.unheard.add(step.call_id)  # until somebody is told

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+import json
+from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any
 
 from pydantic_core import to_json
 
 from sagaproof.saga.line import encodable
+from sagaproof.saga.redaction import redact_data, redact_text
 
-__all__ = ["Outcome", "Result"]
+__all__ = ["Outcome", "Result", "redacting"]
 
 
 class Outcome(StrEnum):
@@ -38,6 +40,8 @@ class Result:
     value: Any = None
     error: str | None = None
     waits: bool = False
+    _names: tuple[str, ...] = field(default=(), init=False, repr=False, compare=False)
+    _ref: str | None = field(default=None, init=False, repr=False, compare=False)
 
     @property
     def ok(self) -> bool:
@@ -46,18 +50,36 @@ class Result:
 
     @property
     def text(self) -> str:
-        """The result in words for the agent: hand this to the model, it says no more than is known."""
+        """The result in words for the agent: hand this to the model, it says no more than is known.
+
+        Credentials are redacted here, and not in `value`.
+        """
+        error = self.error and redact_text(self.error, self._names)
         if self.outcome is Outcome.OK:
-            return encodable(f"ok: {_as_text(self.value)}" + (f" ({self.error})" if self.error else ""))
+            value = _as_text(self.value, self._names, self._ref)
+            return encodable(f"ok: {value}" + (f" ({error})" if error else ""))
         if self.outcome is Outcome.FAILED:
-            return encodable(f"failed, not applied: {self.error}")
-        return encodable(f"unknown: {self.error}. {_ADVICE}")
+            return encodable(f"failed, not applied: {error}")
+        return encodable(f"unknown: {error}. {_ADVICE}")
 
 
-def _as_text(value: object) -> str:
+def redacting(result: Result, error: str | None, names: tuple[str, ...], ref: str | None) -> Result:
+    """Copy a result with another error. Its `text` also hides the fields `names`, but never `ref`."""
+    copy = Result(result.outcome, result.value, error, result.waits)
+    object.__setattr__(copy, "_names", names)
+    object.__setattr__(copy, "_ref", ref)
+    return copy
+
+
+def _as_text(value: object, names: tuple[str, ...], ref: str | None) -> str:
     if isinstance(value, str):
-        return value
+        return redact_text(value, names)
     try:
-        return to_json(value, fallback=repr).decode()
+        text = to_json(value, fallback=repr).decode()
+        plain = json.loads(text)
     except ValueError:  # half a character in it, or nesting without end: a read returns what it likes
-        return repr(value)
+        return redact_text(repr(value), names)
+    shown = redact_data(plain, names)
+    if isinstance(plain, dict) and ref in plain:
+        shown[ref] = plain[ref]
+    return text if shown == plain else to_json(shown).decode()

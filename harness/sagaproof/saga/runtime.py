@@ -29,6 +29,8 @@ class Runtime:
 
     `lease_s` is how long a runner may stand still before others take its sagas, `attempts_max` how often a
     saga is taken up in vain before it is parked.
+
+    `redact` names further fields to hide, like the usual credentials, from the model, in cases and in logs.
     """
 
     def __init__(
@@ -44,6 +46,7 @@ class Runtime:
         approval_lifetime_s: float | None = None,
         lease_s: float = LEASE_S,
         attempts_max: int = ATTEMPTS_MAX,
+        redact: Iterable[str] = (),
     ) -> None:
         port = SyncPort()
         tools = [_sync(tool) for tool in tools]
@@ -60,6 +63,7 @@ class Runtime:
                 approval_lifetime_s=approval_lifetime_s,
                 lease_s=lease_s,
                 attempts_max=attempts_max,
+                redact=redact,
             )
         )
 

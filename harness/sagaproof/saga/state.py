@@ -30,6 +30,7 @@ class SagaState:
     id: str
     number: int = 0
     goal: str | None = None
+    redact: tuple[str, ...] = ()
     steps: dict[str, StepState] = field(default_factory=dict)
     unsettled: dict[str, StepState] = field(default_factory=dict)
     unheard: dict[str, StepState] = field(default_factory=dict)
@@ -91,7 +92,7 @@ class SagaState:
 
 
 def _started(state: SagaState, body: dict[str, Any]) -> None:
-    state.goal = body.get("goal")
+    state.goal, state.redact = body.get("goal"), tuple(body.get("redact", ()))
 
 
 def _intent(state: SagaState, body: dict[str, Any]) -> None:

@@ -9,7 +9,9 @@ from typing import Any, Final
 from sagaproof.saga.case import Case
 from sagaproof.saga.journal import UnreadableJournal
 from sagaproof.saga.journal_reader import JournalReader
+from sagaproof.saga.lease_takeover import readable
 from sagaproof.saga.record import Record
+from sagaproof.saga.redactor import Redactor
 from sagaproof.saga.result import Outcome
 from sagaproof.saga.state import SagaState, UndoState
 from sagaproof.saga.write_off import settled_as
@@ -71,19 +73,22 @@ def standing_of(journal: JournalReader, saga: str, now: float, parked: dict[str,
     age = None if began is None else max(0.0, now - began)
     named, due = _named(state, parked.get(saga))
     pivot = None if state.pivot is None else state.pivot.call_id
-    decisions = tuple(decided.line for decided in state.decisions)
-    lines = _lines(records)
-    return Standing(saga, named, state.goal, age, pivot, due, _case(state), decisions, lines)
+    redactor = Redactor(state)
+    goal, due, decisions = redactor.data((state.goal, due, tuple(one.line for one in state.decisions)))
+    return Standing(
+        saga, named, goal, age, pivot, due, _case(state, redactor), decisions, _lines(records, redactor)
+    )
 
 
 def _unread(journal: JournalReader, saga: str, error: UnreadableJournal, parked: dict[str, str]) -> Standing:
-    lines = _lines(error.readable)
+    redactor = Redactor(readable(journal, saga)[0])
+    lines = _lines(error.readable, redactor)
     decided = journal.written_off().get(saga)
     if decided is None:
         named = "parked" if saga in parked else "damaged"
         return Standing(saga, named, None, None, None, (str(error),), lines=lines)
     named = f"settled: {settled_as(decided)}, though it cannot be read"
-    return Standing(saga, named, None, None, None, (str(error),), None, (decided.line,), lines)
+    return Standing(saga, named, None, None, None, (str(error),), None, (redactor.text(decided.line),), lines)
 
 
 def _named(state: SagaState, parked: str | None) -> tuple[str, tuple[str, ...]]:
@@ -117,19 +122,19 @@ def _left(state: SagaState) -> Iterator[str]:
             yield f"undo {step.tool} ({step.call_id})"
 
 
-def _case(state: SagaState) -> Case | None:
+def _case(state: SagaState, redactor: Redactor) -> Case | None:
     waiting = [question for question in state.questions if question.is_open]
     package = state.case if state.case is not None else waiting[0].package if waiting else None
-    return None if package is None or state.settled else Case.from_json(package)
+    return None if package is None or state.settled else redactor.case(package)
 
 
-def _lines(records: Sequence[Record]) -> tuple[str, ...]:
-    return tuple(_line(number, record) for number, record in enumerate(records, start=1))
+def _lines(records: Sequence[Record], redactor: Redactor) -> tuple[str, ...]:
+    return tuple(_line(number, record, redactor) for number, record in enumerate(records, start=1))
 
 
-def _line(number: int, record: Record) -> str:
+def _line(number: int, record: Record, redactor: Redactor) -> str:
     """A record for reading; packages are left out."""
-    body = record.body
+    body = redactor.fields(record.body)
     shown = [f"{name}={body[name]!r}" for name in _SHOWN if body.get(name) not in (None, "", False, {})]
     return " ".join([f"{number:>4}  {record.kind:<13}", *shown]).rstrip()
 

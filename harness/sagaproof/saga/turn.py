@@ -9,7 +9,7 @@ from sagaproof.saga.call import carry_out
 from sagaproof.saga.core import Core
 from sagaproof.saga.effect import EffectClass
 from sagaproof.saga.flight import Flight
-from sagaproof.saga.result import Result
+from sagaproof.saga.result import Result, redacting
 
 __all__ = ["call", "call_all"]
 
@@ -44,12 +44,16 @@ async def call_all(core: Core, asked: Sequence[Call]) -> list[Result]:
 
 
 def _kept(core: Core, asked: Call, flight: Flight | Result, result: Result) -> Result:
-    """The result, of which the saga remembers what failed last: that is why its agent may give up now."""
+    """The result without credentials. The saga remembers what failed last: its agent may give up for it."""
     step = flight.step if isinstance(flight, Flight) else None
     call_id = asked.call_id if step is None else step.call_id
     name = asked.tool if call_id is None else f"{asked.tool} ({call_id})"
-    core.last_failure = None if result.ok else f"{name}: {result.error}"
-    return result
+    tool, error = (
+        core.setup.tools.get(asked.tool),
+        result.error and core.redactor.text(result.error, asked.args),
+    )
+    core.last_failure = None if result.ok else f"{name}: {error}"
+    return redacting(result, error, core.redactor.names, None if tool is None else tool.ref)
 
 
 def _is_write(core: Core, asked: Call) -> bool:
