@@ -118,12 +118,13 @@ def _end(result: tuple[str, bool]) -> NoReturn:
 
 def _done(work: Callable[[], T]) -> T:
     from sagaproof._doors.saga_work import MISTAKES, REFUSED  # noqa: PLC0415
+    from sagaproof.saga.redaction import redact_text  # noqa: PLC0415
 
     try:
         return work()
     except REFUSED as error:
-        typer.echo(f"refused: {error}", err=True)
+        typer.echo(redact_text(f"refused: {error}"), err=True)
         raise Finished(1) from error
     except MISTAKES as error:
-        typer.echo(f"error: {error}", err=True)
+        typer.echo(redact_text(f"error: {error}"), err=True)
         raise Finished(3) from error

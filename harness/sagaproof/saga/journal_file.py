@@ -5,15 +5,16 @@ from __future__ import annotations
 import os
 import sqlite3
 import tempfile
-from contextlib import closing, suppress
+from contextlib import ExitStack, closing, suppress
 from functools import partial
 from pathlib import Path
 from typing import Final
 
 from sagaproof.saga.journal import JournalError, UnreadableJournal
 from sagaproof.saga.lease_table import COUNTED, LEASES
+from sagaproof.saga.wal_guard import WalGuard, has_wal_reset_bug
 
-__all__ = ["APPLICATION_ID", "VERSION", "open_file", "open_memory", "open_to_read"]
+__all__ = ["APPLICATION_ID", "VERSION", "guard_of", "open_file", "open_memory", "open_to_read"]
 
 APPLICATION_ID: Final = 0x5361676A
 """Marks a SQLite file as a journal of this runtime ("Sagj" in its header)."""
@@ -88,6 +89,22 @@ def open_file(path: str) -> sqlite3.Connection:
         connection.close()
         raise
     return connection
+
+
+def guard_of(connection: sqlite3.Connection, path: str) -> WalGuard | None:
+    """Guard the checkpoints of an open journal, if this SQLite needs it. Closes the journal if that fails."""
+    if not has_wal_reset_bug(sqlite3.sqlite_version_info):
+        return None
+    with ExitStack() as opened:
+        opened.callback(connection.close)
+        try:
+            helper = opened.enter_context(closing(_connect(path)))
+            _set_durable(helper, path)
+            guard = WalGuard(connection, helper)
+        except sqlite3.OperationalError as error:
+            raise JournalError(f"the journal {path} cannot be opened: {error}") from error
+        opened.pop_all()
+    return guard
 
 
 def open_to_read(path: str) -> sqlite3.Connection:

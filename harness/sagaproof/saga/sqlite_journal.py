@@ -14,12 +14,13 @@ from types import TracebackType
 from typing import Final, Self, cast
 
 from sagaproof.saga.journal import JournalError, Superseded, UnreadableJournal
-from sagaproof.saga.journal_file import open_file, open_memory
+from sagaproof.saga.journal_file import guard_of, open_file, open_memory
 from sagaproof.saga.lease import Lease
 from sagaproof.saga.lease_machine import Machine, ThisMachine
 from sagaproof.saga.lease_table import HOLDS
 from sagaproof.saga.opened_file import OpenedFile
 from sagaproof.saga.record import Kind, Record, to_text
+from sagaproof.saga.wal_guard import WalGuard
 from sagaproof.saga.write_off_table import WriteOffTable
 
 __all__ = ["SqliteJournal"]
@@ -59,6 +60,7 @@ class SqliteJournal(WriteOffTable):
     """
 
     _file: OpenedFile | None = None  # one that is only read is none
+    _guard: WalGuard | None = None
 
     def __init__(self, path: str | os.PathLike[str], *, machine: Machine | None = None) -> None:
         self.path = os.fspath(path)
@@ -69,6 +71,7 @@ class SqliteJournal(WriteOffTable):
         self._process = os.getpid()
         if not self._in_memory:
             self._file = OpenedFile(self.path)
+            self._guard = guard_of(self._connection, self.path)
 
     def begin(self, saga: str, record: Record, seconds: float) -> Lease:
         """Keep the first record of a saga and claim it; see `LeasedJournal.begin`."""
@@ -85,6 +88,7 @@ class SqliteJournal(WriteOffTable):
         try:
             connection = self._here()
             with self._lock:
+                self._before_write()
                 if lease is None:
                     connection.execute(_APPEND, row)
                 elif not connection.execute(_APPEND_HELD, (*row, saga, lease.epoch, lease.holder)).rowcount:
@@ -112,6 +116,7 @@ class SqliteJournal(WriteOffTable):
         try:
             connection = self._here()
             with self._lock:
+                self._before_write()
                 connection.execute("BEGIN IMMEDIATE")
                 try:
                     yield connection
@@ -162,12 +167,15 @@ class SqliteJournal(WriteOffTable):
         with self._reading():
             connection = self._here()
             with self._lock:
+                self._before_write()
                 connection.execute("DELETE FROM record")
                 connection.execute("DELETE FROM lease")
 
     def close(self) -> None:
         """Let go of the file; a second call does nothing. What was in memory is gone."""
         with self._lock:
+            if self._guard is not None:
+                self._guard.close()
             self._connection.close()
 
     def __enter__(self) -> Self:
@@ -177,6 +185,10 @@ class SqliteJournal(WriteOffTable):
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         self.close()
+
+    def _before_write(self) -> None:
+        if self._guard is not None:
+            self._guard.before_write()
 
     def _here(self) -> sqlite3.Connection:
         """The connection; not asked for under the lock, which in a fork may be held for ever."""
