@@ -5,6 +5,8 @@ from __future__ import annotations
 from difflib import get_close_matches
 from typing import ClassVar
 
+from sagaproof._printable import printable
+
 __all__ = [
     "HostClash",
     "InternalError",
@@ -44,7 +46,7 @@ class SagaproofError(Exception):
 
     def __str__(self) -> str:
         text = f"{self.what} ({self.where})" if self.where else self.what
-        return f"{text}. {self.advice}" if self.advice else text
+        return printable(f"{text}. {self.advice}" if self.advice else text)
 
     def __reduce__(self) -> tuple[object, ...]:
         return _rebuild, (type(self), self.what, self.where, self.advice), {"run": self.run}

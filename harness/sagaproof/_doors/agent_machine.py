@@ -17,16 +17,16 @@ from sagaproof._checks.campaign_check import Check
 from sagaproof._doors.exploration import Exploration
 from sagaproof._doors.machine_play import played
 from sagaproof._doors.machine_profiles import PROFILES, at_leisure, promoted_at_most, register, usual
-from sagaproof._doors.machine_report import report_of
+from sagaproof._doors.machine_report import program_of, report_of
 from sagaproof._doors.machine_results import RESULTS, MachineResult
 from sagaproof._doors.machine_words import filled, options_in, require_known, require_words
-from sagaproof._doors.options import FileOptions, file_options, settings_of
+from sagaproof._doors.options import FileOptions, Options, file_options, settings_of
 from sagaproof._doors.registry import SystemSpec
 from sagaproof._doors.subjects import subject_of_scenario, subject_of_test, systems_of_test
 from sagaproof._drivers.fed import FedSaga
 from sagaproof._machine.choices import Choices
 from sagaproof._machine.decisions import Decisions
-from sagaproof._machine.found import kind_of
+from sagaproof._machine.found import Kind, kind_of
 from sagaproof._machine.player import Player
 from sagaproof._machine.session import Session
 from sagaproof._machine.trials import Trial, Trials
@@ -119,7 +119,7 @@ class AgentMachine(Player):
                 raise SkipTest(f"the plan does not fit any more: {error}") from error
             kind = kind_of(trial)
             if kind is not None:
-                raise kind.error(report_of(cls, trial, kind))
+                raise kind.error(report_of(trials, trial, kind, program_of(cls, trials, trial, kind)))
 
     @classmethod
     def run(cls, how: settings | None = None) -> MachineResult:
@@ -131,14 +131,20 @@ class AgentMachine(Player):
             scripts = cls.scenario.scripts if cls.scenario is not None else tuple(cls.scripts)
             vocabulary = found_out(trials, cls.tools, cls.irreversible, scripts)
             require_known(cls.__name__, cls.irreversible, vocabulary.tools)
+            programs: dict[Kind, str] = {}
+
+            def tell(trial: Trial, kind: Kind) -> str:
+                programs[kind] = program_of(cls, trials, trial, kind)
+                return report_of(trials, trial, kind, programs[kind])
+
             session = Session(
                 trials,
                 vocabulary,
                 Decisions(Choices.of(vocabulary, trials)),
                 how.stateful_step_count,
-                tell=lambda trial, kind: report_of(cls, trial, kind),
+                tell=tell,
             )
-            result = MachineResult(subject.name, cls, session)
+            result = MachineResult(subject.name, cls, session, programs)
             machine = type(cls.__name__, (cls,), {"session": session, "__module__": cls.__module__})
             RESULTS.append(result)
             try:
@@ -169,7 +175,8 @@ class AgentMachine(Player):
         """What is played with, the settings of its faults, and its world."""
         if cls.scenario is not None:
             subject = subject_of_scenario(cls.scenario, cls.skip_checks)
-            return subject, cls.scenario.settings, WorldHandle(subject.systems)
+            named = Options(redact=file_options(Path.cwd()).redact)
+            return subject, settings_of([named], base=cls.scenario.settings), WorldHandle(subject.systems)
         if cls.agent is None:
             raise UsageError(
                 f"{cls.__name__} says nothing of what is fed the calls",

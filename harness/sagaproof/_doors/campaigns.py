@@ -17,6 +17,7 @@ from sagaproof._doors.verdict import verdict
 from sagaproof._drivers.hosted import DirectCall
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import Script
+from sagaproof._printable import printable
 from sagaproof._report.build import build_scenario
 from sagaproof._search.campaign import Campaign, Level
 from sagaproof._search.expected import Outcome
@@ -90,6 +91,8 @@ def _refuse_idleness(campaign: Campaign) -> None:
 
 def _script(subject: Subject, name: str) -> Script:
     known = {script.name: script for script in subject.all_scripts()}
+    if name not in known:
+        known = {printable(one): script for one, script in known.items()}  # as a replay line shows them
     if name not in known:
         raise UsageError(f"{subject.name} has no script {name!r}", advice=suggest(name, known))
     return known[name]

@@ -277,7 +277,7 @@ def list_command(
         output.err.print(f"error: {error}", soft_wrap=True)
         raise _Finished(_WRONG_USE) from error
     if as_json:
-        typer.echo(json.dumps(data, indent=1, ensure_ascii=False))
+        output.put_text(json.dumps(data, indent=1, ensure_ascii=False) + "\n")
     else:
         print_inventory(data, output.out)
 

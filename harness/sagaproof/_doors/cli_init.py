@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Final
 import typer
 
 from sagaproof._doors.cli_exit import Finished
+from sagaproof._doors.cli_output import echo
 
 if TYPE_CHECKING:
     from sagaproof._scaffold.project import Scaffold
@@ -57,7 +58,7 @@ def init_command(
         else:
             _init_from_test(folder, from_test, force=force, dry_run=dry_run)
     except SagaproofError as error:
-        typer.echo(f"error: {error}", err=True)
+        echo(f"error: {error}", err=True)
         raise Finished(_WRONG_USE) from error
 
 
@@ -69,20 +70,20 @@ def _init_from_test(folder: Path, nodeid: str, *, force: bool, dry_run: bool) ->
     test = record_test(root, nodeid, force=force)
     file = Path(os.path.relpath(test.path, root)).as_posix()
     if test.source is None:
-        typer.echo(f"kept     {file} (--force replaces it)")
+        echo(f"kept     {file} (--force replaces it)")
         return
     for line in test.found:
-        typer.echo(f"found    {line}")
-    typer.echo(f"explored {verify_test(root, test.path, test.source)}")
+        echo(f"found    {line}")
+    echo(f"explored {verify_test(root, test.path, test.source)}")
     if dry_run:
-        typer.echo(f"would be {file}\n\n--- {file}\n{test.source}", nl=False)
+        echo(f"would be {file}\n\n--- {file}\n{test.source}", nl=False)
         return
     write_whole({test.path: test.source}, "Make its folder writable.")
-    typer.echo(f"wrote    {file}\n\nnext")
+    echo(f"wrote    {file}\n\nnext")
     if root != Path.cwd():
-        typer.echo(f"  cd {shlex.quote(typer.format_filename(folder))}")
-    typer.echo(f"  Check the lines marked as guesses in {file}")
-    typer.echo(f"  Run it: pytest {shlex.quote(file)}")
+        echo(f"  cd {shlex.quote(typer.format_filename(folder))}")
+    echo(f"  Check the lines marked as guesses in {file}")
+    echo(f"  Run it: pytest {shlex.quote(file)}")
 
 
 def _init(folder: Path, saga: str, *, force: bool, dry_run: bool) -> None:
@@ -94,17 +95,17 @@ def _init(folder: Path, saga: str, *, force: bool, dry_run: bool) -> None:
     if not dry_run:
         write_whole(scaffold.files, "Make its folder writable, or name another one: sagaproof init DIR.")
     for line in scaffold.found:
-        typer.echo(f"found    {line}")
+        echo(f"found    {line}")
     for path in scaffold.files:
-        typer.echo(f"{'would be' if dry_run else 'wrote   '} {path.relative_to(root).as_posix()}")
+        echo(f"{'would be' if dry_run else 'wrote   '} {path.relative_to(root).as_posix()}")
     for line in scaffold.kept:
-        typer.echo(f"kept     {line}")
+        echo(f"kept     {line}")
     if dry_run:
         for path, text in scaffold.files.items():
-            typer.echo(f"\n--- {path.relative_to(root).as_posix()}\n{text}", nl=False)
-    typer.echo("\nnext")
+            echo(f"\n--- {path.relative_to(root).as_posix()}\n{text}", nl=False)
+    echo("\nnext")
     for line in _next_steps(folder, scaffold, has_example=not saga):
-        typer.echo(f"  {line}")
+        echo(f"  {line}")
 
 
 def _next_steps(folder: Path, scaffold: Scaffold, *, has_example: bool) -> Iterator[str]:

@@ -7,15 +7,22 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, redirect_stdout
 
-from rich.console import Console
+import typer
 
 from sagaproof._doors.progress import Ticker
+from sagaproof._printable import printable, printable_json
+from sagaproof._report.console import EscapingConsole
 from sagaproof._report.json_file import as_json
 from sagaproof._report.schema import Report
 
-__all__ = ["Output"]
+__all__ = ["Output", "echo"]
 
 _AFTER_S = 1.0
+
+
+def echo(text: str, *, err: bool = False, nl: bool = True) -> None:
+    """Print plain text with its control characters escaped."""
+    typer.echo(printable(text.replace("\r\n", "\n").expandtabs()), err=err, nl=nl)
 
 
 class Output:
@@ -28,16 +35,16 @@ class Output:
         self.as_json = as_json
         self.show_all = show_all
         self._stdout = sys.stdout
-        self.out = Console(file=sys.stdout, highlight=False, markup=False, emoji=False)
-        self.err = Console(stderr=True, highlight=False, markup=False, emoji=False)
+        self.out = EscapingConsole(file=sys.stdout, highlight=False, markup=False, emoji=False)
+        self.err = EscapingConsole(stderr=True, highlight=False, markup=False, emoji=False)
 
     def put(self, report: Report) -> None:
         """Put the one object on standard output."""
         self.put_text(as_json(report))
 
     def put_text(self, text: str) -> None:
-        """Put a text there as it is: the one object of a command that makes no report."""
-        self._stdout.write(text)
+        """Put JSON text there: the one object of a command that makes no report."""
+        self._stdout.write(printable_json(text))
         self._stdout.flush()
 
     @contextmanager
@@ -64,7 +71,7 @@ class Output:
             return
 
         def show(line: str) -> None:
-            text = f"{name}: {line}"[: max(20, self.err.width - 1)]
+            text = printable(f"{name}: {line}")[: max(20, self.err.width - 1)]
             self.err.file.write(f"\r\x1b[2K{text}")
             self.err.file.flush()
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from sagaproof._doors.campaigns import Wanted, broken, run
 from sagaproof._doors.cli_output import Output
-from sagaproof._doors.options import Options, settings_of
+from sagaproof._doors.options import Options, file_options, settings_of
 from sagaproof._doors.registry import scenarios
 from sagaproof._doors.subjects import subject_of_scenario
 from sagaproof._search.campaign import Campaign
@@ -53,12 +53,17 @@ def explore_scenarios(
 
 def replay_scenario(scenario: Scenario, plan: str, script: str | None, options: Options) -> Outcome:
     """Replay one plan. Nothing is expected of it: what it violates is a finding."""
-    settings = settings_of([options], base=scenario.settings)
+    settings = _settings(scenario, options)
     return Outcome(run(subject_of_scenario(scenario), settings, Wanted(plan, script)))
 
 
+def _settings(scenario: Scenario, options: Options) -> Settings:
+    """Of the project's settings, only the names of its credentials apply to a scenario."""
+    return settings_of([Options(redact=file_options(Path.cwd()).redact), options], base=scenario.settings)
+
+
 def _explored(scenario: Scenario, options: Options, output: Output) -> tuple[Campaign, Settings]:
-    settings = settings_of([options], base=scenario.settings)
+    settings = _settings(scenario, options)
     try:
         subject = subject_of_scenario(scenario)
     except SagaproofError as error:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from sagaproof._printable import printable
 from sagaproof._search.campaign import Campaign
 
 __all__ = ["CampaignFailed"]
@@ -14,9 +15,9 @@ class CampaignFailed(AssertionError):
     """
 
     def __init__(self, text: str, campaign: Campaign | None = None) -> None:
-        self.text = text
+        self.text = printable(text)
         self.campaign = campaign
-        super().__init__(text)
+        super().__init__(self.text)
 
     @property
     def headline(self) -> str:

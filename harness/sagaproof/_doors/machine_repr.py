@@ -9,6 +9,7 @@ from sagaproof._doors.pytest_repr import as_it_is
 from sagaproof._machine.found import Found
 from sagaproof._report.explanation import explain_command
 from sagaproof.errors import SagaproofError
+from sagaproof.saga.redaction import redact_text
 
 __all__ = ["short"]
 
@@ -21,7 +22,9 @@ def short(error: BaseException, item: pytest.Item) -> ReprExceptionInfo | None:
 
 def _text(error: BaseException) -> str | None:
     if isinstance(error, SagaproofError):
-        return f"harness error: {error.slug}: {error}\n explain {explain_command(error.slug)}"
+        return (
+            f"harness error: {error.slug}: {redact_text(str(error))}\n explain {explain_command(error.slug)}"
+        )
     found = error.exceptions if isinstance(error, ExceptionGroup) else (error,)
     if not all(isinstance(one, Found) for one in found):
         return None

@@ -5,8 +5,9 @@ from __future__ import annotations
 from dataclasses import asdict, dataclass
 from typing import Any, Final
 
-from sagaproof._machine.program import as_test, test_name
+from sagaproof._machine.found import Kind
 from sagaproof._machine.session import Session
+from sagaproof.saga.redaction import redact_text
 
 __all__ = ["RESULTS", "MachineResult", "VacuousMachine"]
 
@@ -22,14 +23,15 @@ class MachineResult:
     name: str
     machine: type
     session: Session
+    programs: dict[Kind, str]
 
     def require_substance(self) -> None:
         """Raise `VacuousMachine`, with the reason, if no call came through or no fault met one."""
         tables = self.session.tables
-        why = "; ".join(dict.fromkeys(tables.never().values()))
+        why = "; ".join(dict.fromkeys(self._never().values()))
         raised = self.session.vocabulary.raised
         if raised:
-            why = f"With no call at all it raises {raised}. {why}"
+            why = f"With no call at all it raises {self._redacted(raised)}. {why}"
         if not tables.calls:
             raise VacuousMachine(
                 f"{self.name}: {tables.examples} examples made no call that any tap saw, "
@@ -40,6 +42,12 @@ class MachineResult:
         if not tables.steps:
             raise VacuousMachine(f"{self.name}: no fault met any call, so that none was tested")
 
+    def _never(self) -> dict[str, str]:
+        return {rule: self._redacted(why) for rule, why in self.session.tables.never().items()}
+
+    def _redacted(self, text: str) -> str:
+        return redact_text(text, self.session.trials.settings.redact)
+
     def as_json(self) -> dict[str, Any]:
         """The tables as plain JSON."""
         tables = self.session.tables
@@ -49,7 +57,7 @@ class MachineResult:
             "examples": tables.examples,
             "runs": self.session.trials.runs,
             "rules": {name: asdict(count) for name, count in sorted(tables.rules.items())},
-            "never_went_through": tables.never(),
+            "never_went_through": self._never(),
             "steps": {name: asdict(count) for name, count in sorted(tables.steps.items())},
             "sometimes": {slug: count.count for slug, count in campaign.sometimes.items()},
             "promoted": None if self.session.promotion is None else asdict(self.session.promotion),
@@ -60,9 +68,10 @@ class MachineResult:
                     "plan": str(trial.plan),
                     "calls": len(trial.script.calls),
                     "example": self.session.first[kind],
-                    "program": as_test(self.machine, trial.script, trial.plan, test_name(*kind)),
+                    "program": self.programs[kind],
                 }
                 for kind, trial in self.session.found.items()
+                if kind in self.programs  # not if it was interrupted meanwhile
             ],
         }
 

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from sagaproof._doors.kept_tests import keep_in
+from sagaproof._printable import printable
 from sagaproof._report.whole import write_whole
 
 __all__ = ["keep", "lines", "write"]
@@ -35,7 +36,7 @@ def lines(machines: Sequence[Mapping[str, Any]], *, verbose: bool) -> list[str]:
             found += _table("step", ("injected", "held", "violated"), one["steps"])
             reached = [f"{slug} {n}" for slug, n in one["sometimes"].items() if n]
             found.append(f"  reached: {', '.join(reached) or 'none'}")
-    return found
+    return list(map(printable, found))
 
 
 def _table(title: str, columns: Sequence[str], rows: Mapping[str, Mapping[str, int]]) -> list[str]:

@@ -47,6 +47,7 @@ class Options(BaseModel):
     workers: int | None = Field(default=None, ge=1, strict=True)
     executor: str | None = None
     exclude: dict[str, str] = {}
+    redact: tuple[str, ...] | None = None
 
 
 class FileOptions(Options):

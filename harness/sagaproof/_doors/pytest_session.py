@@ -26,8 +26,10 @@ from sagaproof._doors.pytest_world import PlainWorld
 from sagaproof._doors.subjects import subject_of_test, systems_of_test
 from sagaproof._doors.verdict import first_line, verdict
 from sagaproof._plugin.items import ItemRuns, is_copy, per_test_fixtures, uses_our_world
+from sagaproof._printable import printable
 from sagaproof._report.build import build
 from sagaproof._report.json_file import as_json
+from sagaproof._report.redactor import Redactor
 from sagaproof._report.schema import Report
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.expected import Outcome
@@ -39,6 +41,7 @@ __all__ = ["PytestSession", "session_of"]
 
 _NAME = "sagaproof-session"
 _WIDTH_MAX = 110
+_REDACTOR = pytest.StashKey[Redactor]()
 
 
 def session_of(config: pytest.Config) -> PytestSession:
@@ -194,6 +197,8 @@ class PytestSession:
                 runs.show_output()  # the test itself failed, or one plan was replayed
         if self._replayed_in > 1 and _did_not_fit(campaign):
             pytest.skip(f"the plan does not fit: {campaign.errors[0]}")
+        if self._plan is not None:  # a replay shows what the saga prints and logs
+            item.stash[_REDACTOR] = Redactor.of(campaign)
         self._conclude(item, campaign)
 
     def _campaign(self, item: pytest.Function, exploration: Exploration, runs: ItemRuns | None) -> Campaign:
@@ -256,6 +261,10 @@ class PytestSession:
         self, item: pytest.Item, call: pytest.CallInfo[None]
     ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
         report = yield
+        if report.sections and not is_copy(item) and exploration_of(getattr(item, "obj", None)):
+            names = None if self._settings is None else self._settings.file.redact
+            redactor = item.stash.get(_REDACTOR, None) or Redactor(names or ())
+            report.sections = [(title, redactor.text(text)) for title, text in report.sections]
         if call.when != "call" or is_copy(item) or item.nodeid not in self._made:
             return report
         report.sagaproof = self._made.pop(item.nodeid)  # type: ignore[attr-defined]  # travels with the report
@@ -296,7 +305,7 @@ class PytestSession:
             return
         terminalreporter.section("sagaproof", sep="-")
         for line in lines:
-            terminalreporter.write_line(line)
+            terminalreporter.write_line(printable(line))
 
 
 _RAN = {pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED, pytest.ExitCode.NO_TESTS_COLLECTED}

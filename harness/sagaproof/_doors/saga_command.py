@@ -9,6 +9,7 @@ from typing import Annotated, Final, NoReturn, TypeVar
 
 import typer
 
+from sagaproof._doors.cli_output import echo
 from sagaproof._doors.cli_exit import Finished
 
 __all__ = ["saga_app"]
@@ -45,9 +46,9 @@ def list_sagas(journal: _Journal, *, as_json: _Json = False) -> None:
 
     found = _done(lambda: listed(journal))
     if as_json:
-        typer.echo(json.dumps([{**one.to_json(), "case": None, "records": []} for one in found], indent=1))
+        echo(json.dumps([{**one.to_json(), "case": None, "records": []} for one in found], indent=1))
     else:
-        typer.echo("\n".join(map(one_line, found)) or "every saga is settled")
+        echo("\n".join(map(one_line, found)) or "every saga is settled")
 
 
 @saga_app.command("show", epilog=_EPILOG)
@@ -57,7 +58,7 @@ def show_saga(journal: _Journal, saga: _Saga, *, as_json: _Json = False) -> None
     from sagaproof._doors.saga_work import shown  # noqa: PLC0415
 
     found = _done(lambda: shown(journal, saga))
-    typer.echo(json.dumps(found.to_json(), indent=1) if as_json else in_full(found))
+    echo(json.dumps(found.to_json(), indent=1) if as_json else in_full(found))
 
 
 @saga_app.command("resolve", epilog=_EPILOG)
@@ -112,7 +113,7 @@ def retry_saga(
 def _end(result: tuple[str, bool]) -> NoReturn:
     """Say how the saga stands, and whether that is its end."""
     text, is_settled = result
-    typer.echo(text)
+    echo(text)
     raise Finished(0 if is_settled else 2)
 
 
@@ -123,8 +124,8 @@ def _done(work: Callable[[], T]) -> T:
     try:
         return work()
     except REFUSED as error:
-        typer.echo(redact_text(f"refused: {error}"), err=True)
+        echo(redact_text(f"refused: {error}"), err=True)
         raise Finished(1) from error
     except MISTAKES as error:
-        typer.echo(redact_text(f"error: {error}"), err=True)
+        echo(redact_text(f"error: {error}"), err=True)
         raise Finished(3) from error

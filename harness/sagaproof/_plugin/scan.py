@@ -15,6 +15,7 @@ import pytest
 from sagaproof._intercept.audit_targets import is_loopback
 from sagaproof._intercept.interceptors import is_active
 from sagaproof._plugin.write_watcher import WriteWatcher, safe_route
+from sagaproof._printable import printable
 from sagaproof._wire.messages import Target
 from sagaproof._wire.suggestions import address_for
 from sagaproof.errors import InternalError
@@ -74,7 +75,7 @@ class Scan:
         if not hasattr(self._config, "workerinput"):
             terminalreporter.section("sagaproof scan", sep="-")
             for line in self._lines():
-                terminalreporter.write_line(line)
+                terminalreporter.write_line(printable(line))
 
     def _lines(self) -> Iterator[str]:
         found = {nodeid: one for nodeid, one in sorted(self._scanned.items()) if len(one[0]) > 1}

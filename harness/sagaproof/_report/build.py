@@ -12,6 +12,7 @@ from sagaproof._report.finding import finding_part
 from sagaproof._report.grid_parts import cells_part, grid_part
 from sagaproof._report.origin import fault_free_of, revision, settings_part
 from sagaproof._report.plain import one_line, printable
+from sagaproof._report.redactor import Redactor
 from sagaproof._report.repeated import told_once
 from sagaproof._report.replay import replay_line
 from sagaproof._report.schema import (
@@ -47,8 +48,13 @@ def build(outcomes: Sequence[Outcome], *, stable: bool = False) -> Report:
 
 
 def build_scenario(outcome: Outcome, *, stable: bool = False) -> ScenarioPart:
-    """The part of a report that one outcome makes."""
-    campaign, expectation = outcome.campaign, outcome.expectation
+    """The part of a report that one outcome makes, without credentials."""
+    redactor = Redactor.of(outcome.campaign)
+    return redactor.part(_scenario(outcome, redactor.campaign(outcome.campaign), stable=stable))
+
+
+def _scenario(outcome: Outcome, campaign: Campaign, *, stable: bool) -> ScenarioPart:
+    expectation = outcome.expectation
     sites = Sites(stable=stable)
 
     def texts(found: Sequence[str]) -> tuple[str, ...]:

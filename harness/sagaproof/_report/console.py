@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from io import StringIO
 from typing import Final
 
-from rich.console import Console
+from rich.console import Console, ConsoleOptions, RenderableType
+from rich.segment import Segment
 from rich.table import Table
 from rich.text import Text
 
 from sagaproof._model.script import OPAQUE
+from sagaproof._printable import printable
 from sagaproof._report.card import calls, card
 from sagaproof._report.code_text import code_lines
 from sagaproof._report.group import Group, grouped, varied
@@ -19,6 +21,7 @@ from sagaproof._report.schema import FindingPart, Report, ScenarioPart, TallyPar
 
 __all__ = [
     "CARDS_MAX",
+    "EscapingConsole",
     "as_text",
     "card",
     "findings_text",
@@ -37,6 +40,15 @@ _COLOURS: Final = {
     "error": "bold red",
     "empty": "dim",
 }
+
+
+class EscapingConsole(Console):
+    """A console that shows control characters in what it prints, instead of passing them to the terminal."""
+
+    def render(self, renderable: RenderableType, options: ConsoleOptions | None = None) -> Iterable[Segment]:
+        """Render as usual, and escape the text."""
+        for segment in super().render(renderable, options):
+            yield segment if segment.control else segment._replace(text=printable(segment.text))
 
 
 def headline(scenario: ScenarioPart) -> str:
@@ -175,7 +187,7 @@ def print_scenario(
 
 def as_text(report: Report, *, width: int = 100) -> str:
     """What the terminal shows of a report, all findings included, as plain text without trailing blanks."""
-    console = Console(
+    console = EscapingConsole(
         file=StringIO(),
         width=width,
         color_system=None,

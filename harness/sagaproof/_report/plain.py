@@ -11,11 +11,12 @@ from typing import Final
 
 from pydantic import JsonValue
 
+from sagaproof._printable import printable
+
 __all__ = ["moment", "one_line", "plain", "printable", "shorten", "show"]
 
 _DEPTH_MAX: Final = 12
 _ADDRESS: Final = re.compile(r" at 0x[0-9a-fA-F]+")
-_CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\u200e\u200f\u2028\u2029\u202a-\u202e\u2066-\u2069]")
 
 
 def plain(value: object, *, depth: int = 0) -> JsonValue:
@@ -35,11 +36,6 @@ def show(value: object) -> str:
     """The value as compact JSON on one line; a text stands without quotes."""
     found = plain(value)
     return one_line(found if isinstance(found, str) else json.dumps(found, ensure_ascii=False))
-
-
-def printable(text: str) -> str:
-    """The text with control characters (colours, bells, reversed writing) made visible; lines stay lines."""
-    return "\n".join(_CONTROL.sub(_visible, line) for line in _encodable(text).split("\n"))
 
 
 def one_line(text: str) -> str:
@@ -92,8 +88,3 @@ def _repr(value: object) -> str:
 
 def _encodable(text: str) -> str:
     return str.__str__(text).encode("utf-8", "backslashreplace").decode("utf-8")
-
-
-def _visible(match: re.Match[str]) -> str:
-    code = ord(match[0])
-    return f"\\x{code:02x}" if code < 0x100 else f"\\u{code:04x}"

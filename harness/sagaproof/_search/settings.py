@@ -62,6 +62,7 @@ class Settings:
     all of them. `crash` is one of `CRASHES`. With `coverage` it is measured which lines of the undo code ran
     under which plans. With `shard` only a share of the plans is counted. `workers` are the processes that run
     them, those of `executor` (`dask://HOST:PORT`, `MODULE:FUNCTION`) if it is set: what is found is the same.
+    `redact` names further fields whose values reports must not show.
     """
 
     faults: int = 2
@@ -82,6 +83,7 @@ class Settings:
     workers: int = 1
     executor: str = ""
     limits: Limits = field(default_factory=Limits)
+    redact: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         if self.faults < 0:

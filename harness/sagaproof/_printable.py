@@ -1,0 +1,27 @@
+"""Escape the characters that a terminal would act on, or that would reorder the text around them."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+__all__ = ["printable", "printable_json"]
+
+_BEYOND_JSON: Final = r"\x7f-\x9f\u200e\u200f\u2028\u2029\u202a-\u202e\u2066-\u2069\ud800-\udfff"
+_CONTROL: Final = re.compile(rf"[\x00-\x09\x0b-\x1f{_BEYOND_JSON}]")
+_CONTROL_IN_JSON: Final = re.compile(f"[{_BEYOND_JSON}]")
+
+
+def printable(text: str) -> str:
+    """Return the text with control characters and lone surrogates made visible; lines stay lines."""
+    return _CONTROL.sub(_visible, str.__str__(text))
+
+
+def printable_json(text: str) -> str:
+    """Return JSON of the same value, in which those characters are escaped that `json.dumps` lets through."""
+    return _CONTROL_IN_JSON.sub(lambda match: f"\\u{ord(match[0]):04x}", text)
+
+
+def _visible(match: re.Match[str]) -> str:
+    code = ord(match[0])
+    return f"\\x{code:02x}" if code < 0x100 else f"\\u{code:04x}"

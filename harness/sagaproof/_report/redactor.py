@@ -1,0 +1,158 @@
+"""Remove credentials from what a campaign shows. Every form of a report is made from the result.
+
+Histories are redacted before they are put into words, which shorten values and drop their names. The texts of
+the finished report are redacted as well, because checks and errors quote what they have seen.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import replace
+from typing import Any, Final, Self, TypeVar
+
+from pydantic import BaseModel
+
+from sagaproof._model.history import History
+from sagaproof._report.plain import plain
+from sagaproof._search.campaign import Campaign
+from sagaproof.saga.redaction import REDACTED, redact_data, redact_text, secrets_in
+
+__all__ = ["Redactor"]
+
+Part = TypeVar("Part", bound=BaseModel)
+
+_DEPTH_MAX: Final = 24
+_USERS_DATA: Final = frozenset(
+    {"args", "body", "record", "before", "after", "key", "text", "detail", "error"}
+)
+"""The fields of events, and of the tuples inside them, that come from the user's code."""
+
+_IDENTIFIERS: Final = frozenset(
+    {
+        *("name", "plan", "script", "scripts", "replay", "snippet", "help", "check", "checks", "where"),
+        *("operation", "point", "fault", "phase", "kind", "claim", "status", "how", "site", "about"),
+        *("missing", "surplus", "tally", "grid", "cells", "sometimes", "settings", "code"),
+    }
+)
+"""The fields of a report that replays, baselines and merges depend on. They hold no data of a run."""
+
+
+class _Hidden(str):  # noqa: SLOT000  # a subclass of str cannot have slots of its own
+    """Redacted text that compares as its original does, so that a changed credential remains a change."""
+
+    original: object
+
+    def __new__(cls, text: str, original: object = None) -> Self:
+        hidden = super().__new__(cls, text)
+        hidden.original = original
+        return hidden
+
+    def __eq__(self, other: object) -> bool:
+        return self.original == (other.original if isinstance(other, _Hidden) else other)
+
+    def __ne__(self, other: object) -> bool:
+        return not self == other
+
+    def __hash__(self) -> int:
+        return hash(self.original) if isinstance(self.original, str | int) else 0
+
+
+class Redactor:
+    """Redacts the fields with a usual name or one of `names`, and their values in `histories` anywhere.
+
+    `subject` is the name of the test, which replay lines need as it is.
+    """
+
+    def __init__(self, names: Collection[str], histories: Iterable[History] = (), subject: str = "") -> None:
+        self._names = tuple(names)
+        self._subject = subject if redact_text(subject, self._names) != subject else ""
+        self._texts: dict[str, str] = {}
+        self._copies: dict[History, History] = {}
+        values: set[str] = set()
+        public = {subject}
+        for history in histories:
+            public.update(history.operations)
+            for event in history.events:
+                values |= secrets_in(plain(_data_of(event)), self._names)
+        self._values = [value for value in values if not any(value in name for name in public)]
+
+    @classmethod
+    def of(cls, campaign: Campaign) -> Self:
+        """Return a redactor that knows the credentials in all runs that a report of the campaign shows."""
+        histories = [campaign.baseline, campaign.replayed]
+        histories += [one for found in campaign.findings for one in (found.history, found.twin_history)]
+        return cls(campaign.settings.redact, set(filter(None, histories)), campaign.name)
+
+    def text(self, text: str) -> str:
+        """Redact free text."""
+        if text not in self._texts:
+            parts = text.split(self._subject) if self._subject else [text]
+            self._texts[text] = self._subject.join(redact_text(p, self._names, self._values) for p in parts)
+        return self._texts[text]
+
+    def data(self, value: Any, depth: int = _DEPTH_MAX) -> Any:
+        """Redact arguments or rows. What has no credential in it is returned unchanged."""
+        if not depth or value is None or isinstance(value, int | float):
+            return value
+        if isinstance(value, Mapping):
+            fields = {name: self._field(name, inner, depth) for name, inner in value.items()}
+            return value if all(fields[name] is inner for name, inner in value.items()) else fields
+        if isinstance(value, list | tuple):
+            items = [self.data(inner, depth - 1) for inner in value]
+            if len(items) == 2 and isinstance(value[0], str):  # as in a list of headers
+                items[1] = self._field(value[0], value[1], depth, items[1])
+            return value if all(new is old for new, old in zip(items, value, strict=True)) else items
+        shown = value if isinstance(value, str) else str(plain(value))
+        return value if self.text(shown) == shown else _Hidden(self.text(shown), value)
+
+    def _field(self, name: object, value: Any, depth: int, redacted: Any = None) -> Any:
+        sample = value if value is None or isinstance(value, str | int) else 0
+        if redact_data({name: sample}, self._names)[name] == REDACTED != sample:
+            return _Hidden(REDACTED, value)
+        return self.data(value, depth - 1) if redacted is None else redacted
+
+    def campaign(self, campaign: Campaign) -> Campaign:
+        """Return a copy of a campaign with redacted histories."""
+        findings = [
+            replace(one, history=self._history(one.history), twin_history=self._history(one.twin_history))
+            for one in campaign.findings
+        ]
+        return replace(campaign, findings=findings, replayed=self._history(campaign.replayed))
+
+    def _history(self, history: History | None) -> History | None:
+        if history is None:
+            return None
+        if history not in self._copies:
+            redacted = self._copies[history] = history.bare()
+            redacted.events = [self._event(event) for event in history.events]
+            redacted.twin = self._history(history.twin)
+        return self._copies[history]
+
+    def _event(self, event: Any) -> Any:
+        if not isinstance(event, tuple):
+            return event
+        if not hasattr(event, "_fields"):
+            return tuple(map(self._event, event))
+        fields = zip(event._fields, event, strict=True)
+        return type(event)(*(self.data(v) if name in _USERS_DATA else self._event(v) for name, v in fields))
+
+    def part(self, part: Part) -> Part:
+        """Return a part of a report with all of its free text redacted."""
+        return part.model_copy(update={name: self._shown(v) for name, v in part if name not in _IDENTIFIERS})
+
+    def _shown(self, value: Any) -> Any:
+        if isinstance(value, BaseModel):
+            return self.part(value)
+        if isinstance(value, tuple):
+            return tuple(map(self._shown, value))
+        return self.text(value) if isinstance(value, str) else value
+
+
+def _data_of(event: Any) -> list[Any]:
+    """Collect the user's data in an event."""
+    if not isinstance(event, tuple):
+        return []
+    if not hasattr(event, "_fields"):
+        return [data for inner in event for data in _data_of(inner)]
+    fields = zip(event._fields, event, strict=True)
+    return [data for name, value in fields for data in ([value] if name in _USERS_DATA else _data_of(value))]
