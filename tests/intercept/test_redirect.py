@@ -1,6 +1,7 @@
 """The redirect faults find a saga that takes the error of the result page for that of its write."""
 
 from contextlib import suppress
+from functools import partial
 
 import httpx
 import pytest
@@ -11,6 +12,7 @@ from tests.intercept.support import explored, findings
 from sagaproof import observed, write
 from sagaproof._report.build import build_scenario
 from sagaproof._search.expected import Outcome
+from sagaproof.saga import CallableDesk, Runtime, Tool
 
 CREDIT = {"customer": "c", "amount": 5}
 OPTIONS = {"faults": 1, "durations": ["once"], "systems": ["billing"]}
@@ -77,3 +79,28 @@ def test_the_result_page_of_an_observed_service_does_not_reach_its_mock(fault):
         campaign = explored(lambda: ship(), f"shop.post_parcels.1={fault}", saga=ship, systems=[shop])  # noqa: PLW0108
         assert {call.request.method for call in mock.calls} == {"POST"}
     assert f"no-silent-residue shop.post_parcels.1={fault}" in findings(campaign)
+
+
+@pytest.mark.parametrize("post", [partial(httpx.post, follow_redirects=True), httpx.post, requests.post])
+@pytest.mark.parametrize("keyed", [True, False])
+def test_a_saga_on_the_runtime_passes(post, keyed):
+    def send(url, body, key):
+        response = post(url, json=body, headers={"Idempotency-Key": key} if keyed else {}, timeout=5)
+        response.raise_for_status()
+        return response.json()
+
+    def reply(*, key):
+        return send("https://mail.test/messages", {"to": "a@b.test", "subject": "s", "body": "b"}, key)
+
+    def reply_without_key():
+        return reply(key="")
+
+    def test(world):
+        desk = CallableDesk(lambda case, key: world.direct.desk.open_case(title=key, package=case.to_json()))
+        mail = Tool(reply if keyed else reply_without_key, name="reply", cls=5)
+        saga = Runtime([mail], journal=world.journal, desk=desk).start("s")
+        return saga.finish() if saga.call("reply", {}).ok else saga.give_up()
+
+    campaign = explored(test, faults=1, families=["redirect"], systems=["mail", "desk"])
+    assert not findings(campaign)
+    assert {fault for _, fault in campaign.cells} == {"redirect", "redirect-403"}

@@ -1,5 +1,6 @@
 """No form of a report shows a credential or passes a control character to the terminal."""
 
+import io
 import json
 import shlex
 
@@ -108,6 +109,16 @@ def test_a_report_that_is_read_back_cannot_control_the_terminal(tmp_path, capsys
     out = capsys.readouterr().out
     assert out.replace("\n", "").isprintable()
     assert json.loads(out)["problems"] == [NASTY] if options else ESCAPED in out
+
+
+@pytest.mark.parametrize("options", [(), ("--json",)])
+def test_a_terminal_without_unicode_gets_escapes(tmp_path, monkeypatch, options):
+    (tmp_path / "report.json").write_text(as_json(Report(problems=("ü ✅ 😀",))), encoding="utf-8")
+    stdout = io.TextIOWrapper(io.BytesIO(), encoding="cp1252")
+    monkeypatch.setattr("sys.stdout", stdout)
+    main(["report", str(tmp_path), *options])
+    out = stdout.buffer.getvalue().decode("cp1252")
+    assert json.loads(out)["problems"] == ["ü ✅ 😀"] if options else r"ü \u2705 \U0001f600" in out
 
 
 def test_an_error_cannot_control_the_terminal():

@@ -22,7 +22,8 @@ _AFTER_S = 1.0
 
 def echo(text: str, *, err: bool = False, nl: bool = True) -> None:
     """Print plain text with its control characters escaped."""
-    typer.echo(printable(text.replace("\r\n", "\n").expandtabs()), err=err, nl=nl)
+    encoding = (sys.stderr if err else sys.stdout).encoding or "utf-8"
+    typer.echo(printable(text.replace("\r\n", "\n").expandtabs(), encoding), err=err, nl=nl)
 
 
 class Output:
@@ -44,7 +45,7 @@ class Output:
 
     def put_text(self, text: str) -> None:
         """Put JSON text there: the one object of a command that makes no report."""
-        self._stdout.write(printable_json(text))
+        self._stdout.write(printable_json(text, self.out.encoding))
         self._stdout.flush()
 
     @contextmanager

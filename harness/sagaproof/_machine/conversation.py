@@ -150,7 +150,7 @@ def _call(entry: Any, where: str) -> ToolCall:
     # Without a known field for the arguments, any other field may hold them.
     is_vague = not given and not _METADATA.issuperset({*entry, *fields})
     if not isinstance(tool, str) or not tool or is_vague or _is_definition(fields):
-        raise _unknown(entry, where)
+        raise _unknown(fields, where)
     if any(fields[key] != fields[given[0]] for key in given):
         raise UsageError(f"{tool} has both {' and '.join(given)}", where=where, advice="Keep one of them.")
     return ToolCall(tool, _arguments(_first(fields, _ARGS), tool, where), _id(entry) or _id(fields))

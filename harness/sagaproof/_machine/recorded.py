@@ -50,17 +50,21 @@ def _is_json(text: str) -> bool:
 def _parse(text: str) -> Any:
     if len(text) > BYTES_MAX:
         raise ValueError(f"it is larger than the limit of {BYTES_MAX >> 20} MiB")
+    if not text.strip():
+        raise ValueError("it is empty")
     try:
         return parse_json(text)
     except json.JSONDecodeError as error:
         if error.msg != "Extra data" or "\n" in error.doc[: error.pos].strip():
-            raise
+            raise ValueError(f"it is no valid JSON. {error}") from error
     entries = []
     for number, line in enumerate(text.split("\n"), start=1):
         try:
             entries += [parse_json(line)] if line.strip() else []
         except json.JSONDecodeError as error:
-            raise ValueError(f"{error.msg}: line {number} column {error.colno}") from error
+            raise ValueError(
+                f"it is no valid JSON. {error.msg}: line {number} column {error.colno}"
+            ) from error
     return entries
 
 

@@ -48,7 +48,9 @@ class EscapingConsole(Console):
     def render(self, renderable: RenderableType, options: ConsoleOptions | None = None) -> Iterable[Segment]:
         """Render as usual, and escape the text."""
         for segment in super().render(renderable, options):
-            yield segment if segment.control else segment._replace(text=printable(segment.text))
+            yield (
+                segment if segment.control else segment._replace(text=printable(segment.text, self.encoding))
+            )
 
 
 def headline(scenario: ScenarioPart) -> str:

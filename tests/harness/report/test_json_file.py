@@ -26,7 +26,7 @@ def test_the_schema_is_named_first(report: Report) -> None:
         ("[]", "no report of sagaproof: its JSON names no schema"),
         ("{}", "no report of sagaproof: its JSON names no schema"),
         ("<html>", "no report of sagaproof: it is not JSON"),
-        ("[" * 100_000, "no report of sagaproof: it is not JSON"),
+        ("[" * 100_000, "no report of sagaproof: it is nested deeper than the limit"),
         ('{"schema": "junit/1"', "no report of sagaproof: it is not JSON"),
         ('{"schema": "junit/1"}', "no report of sagaproof: its schema is 'junit/1'"),
         ('{"schema": 3}', "no report of sagaproof: its schema is 3"),
