@@ -97,9 +97,9 @@ def test_a_saga_on_the_runtime_passes(post, keyed):
 
     def test(world):
         desk = CallableDesk(lambda case, key: world.direct.desk.open_case(title=key, package=case.to_json()))
-        mail = Tool(reply if keyed else reply_without_key, name="reply", cls=5)
+        mail = Tool(reply if keyed else reply_without_key, name="send", cls=5)
         saga = Runtime([mail], journal=world.journal, desk=desk).start("s")
-        return saga.finish() if saga.call("reply", {}).ok else saga.give_up()
+        return saga.finish() if saga.call("send", {}).ok else saga.give_up()
 
     campaign = explored(test, faults=1, families=["redirect"], systems=["mail", "desk"])
     assert not findings(campaign)

@@ -9,8 +9,8 @@ from typing import Annotated, Final, NoReturn, TypeVar
 
 import typer
 
-from sagaproof._doors.cli_output import echo
 from sagaproof._doors.cli_exit import Finished
+from sagaproof._doors.cli_output import echo
 
 __all__ = ["saga_app"]
 
