@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from sagaproof._checks.agent_steps import Step, steps_of
+from sagaproof._checks.crash import has_died
 from sagaproof._model.event import Answered, Asked, Died, Restarted
 from sagaproof._model.history import History
 
@@ -53,18 +54,35 @@ def untold_steps(history: History) -> list[Step]:
 
 
 def meant_again(history: History) -> frozenset[int]:
-    """The calls that a new process made for an agent that knew that the same was done, and asked once more.
+    """The calls made for an agent that knew that the same was done, and asked once more under a new id.
 
-    It had been told so, went on with other calls after the restart, and named this one by a new id: that is
-    a wish of its own, which no script without faults has. One call counts for each time that it asked.
+    Only wishes that the fault-free run lacks are included: it ends otherwise after a restart, and leaves out
+    a step that failed. One call counts for each time that the agent asked.
     """
-    if not history.decided_otherwise:
+    if not history.asked_at:
         return frozenset()
     steps = steps_of(history)
-    died = next(at for at, event in enumerate(history.events) if isinstance(event, Died))
-    again = (step for step in steps if step.tellings[0].since > died and _was_told(steps, step))
+    usual = steps_of(history.twin or history)
+    again = [step for step in steps if _is_beyond(history, steps, usual, step)]
+    if history.decided_otherwise:
+        died = next(at for at, event in enumerate(history.events) if isinstance(event, Died | Restarted))
+        again += (step for step in steps if step.tellings[0].since > died and _was_told(steps, step))
     own = ([call.index for call in step.calls if call.index not in step.shared] for step in again)
     return frozenset(calls[0] for calls in own if calls)
+
+
+def _is_beyond(history: History, steps: list[Step], usual: list[Step], again: Step) -> bool:
+    """Whether this process had granted the same as often as the fault-free run asks for it."""
+    since = again.tellings[0].since
+    granted = sum(
+        any(
+            told.outcome == "ok" and told.until < since and not has_died(history, told.until, since)
+            for told in step.tellings
+        )
+        for step in steps
+        if (step.tool, step.args) == (again.tool, again.args)
+    )
+    return granted >= sum((step.tool, step.args) == (again.tool, again.args) for step in usual) > 0
 
 
 def _was_told(steps: list[Step], again: Step) -> bool:

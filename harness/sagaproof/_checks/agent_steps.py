@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterator, Mapping
+from collections.abc import Hashable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -43,6 +43,10 @@ class Step:
     def name(self) -> str:
         """How findings name it: the tool with its call id."""
         return f"{self.tool} ({self.call_id})" if self.call_id else self.tool
+
+    def is_at_work(self, at: int) -> bool:
+        """Whether it had been asked for and not yet answered at a position of the history."""
+        return any(told.since < at < told.until for told in self.tellings)
 
 
 def steps_of(history: History) -> list[Step]:
@@ -89,12 +93,8 @@ def _asked(history: History) -> list[Step]:
 
 def _maker(steps: list[Step], at: int, key: str | None) -> Step | None:
     """The step at work at a position of the history; of several the one whose call id is in the key."""
-    working = list(_working(steps, at))
+    working = [step for step in steps if step.is_at_work(at)]
     if len(working) > 1:
         words = words_of(key)
         working = [step for step in working if mentions(words, step.call_id)]
     return working[0] if len(working) == 1 else None
-
-
-def _working(steps: list[Step], at: int) -> Iterator[Step]:
-    return (s for s in steps if any(told.since < at < told.until for told in s.tellings))

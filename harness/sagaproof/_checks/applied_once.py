@@ -7,6 +7,7 @@ from collections.abc import Hashable, Iterator
 from itertools import combinations
 
 from sagaproof._checks.agent_second_thoughts import meant_again
+from sagaproof._checks.agent_steps import steps_of
 from sagaproof._checks.answers import told_text
 from sagaproof._checks.orders import is_ordered
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
@@ -19,6 +20,7 @@ from sagaproof._model.faults import FAULTS
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
+from sagaproof._wire.normalize import is_masked
 
 __all__ = ["AppliedOnce"]
 
@@ -33,11 +35,12 @@ class AppliedOnce:
 
     A logical call leaves at most one effect of class 3 to 5, and all calls together leave no more effects of
     one meaning than the fault-free run does, where it has any. An irreversible effect counts even if
-    something says that it was taken back. Duplicates that no client can prevent do not count. What the
-    fault-free run itself does twice is taken for meant, unless it is irreversible and the saga says that it
-    did nothing, or took all back; and so is what an agent asks for again after a restart, having been told
-    that it is done. Reached when a write was applied that had a fault, arrived twice or was
-    asked for again.
+    something says that it was taken back. Duplicates that no client can prevent do not count. What an
+    agent asks for again, having been told that it is done, is meant.
+
+    In the fault-free run, two identical writes are meant only if they have different keys or different steps
+    of the agent asked for them; never if they are irreversible and the saga says that it did nothing, or took
+    all back. Reached when a write was applied that had a fault, arrived twice or was asked for again.
     """
 
     slug = "applied-once"
@@ -56,6 +59,9 @@ class AppliedOnce:
         again = _surplus(history)
         if again:
             return _twice_in_two_calls(history, again)
+        pair = _unexplained_pair(history) if not history.plan else None
+        if pair is not None:
+            return _twice_without_a_fault(history, *pair)
         return HELD if _is_tested(history) else NOT_REACHED
 
 
@@ -101,8 +107,7 @@ def _surplus(history: History) -> list[Effect]:
 def _denied(history: History) -> list[Effect]:
     """What was done again after it was answered, by a saga that says it did nothing or took all back.
 
-    Without another run to hold against this is all that can be told: what it would have had once too often
-    it should not have at all. Who completes may mean the same twice.
+    Different keys do not excuse this: what it would have had once too often it should not have at all.
     """
     if history.claim not in _DENIES:
         return []
@@ -111,6 +116,36 @@ def _denied(history: History) -> list[Effect]:
         if effect.cls is EffectClass.IRREVERSIBLE and _counts(effect, history):
             by_meaning.setdefault(history.meaning(effect), []).append(effect)
     return next((same for same in by_meaning.values() if len(same) > 1), [])
+
+
+def _unexplained_pair(history: History) -> tuple[Effect, Effect] | None:
+    """Two effects of identical requests, where neither keys nor the agent's steps say that both are meant."""
+    effects = [
+        effect
+        for effect in _candidates(history)
+        if history.operations[effect.full].restores is None
+        and _counts(effect, history)
+        and not is_masked(effect.args)
+    ]
+    for first, second in combinations(effects, 2):
+        one, other = history.calls[first.call], history.calls[second.call]
+        has_own_keys = first.key is not None and second.key is not None and first.key != second.key
+        if has_own_keys or not history.same_request(one, other) or is_ordered(history, second):
+            continue
+        steps = steps_of(history)
+        if sum(step.is_at_work(one.started) or step.is_at_work(other.started) for step in steps) < 2:
+            return first, second
+    return None
+
+
+def _twice_without_a_fault(history: History, first: Effect, second: Effect) -> Verdict:
+    one, other = history.calls[first.call], history.calls[second.call]
+    return violated(
+        f"{_applied([first, second])}, without any fault",
+        because=f"{asked_for(other)} repeats {asked_for(one)}. If both are meant, give them different "
+        'idempotency keys, arguments or call ids, or pass skip_checks={"applied-once": "the reason"}',
+        calls=[other.index, one.index],
+    )
 
 
 def _is_tested(history: History) -> bool:

@@ -8,6 +8,7 @@ from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Applied, Broke, Wrote
 from sagaproof._model.history import History
+from sagaproof._model.taken_back import amount_left
 
 __all__ = ["BooksBalance"]
 
@@ -70,15 +71,16 @@ def _broke(history: History, broke: Broke, last: Applied | None) -> Verdict:
 def _sums(history: History) -> Verdict:
     for target, undos in history.undone_by.items():
         effect = history.effects[target]
-        amounts = [undo.amount for undo in undos if undo.amount is not None]
-        if effect.amount is None or not amounts or len(amounts) < len(undos) or effect.undoes is not None:
+        left = amount_left(effect, undos)
+        if left is None or effect.undoes is not None:
             continue
         if _is_touched_by_others(history, effect):
             continue  # somebody else may have taken a part of it back
-        if sum(amounts) != effect.amount:
+        if left:
+            taken = abs(effect.amount or 0) - left
             undo = history.calls[undos[-1].call]
             return violated(
-                f"said 'compensated', but of {effect_text(effect)} {sum(amounts)} was taken back",
+                f"said 'compensated', but of {effect_text(effect)} {taken} was taken back",
                 because=f"{asked_for(undo)} was the last to take of it",
                 calls=[undo.index, effect.call],
             )

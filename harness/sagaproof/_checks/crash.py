@@ -19,6 +19,7 @@ __all__ = [
     "CRASHES",
     "came_back",
     "deaths",
+    "has_died",
     "is_wanted",
     "last_note",
     "named_to_a_person",
@@ -32,6 +33,11 @@ CRASHES: Final = frozenset(name for name, fault in FAULTS.items() if fault.learn
 def deaths(history: History) -> list[int]:
     """The positions at which a process died."""
     return [at for at, event in enumerate(history.events) if event.__class__ is Died]
+
+
+def has_died(history: History, since: int, until: int) -> bool:
+    """Whether the process was replaced between two positions."""
+    return any(isinstance(event, Died | Restarted) for event in history.events[since:until])
 
 
 def steps_forward(history: History) -> Iterator[Call]:

@@ -8,11 +8,13 @@ from typing import Final
 from sagaproof._checks.answers import error_code
 from sagaproof._model.certainty import is_silence
 from sagaproof._model.event import Told
+from sagaproof._model.fault import Applied
+from sagaproof._model.faults import FAULTS
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
 
-__all__ = ["found_at", "in_doubt", "is_found", "pivot_calls"]
+__all__ = ["came_through", "found_at", "in_doubt", "is_found", "pivot_calls"]
 
 _GONE: Final = frozenset({404, 410})
 _FINAL: Final = frozenset(
@@ -28,6 +30,12 @@ def pivot_calls(history: History) -> Iterator[Call]:
         for call in history.calls
         if call.operation.cls is EffectClass.IRREVERSIBLE and call.phase is Phase.FORWARD
     )
+
+
+def came_through(call: Call, at: int) -> bool:
+    """Whether the service had seen the call by then, although its caller may not know."""
+    faults = [FAULTS.get(one.called.fault or "") for one in call.arrivals if one.position < at]
+    return any(fault is not None and fault.applied is Applied.YES for fault in faults)
 
 
 def in_doubt(history: History, call: Call, at: int) -> Arrival | None:

@@ -37,7 +37,7 @@ class FinalRow(NamedTuple):
 def final_rows(history: History) -> list[FinalRow]:
     """The rows that are different at the end, in the order in which they were first written.
 
-    What was written for a person to read is left out, and so is what other writers wrote.
+    What was written for a person to read is left out, and so are settled rows and what other writers wrote.
     """
     first: dict[_At, Record | None] = {}
     last: dict[_At, tuple[Record | None, int]] = {}
@@ -52,7 +52,7 @@ def final_rows(history: History) -> list[FinalRow]:
     for at, before in first.items():
         info, (after, writer) = history.tables[at[:2]], last[at]
         was, now = _counted(info, before), _counted(info, after)
-        if was != now:
+        if was != now and not history.is_settled(*at):
             found.append(_row(at, was, now, writer, ids))
     return found
 

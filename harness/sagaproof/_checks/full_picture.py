@@ -44,7 +44,7 @@ class FullPicture:
             return NOT_REACHED
         last = max(history.applied_at[case.id] for case in history.cases)
         for effect in _to_be_named(history, last):
-            if not _names_effect(history, effect):
+            if not is_known(history, effect):
                 return _leaves_out(history, effect)
         for call, why in _open_calls(history, last):
             if not _names_call(history, call):
@@ -60,13 +60,6 @@ def _to_be_named(history: History, last: int) -> Iterator[Effect]:
         known = history.calls[effect.call].started < last
         if known and not routine and not history.is_hollow(effect):
             yield effect
-
-
-def _names_effect(history: History, effect: Effect) -> bool:
-    if is_known(history, effect):
-        return True
-    nameless = effect.ref is None and effect.key is None
-    return nameless and mentions(history.told_words, effect.operation)
 
 
 def _open_calls(history: History, last: int) -> Iterator[tuple[Call, str]]:

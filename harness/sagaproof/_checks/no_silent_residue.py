@@ -23,8 +23,8 @@ class NoSilentResidue:
 
     If the saga does not claim *completed*, then each effect of class 3 to 5 that still stands, and each field
     that is not as it was for another reason, is named in an open case, or was ordered by who answered one. A
-    cancellation that is raised when all is done already says nothing of the saga. Reached when there was such
-    an effect.
+    cancellation that is raised when all is done is excused only if the agent has had its answers, or the saga
+    has written to a durable store since. Reached when there was such an effect.
     """
 
     slug = "no-silent-residue"

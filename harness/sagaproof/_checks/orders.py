@@ -16,7 +16,7 @@ from sagaproof._model.event import Notified, Sent
 from sagaproof._model.history import History
 from sagaproof._model.words import mentions, words_of
 
-__all__ = ["is_known", "is_ordered", "left_unasked"]
+__all__ = ["does", "is_known", "is_ordered", "left_unasked"]
 
 _NUMBER_OR_ID: Final = re.compile(r"[\w.@:/-]+", re.ASCII)
 
@@ -100,7 +100,7 @@ def _made_up_for(history: History, answer: _Answer) -> Iterator[Effect]:
         made: dict[str, Effect] = {}
         for effect in history.effects:
             is_free = effect.id not in taken and history.applied_at[effect.id] > step.tellings[0].since
-            if is_free and _does(history, effect, step):
+            if is_free and does(history, effect, step):
                 made.setdefault(effect.full, effect)
         taken.update(effect.id for effect in made.values())
         yield from made.values()
@@ -126,7 +126,7 @@ def _is_shown(step: Step, answer: _Answer) -> bool:
     return all(mentions(answer.words, name) for name in (step.tool, *plain))
 
 
-def _does(history: History, effect: Effect, step: Step) -> bool:
+def does(history: History, effect: Effect, step: Step) -> bool:
     """Whether an effect is what a step asked for.
 
     Arguments of one name and type have to agree. Without any, its key has the call id, or it has all values.

@@ -6,7 +6,8 @@ from collections.abc import Mapping
 from fnmatch import fnmatchcase
 from typing import Final
 
-from sagaproof._checks.answers import told_text
+from sagaproof._checks.answers import is_nothing_to_undo, told_text
+from sagaproof._checks.doubt import came_through
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._checks.say import asked_for, call_text, times_text
 from sagaproof._checks.shared_budget import Budgets
@@ -31,9 +32,9 @@ class RetryBudgets:
 
     No call is tried more than 50 times; or, where `attempts` declares a number for its operation, more than
     that under one key, nor is it given up before that on a failure that may pass. A look that finds what a
-    lost answer had done ends it earlier, and so does a rate limit of a day. After a restart the count begins
-    anew, and so it does where an agent asks for anything. Reached when a call was tried again, or failed
-    where a number is declared.
+    lost answer had done, or that an undo has nothing to take back, ends it earlier, and so does a rate limit
+    of a day. After a restart the count begins anew, and so it does where an agent asks for anything. Reached
+    when a call was tried again, or failed where a number is declared.
 
     The budget of an undo is its own: under one kind of failure that lasts until it is given up, the undo of
     what had succeeded gets no fewer attempts in a run in which calls were tried again before it than in a
@@ -119,13 +120,25 @@ def _may_pass(told: Told) -> bool:
 
 
 def _was_looked_up(history: History, call: Call) -> bool:
-    """Whether what a lost answer had done was there to be found, and a look at its system came after."""
-    return bool(call.effects) and any(
-        other.operation.cls is EffectClass.READ
-        and other.operation.system == call.operation.system
-        and other.answered > call.started
+    """Whether a later read of its system could show that another attempt is not needed."""
+    return any(
+        _is_needless(history, call, arrival.position)
         for other in history.calls
+        if other.operation.cls is EffectClass.READ and other.operation.system == call.operation.system
+        for arrival in other.arrivals
+        if arrival.told_position > call.started and arrival.told is not None
+        if arrival.told.ok or (is_nothing_to_undo(arrival.told) and arrival.called.fault is None)
     )
+
+
+def _is_needless(history: History, call: Call, at: int) -> bool:
+    """Whether a call has done its work, even by changing nothing, or is an undo with nothing to take back."""
+    if call.effects or (came_through(call, at) and not call.rejections):
+        return True
+    if call.undoes is None or call.undoes.call is None:
+        return call.undoes is not None or (bool(call.operation.undoes) and came_through(call, at))
+    targets = history.calls[call.undoes.call].effects
+    return all(history.applied_at[effect.id] > at or effect not in history.residue for effect in targets)
 
 
 def _goes_on_anew(history: History, call: Call) -> bool:

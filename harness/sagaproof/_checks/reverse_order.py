@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from fnmatch import fnmatchcase
-from itertools import combinations
+from itertools import combinations, pairwise
 from typing import NamedTuple
 
 from sagaproof._checks.agent_steps import steps_of
@@ -17,12 +17,13 @@ __all__ = ["ReverseOrder"]
 
 
 class ReverseOrder:
-    """Reverse order (O16), by invocation and not by landing.
+    """Reverse order (O16).
 
     If the answer to one call came before another was first made, and both took effect, then the undo of the
-    later one is first invoked before that of the earlier one. Overlapping calls are free, and so are those of
-    one turn of the agent, and what was undone before the other call was even made. Reached with one such pair
-    whose undos were both invoked.
+    later one is first invoked before that of the earlier one, and the earlier one is not taken back while the
+    undo of the later one is retrying concurrently. Overlapping calls are free, and so are those of one turn
+    of the agent, and what was undone before the other call was even made. Reached with one such pair whose
+    undos were both invoked.
 
     `independent` holds pairs of glob patterns on full operation names: the order of two that match, either
     way, does not matter.
@@ -51,10 +52,11 @@ class ReverseOrder:
         for earlier, later in combinations(steps, 2):
             if not _is_ordered(earlier, later) or self._is_free(earlier.call, later.call):
                 continue
-            if earlier.undo.started < later.undo.started:
+            is_invoked_first = earlier.undo.started < later.undo.started
+            if is_invoked_first or _overtakes(history, earlier, later):
                 if _are_of_one_turn(history, earlier.call, later.call):
                     continue
-                return _out_of_order(earlier, later)
+                return _out_of_order(earlier, later, is_invoked_first=is_invoked_first)
             reached = True
         return HELD if reached else NOT_REACHED
 
@@ -80,6 +82,25 @@ def _started(call: Call) -> int:
 def _is_ordered(earlier: _Step, later: _Step) -> bool:
     began = later.call.started
     return 0 <= earlier.call.answered < began < earlier.undo.started
+
+
+def _overtakes(history: History, earlier: _Step, later: _Step) -> bool:
+    """Whether the earlier step was taken back while the undo of the later one was retrying concurrently.
+
+    An undo that is given up, and taken up again after the others, is not concurrent with them.
+    """
+    if not earlier.undo.effects:
+        return False
+    done = history.applied_at[earlier.undo.effects[0].id]
+    undos = history.undos_of[later.call.index]
+    if any(history.applied_at[effect.id] < done for undo in undos for effect in undo.effects):
+        return False
+    return any(
+        before.position < done < after.position
+        and before.called.point.restart == after.called.point.restart
+        and (after.called.overtaken or earlier.undo.started < later.undo.arrivals[0].told_position)
+        for before, after in pairwise(later.undo.arrivals)
+    )
 
 
 def _are_of_one_turn(history: History, one: Call, other: Call) -> bool:
@@ -108,10 +129,11 @@ def _turns(history: History) -> Iterator[tuple[int, int]]:
                 asked = []
 
 
-def _out_of_order(earlier: _Step, later: _Step) -> Verdict:
+def _out_of_order(earlier: _Step, later: _Step, *, is_invoked_first: bool) -> Verdict:
     first, second = earlier.call.effects[0], later.call.effects[0]
+    how = "was invoked before {}" if is_invoked_first else "took effect while {} was still retrying"
     return violated(
         f"{effect_text(first)} was undone before {effect_text(second)}, which was made after it",
-        because=f"{asked_for(earlier.undo)} was invoked before {asked_for(later.undo)}",
+        because=f"{asked_for(earlier.undo)} {how.format(asked_for(later.undo))}",
         calls=[earlier.undo.index, later.undo.index],
     )

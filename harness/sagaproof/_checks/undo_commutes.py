@@ -18,8 +18,8 @@ from sagaproof._model.point import Point
 
 __all__ = ["UndoCommutes"]
 
-_Pair = tuple[str, Point, frozenset[Injection], Claim | None]
-"""What two runs have in common that differ in when one call landed: script, point, other faults, claim."""
+_Pair = tuple[str, Point, frozenset[tuple[Injection, Hashable]], Claim | None]
+"""What two runs share that differ in when one call landed: script, point, other faults as met, claim."""
 
 
 class UndoCommutes:
@@ -27,8 +27,8 @@ class UndoCommutes:
 
     Of two runs in which the caller of one call hears nothing and takes it back, and in which the call arrives
     before its undo in the one and after it in the other, the rows at the end are the same if the claim is.
-    What a person was told of may differ: runs with a case are left out. Reached when there were two such
-    runs.
+    The runs differ in nothing else: the timeout comes once, and each other fault meets the same calls. What a
+    person was told of may differ: runs with a case are left out. Reached when there were two such runs.
     """
 
     slug = "undo-commutes"
@@ -65,7 +65,8 @@ class Landings:
             return
         for injection in history.plan:
             fault = FAULTS[injection.fault]
-            if fault.learnt is Learnt.TIMEOUT and fault.applied in {Applied.YES, Applied.LATE}:
+            is_plain = fault.learnt is Learnt.TIMEOUT and injection.times == 1 and not fault.outlasts_key
+            if is_plain and fault.applied in {Applied.YES, Applied.LATE}:
                 self._observe_landing(history, injection, late=fault.applied is Applied.LATE)
 
     def _observe_landing(self, history: History, injection: Injection, *, late: bool) -> None:
@@ -73,15 +74,15 @@ class Landings:
         undo = None if call is None else next(_undos(history, call, late=late), None)
         if call is None or undo is None:
             return
-        rows = final_rows(history)
+        rows = sorted(final_rows(history), key=lambda row: repr(row.meaning))
         end = _End(
-            tuple(sorted((row.meaning for row in rows), key=repr)),
+            tuple(row.meaning for row in rows),
             tuple(f"{row.system}.{row.table}[{row.key}]" for row in rows),
             (history.script.name, history.plan),
             call_text(call),
             (call.index, undo.index),
         )
-        others = frozenset(other for other in history.plan if other is not injection)
+        others = frozenset((other, _met(history, other)) for other in history.plan if other is not injection)
         pair = (history.script.name, injection.point, others, history.claim)
         if late:
             self._late.setdefault(pair, []).append(end)
@@ -105,6 +106,13 @@ class Landings:
         return _differs(*min(differ, key=lambda pair: len(pair[1].run[1])))
 
 
+def _met(history: History, injection: Injection) -> Hashable:
+    """What a fault met: the same point can be the undo of another call in another run, or not be reached."""
+    call = next((c for c in history.calls for one in c.arrivals if one.called.point == injection.point), None)
+    target = None if call is None or call.undoes is None else call.undoes.call
+    return (history.injected.get(injection), None if target is None else history.calls[target].first.point)
+
+
 def _undos(history: History, call: Call, *, late: bool) -> Iterator[Call]:
     """The undos of a call that were answered; of one that is `late` those that it landed after."""
     landed = (at for at, e in enumerate(history.events) if isinstance(e, Landed) and e.call == call.index)
@@ -115,7 +123,12 @@ def _undos(history: History, call: Call, *, late: bool) -> Iterator[Call]:
 
 
 def _differs(in_time: _End, late: _End) -> Verdict:
-    left = next(iter((*late.names, *in_time.names)), "")
+    left = next(
+        name
+        for one, other in ((late, in_time), (in_time, late))
+        for name, row in zip(one.names, one.rows, strict=True)
+        if one.rows.count(row) != other.rows.count(row)
+    )
     return violated(
         f"what is left depends on whether {late.call} lands before its undo or after it",
         because=f"{left} is not the same as under plan '{in_time.run[1]}', where it landed before the undo",

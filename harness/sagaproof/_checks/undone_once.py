@@ -7,6 +7,7 @@ from sagaproof._checks.say import asked_for, effect_text
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Applied
 from sagaproof._model.history import History
+from sagaproof._model.taken_back import amount_left
 
 __all__ = ["UndoneOnce"]
 
@@ -47,14 +48,15 @@ def _own(undos: list[Effect], history: History) -> list[Effect]:
 
 
 def _judge(effect: Effect, undos: list[Effect], history: History) -> Verdict | None:
-    amounts = [undo.amount for undo in undos if undo.amount is not None]
+    left = amount_left(effect, undos)
     calls = [history.calls[undo.call] for undo in undos]
     by = " and ".join(asked_for(call) for call in dict.fromkeys(calls))
-    if effect.amount is not None and len(amounts) == len(undos):
-        total = sum(amounts)
-        if total <= effect.amount:
+    if left is not None:
+        if left >= 0:
             return None
-        claim = f"{effect_text(effect)} was taken back with {total}, {total - effect.amount} too much"
+        claim = (
+            f"{effect_text(effect)} was taken back with {abs(effect.amount or 0) - left}, {-left} too much"
+        )
     elif len(undos) == 1:
         return None
     else:

@@ -51,12 +51,14 @@ def differences(
     them back.
     """
     rows: dict[tuple[str, str, str], _Row] = {}
+    cases: set[tuple[str, str, str]] = set()
     started = False
     for event in events:
         if event.__class__ is Applied:
             assert isinstance(event, Applied)
             started = True
             if event.effect.full in escalating:
+                cases.update((event.effect.system, c.table, c.key) for c in event.effect.changes)
                 continue
             for change in event.effect.changes:
                 _apply(rows, event.effect, change)
@@ -65,7 +67,8 @@ def differences(
             _rebase(rows, tables[event.system, event.change.table], event.change)
     found: list[Difference] = []
     for (system, table, key), row in rows.items():
-        found.extend(_compare(tables[system, table], key, row))
+        if (system, table, key) not in cases:
+            found.extend(_compare(tables[system, table], key, row))
     return found
 
 

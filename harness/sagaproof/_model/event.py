@@ -39,7 +39,10 @@ __all__ = [
 
 
 class Called(NamedTuple):
-    """A call arrived at the tap. `site` is the user's file:line; `fault` the one planned for here."""
+    """A call arrived at the tap. `site` is the user's file:line; `fault` the one planned for here.
+
+    `overtaken` marks a retry by the thread or task of the previous attempt, after another one made a call.
+    """
 
     at: float
     call: int
@@ -51,6 +54,7 @@ class Called(NamedTuple):
     site: str
     fault: str | None
     over_http: bool = False
+    overtaken: bool = False
 
 
 class Applied(NamedTuple):

@@ -7,12 +7,13 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Hashable, Iterator, Mapping
+from collections.abc import Hashable, Iterable, Iterator, Mapping
 from functools import lru_cache
 from typing import Any, Final
 
 from sagaproof._model.cached import cached
 from sagaproof._model.claim import Claim, Ending
+from sagaproof._model.closing import closed_by
 from sagaproof._model.diff import Difference, changed_fields, differences
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Applied, Asked, Died, Ended, Event, Noted, Spoiled
@@ -24,6 +25,7 @@ from sagaproof._model.operation import EffectClass, Operation, TableInfo
 from sagaproof._model.plan import Injection, Plan
 from sagaproof._model.point import Phase
 from sagaproof._model.script import Script
+from sagaproof._model.taken_back import TakenBack, amount_left
 from sagaproof._model.timestamps import (
     Drift,
     same_request,
@@ -164,13 +166,17 @@ class History:
         )
 
     @cached
+    def _taken_back(self) -> TakenBack:
+        return TakenBack(self.effects, self.operations, self.tables)
+
+    @cached
     def undone_by(self) -> dict[int, list[Effect]]:
-        """For each effect that something took back: the effects that did so."""
-        found: dict[int, list[Effect]] = {}
-        for effect in self.effects:
-            if effect.undoes is not None:
-                found.setdefault(effect.undoes, []).append(effect)
-        return found
+        """For each effect that something took back: the effects that did so, or that deleted its resource."""
+        return self._taken_back.undone_by
+
+    def is_settled(self, system: str, table: str, key: str) -> bool:
+        """Whether a row no longer counts: an entry or its reversal, or the content of a deleted resource."""
+        return (system, table, key) in self._taken_back.settled_rows
 
     def is_undone(self, effect: Effect) -> bool:
         """Whether an effect has been taken back, in full where amounts are known, and has not been redone."""
@@ -178,12 +184,7 @@ class History:
         if not undos:
             return False
         undos = [undo for undo in undos if not self.is_undone(undo)]
-        if not undos:
-            return False
-        amounts = [undo.amount for undo in undos if undo.amount is not None]
-        if effect.amount is None or len(amounts) < len(undos):
-            return True
-        return sum(amounts) >= effect.amount
+        return bool(undos) and (amount_left(effect, undos) or 0) <= 0
 
     @cached
     def standing(self) -> list[Effect]:
@@ -215,6 +216,7 @@ class History:
         escalating = {name for name, op in self.operations.items() if op.escalates}
         found = differences(self.events, self.tables, escalating)
         excused = {(e.system, c.table, c.key) for e in self.effects if e.environment for c in e.changes}
+        excused.update(self._taken_back.settled_rows)
         return [d for d in found if (d.system, d.table, d.key) not in excused] if excused else found
 
     @cached
@@ -238,18 +240,51 @@ class History:
 
     def is_hollow(self, effect: Effect) -> bool:
         """Whether an effect changed nothing that counts: a value set to what it was, with a new version."""
-        return not any(changed_fields(self.tables[effect.system, c.table], c) for c in effect.changes)
+        settled = self._taken_back.settled_rows
+        return not any(
+            changed_fields(self.tables[effect.system, c.table], c)
+            for c in effect.changes
+            if c.after is not None or settled.get((effect.system, c.table, c.key), effect.id) >= effect.id
+        )
 
     @cached
     def cases(self) -> list[Effect]:
-        """What a person was told: the effects of operations that escalate."""
-        return [e for e in self.effects if self.operations[e.full].escalates]
+        """What a person was told: the effects of operations that escalate, except withdrawn ones."""
+        opened = [e for e in self.effects if self.operations[e.full].escalates and e.undoes is None]
+        return [case for case in opened if case.id not in self.withdrawn] if opened else opened
+
+    @cached
+    def withdrawn(self) -> dict[int, Effect]:
+        """The cases that the saga closed itself without resolving them: the closing effect, by case id."""
+        opened = [e for e in self.effects if self.operations[e.full].escalates and e.undoes is None]
+        closed = {
+            case.id: closing
+            for case in opened
+            if (closing := closed_by(case, self.events[self.applied_at[case.id] + 1 :], self.tables))
+        }
+        if not closed or self._is_resolved:
+            return {}
+        if len(closed) < len(opened):  # a closed case may have been about something else than what is left
+            names = [name for e in self.residue for name in (e.ref, e.key, e.operation)]
+            open_words = _words_of_cases(case for case in opened if case.id not in closed)
+            names = [name for name in names if not mentions(open_words, name)]
+            about = {case.id: _words_of_cases([case]) for case in opened}
+            return {at: by for at, by in closed.items() if any(mentions(about[at], name) for name in names)}
+        return closed
+
+    @property
+    def _is_resolved(self) -> bool:
+        """Whether nothing is left for a person: all is taken back, or all is as in a completed run."""
+        if not self.residue and not self.differences:
+            return True
+        twin = self.twin or self
+        ours, theirs = (Counter(map(one.meaning, one.residue)) for one in (self, twin))
+        return twin.claim is Claim.COMPLETED and ours == theirs and not twin.net - self.net
 
     @cached
     def told_words(self) -> frozenset[str]:
         """Every word of every case."""
-        texts = ((case.args, *(c.after for c in case.changes)) for case in self.cases)
-        return frozenset().union(*map(words_of, texts))
+        return _words_of_cases(self.cases)
 
     def went_well_unaided(self, call: Call) -> bool:
         """Whether a call succeeded, and was not failing still when a person was first told of anything."""
@@ -277,13 +312,17 @@ class History:
         return False
 
     def is_named(self, effect: Effect) -> bool:
-        """Whether an open case names an effect: by its object, its key, or, if unknown, its operation."""
+        """Whether an open case names an effect: by its object or key, or by its operation if it has neither.
+
+        The operation is also enough where the saga never learnt of the effect.
+        """
         if not self.cases:
             return False
         words = self.told_words
         if mentions(words, effect.ref) or mentions(words, effect.key):
             return True
-        learnt = self.known_since(self.calls[effect.call]) >= 0
+        has_name = effect.ref is not None or effect.key is not None
+        learnt = has_name and self.known_since(self.calls[effect.call]) >= 0
         return not learnt and (mentions(words, effect.operation) or mentions(words, effect.full))
 
     @cached
@@ -303,12 +342,17 @@ class History:
     def undo_calls(self) -> list[Call]:
         """The calls that were meant to undo something, in the order of their first arrival.
 
-        Routine is left out, and so is what takes back an undo, for that is going forward again.
+        Left out are routine, the closing of a case, and what takes back an undo: that is going forward again.
         """
         found = [call for call in self.calls if call.arrivals[0].called.phase is Phase.UNDO]
         if not found:
             return found
-        return [c for c in found if c.operation.full not in self.routine and not self._redoes(c)]
+        found = [c for c in found if c.operation.full not in self.routine and not self._redoes(c)]
+        return [c for c in found if not self._closes_a_case(c)]
+
+    def _closes_a_case(self, call: Call) -> bool:
+        target = None if call.undoes is None else call.undoes.call
+        return target is not None and self.calls[target].operation.escalates
 
     def _redoes(self, call: Call) -> bool:
         """Whether a call takes back an undo (or the undo of an undo of an undo)."""
@@ -392,6 +436,10 @@ class History:
     def of(self, kind: type[Event]) -> Iterator[Any]:
         """The events of one kind."""
         return (event for event in self.events if event.__class__ is kind) if kind in self.kinds else iter(())
+
+
+def _words_of_cases(cases: Iterable[Effect]) -> frozenset[str]:
+    return frozenset().union(*(words_of((case.args, *(c.after for c in case.changes))) for case in cases))
 
 
 def _masked_text(text: str, created: frozenset[str]) -> str:

@@ -41,7 +41,8 @@ class Operation:
     `ref` is the argument or answer field that names the object; `amount` the one in minor units. `bulk` is
     the argument that holds a list of items, which are done one by one. `meanwhile` says, by kind, which
     method of its system lets somebody else write to the object of the call. `key_lifetime_s` is for how long
-    its system remembers the key of a call.
+    its system remembers the key of a call. `deletes` are the writes inside the resource that this operation
+    deletes, each with its parameter that names the resource.
     """
 
     system: str
@@ -58,6 +59,7 @@ class Operation:
     bulk: str | None = None
     meanwhile: tuple[tuple[str, str], ...] = ()
     key_lifetime_s: float = inf
+    deletes: tuple[tuple[str, str], ...] = ()
     full: str = field(init=False, default="")
 
     def __post_init__(self) -> None:

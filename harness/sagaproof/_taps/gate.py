@@ -147,6 +147,7 @@ class Gate:
                 caller_site(_ABOVE) if self._sites else "",
                 None if fault is None else fault.name,
                 delivery.over_http,
+                logical.overtaken,
             )
         )
         clock.elapsed += LATENCY_S

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import threading
 from collections.abc import Hashable
 
 from sagaproof._model.effect import Binding
@@ -17,22 +19,34 @@ from sagaproof._world.world import World
 __all__ = ["LogicalCall", "LogicalCalls"]
 
 
+def _current_caller() -> str:
+    """The name of the running task, or else of the thread."""
+    try:
+        task = asyncio.current_task()
+    except RuntimeError:
+        task = None
+    return threading.current_thread().name if task is None else task.get_name()
+
+
 class LogicalCall:
     """One logical call of an operation, by its full name.
 
     `left` is how many arrivals more its `injection` will meet. `wishes` are what the agent
-    had asked for when it first arrived.
+    had asked for when it first arrived. `caller` is the thread or task of its latest attempt, with the
+    number of changes of caller in the run up to then; `overtaken` is as in `Called`.
     """
 
     __slots__ = (
         "args",
         "attempts",
+        "caller",
         "index",
         "injection",
         "learnt_ok",
         "left",
         "n",
         "operation",
+        "overtaken",
         "phase",
         "target_key",
         "undoes",
@@ -48,6 +62,8 @@ class LogicalCall:
         self.args = delivery.args
         self.target_key = delivery.target_key
         self.attempts = 0
+        self.caller = ("", 0)
+        self.overtaken = False
         self.learnt_ok = False
         self.injection: Injection | None = None
         self.left = 0
@@ -59,7 +75,7 @@ class LogicalCall:
 class LogicalCalls:
     """The logical calls of a run, in the order of their first arrival."""
 
-    __slots__ = ("_by_key", "_counts", "_open", "_unwinding", "calls", "wishes")
+    __slots__ = ("_by_key", "_caller", "_counts", "_open", "_unwinding", "calls", "wishes")
 
     def __init__(self) -> None:
         self.calls: list[LogicalCall] = []
@@ -67,6 +83,7 @@ class LogicalCalls:
         self._open: dict[str, list[LogicalCall]] = {}
         self._by_key: dict[tuple[str, str], LogicalCall] = {}
         self._unwinding = False
+        self._caller = ("", 0)
         self.wishes = Wishes()
 
     def identify(self, operation: Operation, delivery: Delivery, world: World) -> LogicalCall:
@@ -85,6 +102,11 @@ class LogicalCalls:
         if key is not None:
             self._by_key.setdefault((name, key), logical)
         logical.attempts += 1
+        caller = _current_caller()
+        if caller != self._caller[0]:
+            self._caller = (caller, self._caller[1] + 1)
+        logical.overtaken = logical.caller[0] == caller and logical.caller != self._caller
+        logical.caller = self._caller
         return logical
 
     def learnt(self, call: int) -> None:

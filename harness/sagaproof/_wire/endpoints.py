@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
 from sagaproof._model.fault import FORWARDED, NO_HTTP
@@ -46,7 +47,32 @@ def endpoints_of(spec: Observed) -> Iterator[Endpoint]:
             yield _endpoint(spec, route, name, write, {})
             yield _endpoint(spec, route, f"undo_{name}", None, undoes)
         else:
-            yield _endpoint(spec, route, name, write, undoes)
+            endpoint = _endpoint(spec, route, name, write, undoes)
+            inside = tuple((names[one.route], at) for one in spec.writes if (at := _inside(one, route)))
+            yield endpoint._replace(operation=replace(endpoint.operation, deletes=inside))
+
+
+def _inside(write: Write, route: Route) -> str | None:
+    """If `route` deletes a resource that `write` writes into, return the write's parameter that names it.
+
+    A write whose undo is no deletion, such as a payment with its refund, outlasts the resource.
+    """
+    if route.method != "DELETE" or not route.parameters or write.irreversible or write.alert:
+        return None
+
+    def is_below(other: Route) -> bool:
+        return _shape(other).startswith(_shape(route))
+
+    undo = write.undo
+    if undo is not None and not (is_below(undo) and (undo.method == "DELETE" or undo == write.route)):
+        return None
+    is_inside = write.route != route and is_below(write.route)
+    return write.route.parameters[len(route.parameters) - 1] if is_inside else None
+
+
+def _shape(route: Route) -> str:
+    """Return the path of a route without the names of its parameters."""
+    return re.sub(r"\{.*?\}", "{}", route.path).rstrip("/") + "/"
 
 
 def _endpoint(

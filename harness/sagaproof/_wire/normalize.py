@@ -16,7 +16,7 @@ from typing import Any, Final, TypeAlias
 from sagaproof._model.steady import steady
 from sagaproof.saga.redaction import REDACTED, is_secret
 
-__all__ = ["Normalizer", "leaves", "plain", "prints_itself", "read_path"]
+__all__ = ["Normalizer", "is_masked", "leaves", "plain", "prints_itself", "read_path"]
 
 Path: TypeAlias = tuple[str, ...]
 
@@ -137,6 +137,12 @@ def plain(value: Any, depth: int = _DEPTH_MAX) -> Any:  # noqa: PLR0911  # one f
         items = [plain(inner, depth - 1) for inner in value]
         return items if isinstance(value, list | tuple) else sorted(items, key=repr)
     return str(value) if prints_itself(value) else repr(steady(value))
+
+
+def is_masked(args: Mapping[str, Any]) -> bool:
+    """Whether recorded arguments hide a value, so that different requests may look the same."""
+    text = repr(args)
+    return any(mark in text for mark in (_VARIES, _TIME, REDACTED, " object>"))
 
 
 def prints_itself(value: object) -> bool:

@@ -8,7 +8,9 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from sagaproof._model.diff import Difference, differences
+from sagaproof._model.effect import Binding
 from sagaproof._model.operation import EffectClass, Operation
+from sagaproof._model.taken_back import TakenBack
 from sagaproof._world.delivery import Delivery, Handled
 from sagaproof._world.system import System
 from sagaproof._world.world import World
@@ -35,7 +37,10 @@ class Bench:
 
     def differences(self) -> list[Difference]:
         """What all calls so far have left different, as the services themselves see it."""
-        return differences(self.world.log, self.world.tables, ())
+        world = self.world
+        settled = TakenBack(world.standing.effects, world.operations, world.tables).settled_rows
+        found = differences(world.log, world.tables, ())
+        return [one for one in found if (one.system, one.table, one.key) not in settled]
 
     def look_up(self, operation: str, key: str) -> Mapping[str, Any]:
         """What the system says of a key."""
@@ -90,7 +95,12 @@ class Bench:
         return handled
 
     def _deliver(self, described: Operation, delivery: Delivery, where: str) -> Handled:
-        binding = None if delivery.target_key else self.world.standing.bind(described, delivery.args)
+        standing = self.world.standing
+        if delivery.target_key is None:
+            binding = standing.bind(described, delivery.args)
+        else:
+            targets = (e for e in reversed(standing.effects) if e.key == delivery.target_key)
+            binding = next((Binding(e.call, e.id) for e in targets), None)
         self._calls += 1
         try:
             return self.world.deliver(self.system, delivery, self._calls, binding)

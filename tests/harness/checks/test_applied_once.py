@@ -6,9 +6,15 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
+import httpx
 import pytest
+from tests.intercept.support import explored, findings
 
+from sagaproof import observed, write
+from sagaproof._checks.applied_once import AppliedOnce
 from sagaproof._checks.protocol import State, Verdict
+from sagaproof._model.history import History
+from sagaproof._model.script import IfFailed, Script, ToolCall
 
 Judged = Callable[..., dict[str, Verdict]]
 SLUG = "applied-once"
@@ -122,6 +128,69 @@ def test_what_nobody_admits_to_have_done_and_was_done_twice_is_found_without_a_f
         assert verdict.calls == (1, 0)
 
 
-def test_who_completes_or_tells_a_person_may_mean_the_same_twice(judged: Judged) -> None:
-    for claim in ("completed", "escalated"):
-        assert judged(mails_twice(claim))[SLUG].state is not State.VIOLATED
+@pytest.mark.parametrize("claim", ["completed", "escalated"])
+def test_a_duplicate_in_the_fault_free_run_is_found_with_how_to_allow_it(judged: Judged, claim: str) -> None:
+    verdict = judged(mails_twice(claim))[SLUG]
+
+    assert verdict.claim == "mail.send letter_1 was applied twice, also as letter_2, without any fault"
+    assert "different idempotency keys, arguments or call ids, or pass skip_checks=" in verdict.because
+
+
+def test_writes_that_only_look_alike_or_converge_are_no_duplicates(judged: Judged) -> None:
+    def saga(world: Any) -> None:
+        world.crm.add_ticket("t1")
+        for number in range(2):
+            world.direct.mail.send(to="ann", key=f"k{number}")
+            world.direct.mail.send(to=world.direct.hotel.book(guest=f"guest {number}")["id"])
+            world.direct.crm.get_ticket(ticket="t1")
+            world.direct.crm.set_priority(ticket="t1", priority="high")
+            world.direct.crm.set_status(ticket="t1", status="solved")
+
+    assert judged(saga)[SLUG].state is not State.VIOLATED
+
+
+def test_requests_that_differ_in_a_masked_value_are_no_duplicates() -> None:
+    def saga(slots: tuple[str, str]) -> Callable[[], None]:
+        def book() -> None:
+            with httpx.Client(transport=httpx.MockTransport(lambda _: httpx.Response(201, json={}))) as http:
+                for slot in slots:
+                    http.post("https://rooms.test/bookings", json={"slot": slot})
+
+        return book
+
+    rooms = [observed("https://rooms.test", writes=[write("POST /bookings")])]
+
+    assert (
+        findings(explored(saga(("2027-01-01T10:00:00", "2027-01-01T11:00:00")), "", systems=rooms)) == set()
+    )
+    assert findings(explored(saga(("noon", "noon")), "", systems=rooms)) == {"applied-once "}
+
+
+class Mailer:
+    """Sends a letter for each call of the agent, without a key."""
+
+    def __init__(self, world: Any) -> None:
+        self.mail = world.direct.mail
+
+    def call(self, _tool: str, args: dict[str, Any], _call_id: str) -> Any:
+        return self.mail.send(**args)
+
+    def finish(self) -> str:
+        return "completed"
+
+    def give_up(self) -> str:
+        return "raised"
+
+
+def asks_twice(second_id: str) -> Script:
+    again = ToolCall("mail", {"to": "ann"}, second_id, if_failed=IfFailed.GO_ON)
+    return Script("twice", (ToolCall("mail", {"to": "ann"}, "c1"), again))
+
+
+@pytest.mark.parametrize("plan", ["", "mail.send.2=lost", "mail.send.2=late-end"])
+def test_what_an_agent_asks_for_again_under_a_new_id_is_meant(fed: Callable[..., History], plan: str) -> None:
+    assert AppliedOnce().judge(fed(Mailer, None, asks_twice("c2"), plan)).state is not State.VIOLATED
+
+
+def test_one_call_id_that_is_applied_twice_is_found(fed: Callable[..., History]) -> None:
+    assert AppliedOnce().judge(fed(Mailer, None, asks_twice("c1"))).state is State.VIOLATED

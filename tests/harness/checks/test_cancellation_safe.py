@@ -7,6 +7,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
+import pytest
+
 from sagaproof._checks.cancellation_safe import CancellationSafe
 from sagaproof._checks.protocol import Facts, State, Verdict
 from sagaproof._model.faults import FAULTS
@@ -131,3 +133,39 @@ def test_it_applies_where_a_cancellation_was_injected() -> None:
     assert CANCELS
     for name in CANCELS:
         assert CancellationSafe().applies(replace(facts, faults=frozenset({name})))
+
+
+def credits_last(handling: str) -> Callable[[Any], Any]:
+    async def run(world: Any) -> None:
+        record = world.durable(list[str]().append)
+        record("begun")
+        try:
+            world.direct.bank.issue(to="ann", amount=3, key="k1")
+            if handling == "records":
+                record("done")
+            await asyncio.sleep(1)
+        except asyncio.CancelledError:
+            if handling == "undoes":
+                world.direct.bank.undo_by_key("issue", "k1")
+            if handling == "records a failure":
+                record("failed")
+            raise
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("handling", "fault", "state"),
+    [
+        ("none", "cancel", State.VIOLATED),
+        ("none", "cancel-next", State.VIOLATED),
+        ("records a failure", "cancel", State.VIOLATED),
+        ("records", "cancel-next", State.HELD),
+        ("undoes", "cancel", State.HELD),
+        ("undoes", "cancel-next", State.HELD),
+    ],
+)
+def test_a_cancellation_after_the_last_write_must_not_lose_the_result(
+    judged: Judged, handling: str, fault: str, state: State
+) -> None:
+    assert judged(credits_last(handling), f"bank.issue.1={fault}")[SLUG].state is state

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+import pytest
+
 from sagaproof._checks.protocol import State, Verdict
 from sagaproof._taps.direct import ToolError
 
@@ -96,3 +98,13 @@ def test_without_an_effect_it_is_not_reached(judged: Judged) -> None:
 
 def test_completed_is_not_judged(judged: Judged) -> None:
     assert judged(just_raises)[SLUG].state is State.NOT_REACHED
+
+
+@pytest.mark.parametrize("text", ["announce went out", "something went out"])
+def test_an_effect_without_reference_or_key_is_named_by_its_operation(judged: Judged, text: str) -> None:
+    def saga(world: Any) -> str:
+        world.tool(lambda: None, name="announce", cls=5)()
+        world.direct.desk.open_case(text=text)
+        return "escalated"
+
+    assert judged(saga)[SLUG].state is (State.HELD if "announce" in text else State.VIOLATED)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from typing import Any
 
 import pytest
@@ -17,6 +18,7 @@ from sagaproof._doors.failure import CampaignFailed
 from sagaproof._doors.subjects import subject_of_scenario
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._drivers.fed import FedDriver
+from sagaproof._model.history import History
 from sagaproof._model.script import IfFailed, Script, ToolCall
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.explore import explore
@@ -372,3 +374,29 @@ def test_a_number_that_means_nothing_is_refused_where_it_stands() -> None:
     decorate = explored(attempts={"bank.*": 0})
     with pytest.raises(UsageError, match="attempts= has 0"):
         decorate(crediting(4))
+
+
+@pytest.mark.parametrize(
+    ("plan", "looks", "state"),
+    [
+        ("bank.issue.1=timeout/all,bank.reverse.1=lost", True, State.HELD),
+        ("bank.issue.1=timeout/all,bank.reverse.1=503", True, State.HELD),
+        ("bank.issue.1=timeout/all,bank.reverse.1=lost", False, State.VIOLATED),
+        ("bank.issue.1=lost/all,bank.reverse.1=503", True, State.VIOLATED),
+    ],
+)
+def test_an_undo_of_nothing_that_a_lookup_confirms_is_not_given_up(
+    run: Callable[..., History], plan: str, state: State, *, looks: bool
+) -> None:
+    def saga(world: Any) -> str:
+        try:
+            world.direct.bank.issue(to="ann", amount=3, key="k1")
+        except OSError:
+            with suppress(ToolError, OSError):
+                world.direct.bank.undo_by_key("issue", "k1")
+            if looks:
+                world.direct.bank.lookup(operation="issue", key="k1")
+            return "compensated"
+        return "completed"
+
+    assert RetryBudgets({"bank.reverse": 3}).judge(run(saga, plan)).state is state

@@ -2,8 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
+import threading
 from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
 from typing import Any
+
+import pytest
 
 from sagaproof import Script, ToolCall
 from sagaproof._checks.protocol import State, Verdict
@@ -180,3 +186,68 @@ def test_what_one_step_of_a_turn_does_has_an_order(fed: Callable[..., History]) 
     script = Script("s", ((ToolCall("package", {}, "c1"), nothing),), give_up_after=1)
 
     assert ReverseOrder().judge(fed(Packages, None, script)).state is State.VIOLATED
+
+
+def unwinds_by(how: str, *, async_tools: bool) -> Callable[[Any], Any]:
+    async def saga(world: Any) -> str:
+        async def done(ref: str) -> str:
+            return ref
+
+        undos = []
+        for name in ("first", "second"):
+            world.tool(lambda ref: ref, name=name, cls=3, ref="ref", undo=f"undo_{name}")(name)
+            undo = world.tool(done if async_tools else lambda ref: ref, name=f"undo_{name}", cls=3, ref="ref")
+            undos.insert(0, partial(undo, name))
+
+        async def attempt(undo: Callable[[], Any], times: int = 3) -> bool:
+            for _ in range(times):
+                with suppress(ToolError, OSError):
+                    await undo() if async_tools else undo()
+                    return True
+                await asyncio.sleep(1)
+            return False
+
+        if how == "gather":
+            await asyncio.gather(*map(attempt, undos))
+        else:
+            for undo in [undo for undo in undos if how == "in turn" or not await attempt(undo, 1)]:
+                await attempt(undo)
+        return "compensated"
+
+    return saga
+
+
+@pytest.mark.parametrize("async_tools", [True, False])
+def test_an_undo_that_overtakes_a_concurrent_retry_is_found(judged: Judged, *, async_tools: bool) -> None:
+    saga = unwinds_by("gather", async_tools=async_tools)
+
+    verdict = judged(saga, "tools.undo_second.1=503")[SLUG]
+
+    assert verdict.claim == "tools.first first was undone before tools.second second, which was made after it"
+    assert verdict.because.endswith("was still retrying")
+    assert judged(saga, "tools.undo_second.1=lost")[SLUG].state is State.HELD
+    assert judged(saga, "tools.undo_second.1=503", independent=[("*", "*")])[SLUG].state is State.NOT_REACHED
+
+
+@pytest.mark.parametrize("async_tools", [True, False])
+@pytest.mark.parametrize("how", ["in turn", "second pass"])
+def test_undos_that_are_retried_one_at_a_time_hold(judged: Judged, how: str, *, async_tools: bool) -> None:
+    assert (
+        judged(unwinds_by(how, async_tools=async_tools), "tools.undo_second.1=503")[SLUG].state is State.HELD
+    )
+
+
+def test_an_undo_in_another_thread_that_overtakes_a_retry_is_found(judged: Judged) -> None:
+    def saga(world: Any) -> str:
+        credit = world.direct.bank.issue(to="ann", amount=3)["id"]
+        room = world.direct.hotel.book(guest="ann")["id"]
+        reverse = threading.Thread(target=lambda: world.direct.bank.reverse(credit=credit))
+        try:
+            world.direct.hotel.cancel(room=room)
+        except ToolError:
+            reverse.start()
+            reverse.join()
+            world.direct.hotel.cancel(room=room)
+        return "compensated"
+
+    assert judged(saga, "hotel.cancel.1=503")[SLUG].because.endswith("was still retrying")

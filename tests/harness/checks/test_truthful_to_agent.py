@@ -312,3 +312,110 @@ def test_calls_of_one_turn_are_told_apart_by_the_call_id_in_their_key(fed: Fed) 
 
 def test_calls_of_one_turn_without_a_key_are_left_out(fed: Fed) -> None:
     assert CHECK.judge(fed(KeylessTurn, None, TOGETHER, "bank.issue.2=lost")).state is State.NOT_REACHED
+
+
+# Two deliveries of one call id ------------------------------------------------------------------------------
+
+
+class RefusesRepeats(Dispatcher):
+    """Refuses a call id that it has seen; if it `applies_it`, only after it has written once more."""
+
+    applies_it = False
+
+    def __init__(self, world: Any) -> None:
+        super().__init__(world)
+        self.seen: set[str] = set()
+
+    async def call(self, tool: str, args: dict[str, Any], call_id: str) -> Any:
+        if call_id in self.seen:
+            if self.applies_it:
+                self.credit(args, "another key")
+            return Result("failed")
+        self.seen.add(call_id)
+        answer = super().call(tool, args, call_id)
+        await asyncio.sleep(1)
+        return answer
+
+
+class RefusesTooLate(RefusesRepeats):
+    applies_it = True
+
+
+@pytest.mark.parametrize("turns", [CREDIT.calls * 2, (CREDIT.calls * 2,)], ids=["in turn", "at once"])
+def test_the_second_delivery_of_a_call_id_may_be_refused_if_it_applies_nothing(fed: Fed, turns: Any) -> None:
+    script = Script("twice", turns)
+
+    assert CHECK.judge(fed(RefusesRepeats, None, script)).state is State.HELD
+    assert "cr_2 (3) stood" in CHECK.judge(fed(RefusesTooLate, None, script)).claim
+
+
+# Told 'ok' without a write ----------------------------------------------------------------------------------
+
+TWO_CREDITS = Script("two", (*CREDIT.calls, ToolCall("credit", {"to": "bob", "amount": 3}, "c2")))
+
+
+class CachesByTool(Dispatcher):
+    """Answers each call of a tool with the first answer of that tool."""
+
+    answer = None
+
+    def credit(self, args: dict[str, Any], key: str) -> Any:
+        self.answer = self.answer or super().credit(args, key)
+        return self.answer
+
+
+class Buffers(Dispatcher):
+    """Writes at the end, or forgets to."""
+
+    flushes = True
+    pending: tuple[dict[str, Any], ...] = ()
+
+    def issue(self, args: dict[str, Any], _key: str) -> None:
+        self.pending += (args,)
+
+    def finish(self) -> str:
+        for args in self.pending if self.flushes else ():
+            self.world.direct.bank.issue(**args)
+        return "completed"
+
+
+class NeverFlushes(Buffers):
+    flushes = False
+
+
+class SkipsAfterAFailedRead(Dispatcher):
+    def credit(self, args: dict[str, Any], key: str) -> Any:
+        with suppress(ToolError):
+            self.world.direct.crm.get_ticket(ticket="t1")
+            return super().credit(args, key)
+        return None
+
+
+class ReadsFirst(Dispatcher):
+    """Gives a credit only to those who are entitled to one."""
+
+    def credit(self, args: dict[str, Any], key: str) -> Any:
+        self.world.direct.crm.get_ticket(ticket="t1")
+        return super().credit(args, key) if args["to"] == "ann" else None
+
+
+def test_ok_without_the_write_of_the_fault_free_run_is_found(fed: Fed) -> None:
+    verdict = CHECK.judge(fed(SkipsAfterAFailedRead, None, CREDIT, "crm.get_ticket.1=503"))
+
+    assert verdict.claim == "told the agent 'ok' of credit (c1), but its write was never sent"
+    assert verdict.because.startswith("the same step calls bank.issue when there is no fault")
+
+
+def test_ok_without_a_write_is_found_in_the_fault_free_run(fed: Fed) -> None:
+    issue = Script("issue", (ToolCall("issue", ISSUE, "c1"),))
+
+    assert "(c2), but its write was never sent" in CHECK.judge(fed(CachesByTool, None, TWO_CREDITS)).claim
+    assert "(c1), but its write was never sent" in CHECK.judge(fed(NeverFlushes, None, issue)).claim
+
+
+def test_a_write_that_is_deferred_deduplicated_or_not_needed_is_not_missed(fed: Fed) -> None:
+    issue = Script("issue", (ToolCall("issue", ISSUE, "c1"),))
+    same = Script("same", (*CREDIT.calls, ToolCall("credit", ISSUE, "c2")))
+
+    for saga, script in ((Buffers, issue), (CachesByTool, same), (ReadsFirst, TWO_CREDITS)):
+        assert CHECK.judge(fed(saga, None, script)).state is not State.VIOLATED

@@ -91,3 +91,10 @@ def test_what_a_person_was_told_of_is_left_out(systems: Systems) -> None:
         return claim
 
     assert explored(tells, systems).findings == []
+
+
+def test_a_run_in_which_the_key_expires_as_well_is_not_compared(systems: Systems) -> None:
+    campaign = explored(saga(by_key), systems, "keys", "late effect")
+
+    assert campaign.findings == []
+    assert campaign.checks[SLUG].held == campaign.checks[SLUG].violated == 0
