@@ -29,6 +29,7 @@ _OPTIONS = (
         str,
         "replay one plan, such as mail.send.1=503, in the tests that know its operations",
     ),
+    ("--saga-beside", "[SCRIPT::]PLAN", str, "with --saga-plan: a second run, for checks that compare runs"),
     ("--saga-script", "NAME", str, "only this script of an agent"),
     ("--saga-statuses", "WHICH", str, "representative (503 and 422 stand for their kind) or all"),
     ("--saga-durations", "LIST", str, "how long faults last, joined by commas: once, twice, all"),

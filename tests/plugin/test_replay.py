@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from typing import Any
 
 import pytest
@@ -122,3 +123,67 @@ def test_a_replay_that_finds_nothing_shows_its_calls_and_what_the_saga_said(exam
     ran = example({"test_it": TESTS}).run("test_it.py::test_reads", "--saga-plan=")
 
     ran.came_to(0, passed=1).says("no finding in the replay of no fault", "   1 shop.", "= said 'completed'")
+
+
+COMPARED = """
+    import time
+    from contextlib import suppress
+    from sagaproof import Script, ToolCall, ToolError, explore
+
+    @explore(faults=1, families=["lost answer", "late effect"], systems=["billing"])
+    def test_fence_expires(world):
+        world.billing.add_customer("cus_7")
+        try:
+            world.direct.billing.issue_credit(customer="cus_7", amount=900, key="k")
+        except (ToolError, OSError):
+            world.direct.billing.undo_by_key("issue_credit", "k")
+            time.sleep(48 * 3600)
+            return "compensated"
+
+    class Tools:
+        def __init__(self, world):
+            self.billing = world.direct.billing
+
+        def call(self, tool, args, call_id):
+            for _ in range(2):
+                with suppress(ToolError):
+                    return self.billing.issue_credit(**args, key="k")
+            return self.billing.issue_credit(**args, key="k")
+
+        def finish(self):
+            return "completed"
+
+        def give_up(self):
+            self.billing.undo_by_key("issue_credit", "k")
+            return "compensated"
+
+    CREDIT = Script("credit", (ToolCall("credit", {"customer": "cus_7", "amount": 900}),))
+
+    @explore(faults=1, families=["outage"], systems=["billing"], agent=Tools, scripts=[CREDIT])
+    def test_undo_once(world):
+        world.billing.add_customer("cus_7")
+"""
+
+
+@pytest.mark.parametrize(
+    ("test", "says", "beside"),
+    [
+        ("test_fence_expires", "what is left depends on", "billing.issue_credit.1=lost"),
+        ("test_undo_once", "gave the undo of", "credit::billing.issue_credit.1=503/all"),
+    ],
+)
+def test_the_replay_line_of_a_comparison_shows_it(example: Any, test: str, says: str, beside: str) -> None:
+    project = example({"test_it": COMPARED})
+    explored = project.run(f"test_it.py::{test}", "-vv")
+    line = next(line for line in explored.output.splitlines() if "--saga-beside" in line)
+    arguments = shlex.split(line.partition("pytest ")[2])
+
+    assert arguments[-1] == f"--saga-beside={beside}"
+    project.run(*arguments, "-vv").came_to(1, failed=1).says(says)
+    assert says not in project.run(*arguments[:-1], "-vv").output
+
+
+def test_a_run_beside_no_replay_is_refused(example: Any) -> None:
+    ran = example({"test_it": COMPARED}).run("--saga-beside=")
+
+    assert "--saga-beside is given without a plan to replay" in ran.output + ran.result.stderr.str()

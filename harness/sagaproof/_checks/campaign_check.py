@@ -43,7 +43,7 @@ class CampaignCheck(Protocol):
     """A check that compares the runs of a campaign. `slug` names it in output, docs and settings.
 
     `applies` and `faults_needed` are as with a `RunCheck`; a check may be both, and is then judged for each
-    run and once more over all of them. The replay of one plan has nothing to compare, and leaves this out.
+    run and once more over all of them. A replay leaves this out unless it is given a run beside its own.
     """
 
     slug: str

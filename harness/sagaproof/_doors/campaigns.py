@@ -34,10 +34,14 @@ __all__ = ["Wanted", "broken", "campaign_of_call", "explore_directly", "run"]
 
 @dataclass(frozen=True, slots=True)
 class Wanted:
-    """What is wanted of a subject: one plan (a replay), one script, or with neither all there is."""
+    """What is wanted of a subject: one plan (a replay), one script, or with neither all there is.
+
+    `beside` is a second run of a replay, as `PLAN` or `SCRIPT::PLAN`, for the checks that compare runs.
+    """
 
     plan: str | None = None
     script: str | None = None
+    beside: str | None = None
 
 
 def run(
@@ -58,7 +62,8 @@ def run(
         if wanted.plan is not None:
             plan = _plan(wanted.plan, world)
             require_recovery(plan, restarts=subject.driver.restarts)
-            return _replay(subject, settings, plan, scripts[0], world)
+            beside = None if wanted.beside is None else _beside(wanted.beside, subject, scripts[0], world)
+            return _counted(replay(subject, settings, plan, scripts[0], world, beside=beside), plan)
         campaign = explore(replace(subject, scripts=scripts), settings, world, on_progress)
     except SagaproofError as error:
         return broken(subject.name, settings, error)
@@ -67,9 +72,15 @@ def run(
     return campaign
 
 
-def _replay(subject: Subject, settings: Settings, plan: Plan, script: Script, world: WorldHandle) -> Campaign:
-    """Replay a plan, and count what was run: of no size is this all."""
-    campaign = replay(subject, settings, plan, script, world)
+def _beside(text: str, subject: Subject, script: Script, world: WorldHandle) -> tuple[Script, Plan]:
+    name, has_script, faults = text.rpartition("::")
+    plan = _plan(faults, world)
+    require_recovery(plan, restarts=subject.driver.restarts)
+    return (_script(subject, name) if has_script else script), plan
+
+
+def _counted(campaign: Campaign, plan: Plan) -> Campaign:
+    """Count what the replay of a plan has run: of no size is this all."""
     if campaign.baseline is not None:
         sizes = {0, len(plan)}
         campaign.levels = [Level(k, run=1, bound="lower" if k else "exact") for k in sorted(sizes)]

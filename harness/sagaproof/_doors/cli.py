@@ -191,6 +191,12 @@ def replay_command(
     plan: Annotated[str, typer.Argument(metavar="PLAN", help="Such as mail.send.1=503; '' is no fault.")],
     *,
     script: Annotated[str | None, typer.Option(metavar="NAME", help="The script of the agent.")] = None,
+    beside: Annotated[
+        str | None,
+        typer.Option(
+            metavar="PLAN", help="A second run, for checks that compare runs: PLAN or SCRIPT::PLAN."
+        ),
+    ] = None,
     crash: _Crash = None,
     report: _Report = None,
     show_all: _All = False,
@@ -204,8 +210,10 @@ def replay_command(
         given = {} if crash is None else {"crash": crash}
         options: Options = read(Options, given, "on the command line")
         if is_test(target):
-            return run_tests([target], options, plan=plan, script=script, stable=stable, show_all=show_all)
-        return build([replay_scenario(scenario(target), plan, script, options)], stable=stable)
+            return run_tests(
+                [target], options, plan=plan, script=script, beside=beside, stable=stable, show_all=show_all
+            )
+        return build([replay_scenario(scenario(target), plan, script, options, beside)], stable=stable)
 
     raise _Finished(_finish(output, work, report, in_full=True))
 

@@ -40,6 +40,7 @@ def run_tests(
     *,
     plan: str | None = None,
     script: str | None = None,
+    beside: str | None = None,
     closing: Closing | None = None,
     stable: bool = False,
     show_all: bool = False,
@@ -51,6 +52,7 @@ def run_tests(
     """
     collector = _Collector()
     arguments = [*_arguments(options, plan, script, stable=stable), *_gates(closing)]
+    arguments += [] if beside is None else [f"--saga-beside={beside}"]
     arguments += ["-vv"] if show_all else []
     code = pytest.main([*targets, *arguments], plugins=[collector, *plugins])
     report = merge_reports(collector.reports).model_copy(update={"gates": collector.gates})

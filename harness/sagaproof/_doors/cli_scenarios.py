@@ -51,10 +51,12 @@ def explore_scenarios(
     return outcomes
 
 
-def replay_scenario(scenario: Scenario, plan: str, script: str | None, options: Options) -> Outcome:
+def replay_scenario(
+    scenario: Scenario, plan: str, script: str | None, options: Options, beside: str | None = None
+) -> Outcome:
     """Replay one plan. Nothing is expected of it: what it violates is a finding."""
     settings = _settings(scenario, options)
-    return Outcome(run(subject_of_scenario(scenario), settings, Wanted(plan, script)))
+    return Outcome(run(subject_of_scenario(scenario), settings, Wanted(plan, script, beside)))
 
 
 def _settings(scenario: Scenario, options: Options) -> Settings:

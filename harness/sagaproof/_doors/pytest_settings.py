@@ -19,6 +19,7 @@ from sagaproof._doors.options import (
 )
 from sagaproof._model.plan import Plan
 from sagaproof._search.settings import Settings
+from sagaproof.errors import UsageError
 
 __all__ = ["PytestSettings"]
 
@@ -34,9 +35,11 @@ class PytestSettings:
     def __init__(self, config: pytest.Config) -> None:
         self.file: FileOptions = file_options(config.rootpath)
         self._line = _on_the_line(config)
-        self.wanted = Wanted(config.getoption("saga_plan"), config.getoption("saga_script"))
+        self.wanted = Wanted(*(config.getoption(f"saga_{name}") for name in ("plan", "script", "beside")))
         if self.wanted.plan is not None:
             Plan.parse(self.wanted.plan)
+        elif self.wanted.beside is not None:
+            raise UsageError("--saga-beside is given without a plan to replay", advice="Add --saga-plan.")
         self.stable: bool = config.getoption("saga_stable")
         self.report = _report_folder(config, self.file)
         self.closing = _closing(config, self.file, replayed=self.wanted.plan is not None)

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from sagaproof._report.excerpt import Block, excerpt
+from sagaproof._report.group import Group
 from sagaproof._report.plain import shorten
 from sagaproof._report.schema import FindingPart, ReplayPart, Step
 
@@ -48,7 +49,7 @@ def card(finding: FindingPart, also: Sequence[FindingPart] = (), *, width: int =
         *_wrapped("   because ", finding.because, width),
         *(line for other in also for line in _wrapped(f"   also: {other.check}  ", other.says, width)),
         *([f"   explain {finding.help}"] if finding.help else []),
-        f"   replay  {finding.replay}",
+        *(f"   replay  {line}" for line in Group(finding, tuple(also)).replays),
     ]
 
 

@@ -39,6 +39,11 @@ class CardView(NamedTuple):
         return [self.lead.check, *(finding.check for _, finding in self.also)]
 
     @property
+    def replay(self) -> str:
+        """The commands that show all its findings, one a line."""
+        return "\n".join(Group(self.lead, tuple(finding for _, finding in self.also)).replays)
+
+    @property
     def broken(self) -> list[str]:
         """The steps at which its plan puts a fault."""
         return sorted({where.partition("/")[0] for where in self.lead.where})

@@ -22,6 +22,7 @@ def finding_part(finding: Finding, name: str, sites: Sites) -> FindingPart:
     """The finding of the scenario `name`. Where its runs are missing, so are timeline and world."""
     history = finding.history
     steps = () if history is None else timeline(history, sites, finding.calls)
+    runs = (history, finding.twin_history) if finding.over_runs else (history,)
     return FindingPart(
         check=finding.check,
         claim=None if finding.claim is None else finding.claim.value,
@@ -30,7 +31,13 @@ def finding_part(finding: Finding, name: str, sites: Sites) -> FindingPart:
         because=sites.short(one_line(finding.because)),
         plan=str(finding.plan),
         script=finding.script.name,
-        replay=replay_line(name, finding.plan, finding.script, real=history is not None and history.killed),
+        replay=replay_line(
+            name,
+            finding.plan,
+            finding.script,
+            real=any(one is not None and one.killed for one in runs),
+            beside=_beside(finding),
+        ),
         snippet=snippet_over_runs(name, finding.check)
         if finding.over_runs
         else snippet(name, finding.check, finding.plan, finding.script),
@@ -44,6 +51,16 @@ def finding_part(finding: Finding, name: str, sites: Sites) -> FindingPart:
         told=None if history is None else _told(history, sites),
         twin=_twin(finding, sites),
     )
+
+
+def _beside(finding: Finding) -> str | None:
+    """The second run that the replay of a comparison needs; the fault-free one if the check named none."""
+    if not finding.over_runs:
+        return None
+    if finding.twin_script is None:
+        return ""
+    is_same_script = finding.twin_script.name == finding.script.name
+    return str(finding.twin) if is_same_script else f"{finding.twin_script.name}::{finding.twin}"
 
 
 def _residue(effect: Effect, history: History) -> Residue:

@@ -49,6 +49,12 @@ class Group(NamedTuple):
     lead: FindingPart
     also: tuple[FindingPart, ...] = ()
 
+    @property
+    def replays(self) -> tuple[str, ...]:
+        """The commands that show all of them. That of a comparison shows the findings of its run too."""
+        compared = dict.fromkeys(one.replay for one in (self.lead, *self.also) if one.over_runs)
+        return tuple(compared) or (self.lead.replay,)
+
 
 def grouped(findings: Iterable[FindingPart]) -> tuple[Group, ...]:
     """The findings by plan and script, in the order in which the first of each came."""

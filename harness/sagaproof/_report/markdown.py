@@ -112,7 +112,7 @@ def _block(group: Group) -> Iterator[str]:
     if lead.because:
         yield f"because {_escaped(lead.because)}\n"
     yield from (f"also **{_escaped(other.check)}**  {_escaped(other.says)}\n" for other in group.also)
-    yield from _fenced("sh", lead.replay)
+    yield from _fenced("sh", "\n".join(group.replays))
 
 
 def _fenced(language: str, text: str) -> Iterator[str]:

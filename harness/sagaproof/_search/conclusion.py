@@ -58,10 +58,10 @@ class Conclusion:
         self._judge.conclude_sometimes(facts)
         self._note_skipped()
 
-    def conclude_replay(self, plan: Plan) -> None:
+    def conclude_replay(self, plan: Plan, *, compared: bool = False) -> None:
         """The same where one plan alone was run: nothing is complete."""
         self._campaign.findings = self._judge.findings()
-        if plan and not self._campaign.findings:
+        if plan and not compared and not self._campaign.findings:
             self._campaign.notes += filter(None, [self._judge.leaves_out()])
         self._illustrate_all()
 

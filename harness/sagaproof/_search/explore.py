@@ -101,20 +101,40 @@ class Explorer:
         self.campaign.seconds = time.perf_counter() - began
         return self.campaign
 
-    def replay(self, script: Script, plan: Plan) -> Campaign:
-        """One plan only: nothing is complete, but what it violates is a finding."""
+    def replay(self, script: Script, plan: Plan, beside: tuple[Script, Plan] | None = None) -> Campaign:
+        """One plan only: nothing is complete, but what it violates is a finding.
+
+        With a run `beside` it, the checks that compare runs are judged too.
+        """
         try:
             book = self._books[script.name] = Book()
             self._fault_free(script, book)
+            other = None if beside is None else self._compared(*beside)
             with self._runner.aloud():
                 history = self._runner.run(script, plan, self._baselines[script.name])
             if plan:
                 self._sweep.take(self._watch.look(history, Errand(plan)), script, book, Level(len(plan)))
             self.campaign.replayed = history
+            if beside is not None and other is not None:
+                self._books.setdefault(beside[0].name, Book()).add(other)
+                self._judge.conclude(self._books, {one.name: one for one in (script, beside[0])})
         except SagaproofError as error:
             self.campaign.errors.append(f"{error.slug}: {error}")
-        self._end().conclude_replay(plan)
+        self._end().conclude_replay(plan, compared=beside is not None)
         return self.campaign
+
+    def _compared(self, script: Script, plan: Plan) -> Record:
+        """Run a plan for the checks that compare runs; what it violates by itself is not reported."""
+        if script.name not in self._baselines:
+            baseline = self._baselines[script.name] = self._runner.run(script, EMPTY)
+            record = self._watch.look(baseline, Errand(EMPTY)).record
+        else:
+            record = self._books[script.name].by_plan[EMPTY]
+        if not plan:
+            return record
+        return self._watch.look(
+            self._runner.run(script, plan, self._baselines[script.name]), Errand(plan)
+        ).record
 
     def _end(self) -> Conclusion:
         return Conclusion(
@@ -274,8 +294,14 @@ def explore(
 
 
 def replay(
-    subject: Subject, settings: Settings, plan: Plan, script: Script, world: WorldHandle | None = None
+    subject: Subject,
+    settings: Settings,
+    plan: Plan,
+    script: Script,
+    world: WorldHandle | None = None,
+    *,
+    beside: tuple[Script, Plan] | None = None,
 ) -> Campaign:
     """Run one plan (and the fault-free run before it) and judge it: the campaign of a printed replay line."""
     with runner_of(subject, settings, world) as runner:
-        return Explorer(subject, settings, runner).replay(script, plan)
+        return Explorer(subject, settings, runner).replay(script, plan, beside)
