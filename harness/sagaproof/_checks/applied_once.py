@@ -132,10 +132,20 @@ def _unexplained_pair(history: History) -> tuple[Effect, Effect] | None:
         has_own_keys = first.key is not None and second.key is not None and first.key != second.key
         if has_own_keys or not history.same_request(one, other) or is_ordered(history, second):
             continue
+        if _share_a_mutable(first, second):
+            continue
         steps = steps_of(history)
         if sum(step.is_at_work(one.started) or step.is_at_work(other.started) for step in steps) < 2:
             return first, second
     return None
+
+
+def _share_a_mutable(first: Effect, second: Effect) -> bool:
+    """Whether both were given one object, which may have been changed in between: the history has no copy."""
+    return any(
+        value is second.args.get(name) and not isinstance(value, Hashable)
+        for name, value in first.args.items()
+    )
 
 
 def _twice_without_a_fault(history: History, first: Effect, second: Effect) -> Verdict:

@@ -149,6 +149,16 @@ def test_writes_that_only_look_alike_or_converge_are_no_duplicates(judged: Judge
     assert judged(saga)[SLUG].state is not State.VIOLATED
 
 
+def test_an_argument_that_is_changed_between_two_calls_is_no_duplicate(judged: Judged) -> None:
+    def saga(world: Any) -> None:
+        post, row = world.tool(lambda row: row["n"], name="post", cls=4), {"n": 1}
+        post(row)
+        row["n"] = 2
+        post(row)
+
+    assert judged(saga)[SLUG].state is not State.VIOLATED
+
+
 def test_requests_that_differ_in_a_masked_value_are_no_duplicates() -> None:
     def saga(slots: tuple[str, str]) -> Callable[[], None]:
         def book() -> None:
