@@ -47,10 +47,13 @@ class Seller:
 
 
 class Careful(Seller):
-    """Remembers each sale."""
+    """Remembers each sale, and makes one for each call id."""
 
-    def _name(self, _args: dict[str, Any], _call_id: str) -> object:
-        return len(self._sold)
+    def call(self, tool: str, args: dict[str, Any], call_id: str) -> Any:
+        return {"id": self._sold[call_id]} if call_id in self._sold else super().call(tool, args, call_id)
+
+    def _name(self, _args: dict[str, Any], call_id: str) -> object:
+        return call_id
 
 
 def explored(agent: type[Seller], scripts: list[Script]) -> None:
