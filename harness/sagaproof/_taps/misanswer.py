@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from sagaproof._model.fault import REDIRECTS, Fault, Learnt
 from sagaproof._model.operation import Operation
+from sagaproof._model.paths import read_path, with_path, without_path
 from sagaproof._taps.reply import Admission, Reply, answer
 from sagaproof._world.delivery import Handled
 from sagaproof._world.system import System
@@ -78,7 +79,7 @@ def _body(learnt: Learnt, body: Any, admission: Admission, world: World) -> Any:
     operation = world.operations[admission.point.operation]
     match learnt:
         case Learnt.BARE:
-            return {name: value for name, value in body.items() if name != (operation.ref or "id")}
+            return without_path(body, operation.ref or "id")
         case Learnt.NULLS:
             return dict.fromkeys(body)
         case Learnt.RENAMED:
@@ -92,15 +93,15 @@ def _body(learnt: Learnt, body: Any, admission: Admission, world: World) -> Any:
 def _other_ref(body: Mapping[str, Any], operation: Operation, system: System) -> Mapping[str, Any]:
     """The reference of another row of the table that holds the right one, where there is one."""
     name = operation.ref or "id"
-    right = body.get(name)
+    right = read_path(body, name)
     for table in system.tables:
         if right in table:
             wrong = next((key for key in table if key != right), None)
-            return body if wrong is None else {**body, name: wrong}
+            return body if wrong is None else with_path(body, name, wrong)
     return body
 
 
 def _other_amount(body: Mapping[str, Any], operation: Operation) -> Mapping[str, Any]:
     name = operation.amount or next((n for n, v in body.items() if v.__class__ is int and n != "version"), "")
-    value = body.get(name)
-    return {**body, name: value * 10} if isinstance(value, int) and value else body
+    value = read_path(body, name)
+    return with_path(body, name, value * 10) if isinstance(value, int) and value else body

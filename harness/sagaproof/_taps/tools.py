@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import functools
 import inspect
+import re
 from collections import OrderedDict, deque
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, replace
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
-from sagaproof._model.fault import Applied, Learnt
+from sagaproof._model.fault import CALLABLE, RAISES, Applied, Learnt
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.steady import Shown, steady
 from sagaproof._taps.awaited import is_async, require_at_hand
@@ -19,11 +20,14 @@ from sagaproof._taps.gate import Gate
 from sagaproof._taps.reply import Admission
 from sagaproof._world.delivery import Delivery
 from sagaproof._world.operation import Declared
+from sagaproof._world.references import reference_of
 from sagaproof._world.system import System
 from sagaproof._world.table import Table
 from sagaproof.errors import UsageError, suggest
 
 __all__ = ["ToolSpec", "Tools"]
+
+_KEY_NAME: Final = re.compile(r"key|.*(idempoten|dedup).*|request[_-]?(id|key)|client[_-]?token", re.IGNORECASE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +52,7 @@ class Tools(System):
     key_length_max = None  # the wrapped callable decides
 
     effects = Table()
+    _wraps_user_code = True
 
     def __init__(self) -> None:
         super().__init__()
@@ -89,6 +94,7 @@ class Tools(System):
             escalates=spec.escalates,
             keyed=False,
             traits=frozenset(traits),
+            params=tuple(inspect.signature(fn).parameters),
         )
         self._undos[spec.name] = spec.undo
         self._wrapped_in[spec.name] = process
@@ -146,6 +152,9 @@ def _traits(spec: ToolSpec, immediate: bool) -> dict[str, bool]:  # noqa: FBT001
     return {
         "immediate": immediate,
         "idempotent": bool(spec.idempotent),
+        "may-be-keyed": spec.idempotent is None,
+        RAISES: spec.errors is not None,
+        CALLABLE: True,
         "repeatable-undo": converges,
         "sink": spec.sink,
     }
@@ -180,24 +189,28 @@ def _run_tool(
         result = fn(*bound.args, **bound.kwargs)
     if not described.writes:
         return result
-    ref = args.get(described.ref or "", _ref_in(result, described.ref))
+    ref = reference_of(described, args, result)
+    is_repeatable = "idempotent" in described.traits or (
+        "may-be-keyed" in described.traits and ref is not None and _has_key(args)
+    )
     row = {"tool": described.name, "ref": ref, "args": dict(args)}
     for key, known in list(tools.effects.rows.items()):
         if known["tool"] in described.undoes and known["ref"] == ref:
             tools.effects.drop(key)
             return result
-        if "idempotent" in described.traits and known == row:
+        if is_repeatable and known == row:
             return result
     if not (described.undoes and "repeatable-undo" in described.traits):
         tools.effects.put(tools.ids.next("effect"), row)
     return result
 
 
-def _ref_in(result: Any, ref: str | None) -> Any:
-    """What names the object in a result: a field of a mapping, or the text that it is."""
-    if isinstance(result, Mapping):
-        return result.get(ref)
-    return result if ref is not None and isinstance(result, str) else None
+def _has_key(args: Mapping[str, Any]) -> bool:
+    """Whether an argument, or a field of one, is named like an idempotency key and has a value."""
+    return any(
+        _has_key(value) if isinstance(value, Mapping) else bool(_KEY_NAME.fullmatch(str(name)) and value)
+        for name, value in args.items()
+    )
 
 
 class _Tap:

@@ -16,7 +16,7 @@ from typing import Any, Final, TypeAlias
 from sagaproof._model.steady import steady
 from sagaproof.saga.redaction import REDACTED, is_secret
 
-__all__ = ["Normalizer", "is_masked", "leaves", "plain", "prints_itself", "read_path"]
+__all__ = ["Normalizer", "is_masked", "leaves", "plain", "prints_itself"]
 
 Path: TypeAlias = tuple[str, ...]
 
@@ -157,20 +157,6 @@ def _bytes_as_text(data: bytes) -> str:
         except UnicodeDecodeError:
             pass
     return f"<{len(data)} bytes, {hashlib.sha256(data).hexdigest()[:8]}>"
-
-
-def read_path(value: Any, path: str) -> Any:
-    """Follow a dotted path through keys, list indexes and attributes; return None if it leads nowhere."""
-    if isinstance(value, Mapping) and path in value:
-        return value[path]
-    for step in path.split("."):
-        if isinstance(value, Mapping):
-            value = value.get(step)
-        elif isinstance(value, list | tuple) and step.isdigit():
-            value = value[int(step)] if int(step) < len(value) else None
-        else:
-            value = None if isinstance(value, str | bytes | list) else getattr(value, step, None)
-    return value
 
 
 def leaves(value: Any, path: str = "") -> Iterator[tuple[str, str]]:

@@ -13,7 +13,8 @@ from sagaproof._wire.declarations import Address, Observed, Route, Write
 from sagaproof._wire.dialect import json_response
 from sagaproof._wire.endpoints import READ, REF, Endpoint, endpoints_of, link_of, read_operation, reference_of
 from sagaproof._wire.messages import AWS, Failure, Request, Response, Target, header
-from sagaproof._wire.normalize import Normalizer, leaves, plain, read_path
+from sagaproof._model.paths import read_path
+from sagaproof._wire.normalize import Normalizer, leaves, plain
 from sagaproof._world.delivery import Delivery, Handled
 from sagaproof._world.operation import Declared
 from sagaproof._world.system import System
@@ -56,6 +57,7 @@ class ObservedSystem(System):
 
     key_length_max = None  # the backend decides
     effects = Table(volatile=(REF,))
+    _wraps_user_code = True
 
     def __init__(self, spec: Observed) -> None:
         self.name = spec.name  # type: ignore[misc]  # each instance is a system of its own

@@ -21,6 +21,7 @@ from sagaproof._world.delivery import Delivery, Emission, Handled, from_memory, 
 from sagaproof._world.keys import LIFETIME_S, KeyMemory, Remembered, key_flaw
 from sagaproof._world.operation import Declared, Refusal, declared, undo_of
 from sagaproof._world.put_back import next_version, put_back
+from sagaproof._world.references import reference_of
 from sagaproof._world.table import Rows, Table
 from sagaproof.errors import UsageError, suggest
 
@@ -52,6 +53,8 @@ class System:
     sends: ClassVar[tuple[str, ...]] = ()
     _declared: dict[str, Declared]
     _invariants: ClassVar[tuple[str, ...]]
+    _wraps_user_code: ClassVar[bool] = False
+    """Whether an exception of an operation is its outcome. In a fake it is a mistake."""
 
     def __init_subclass__(cls, **kwargs: Any) -> None:
         super().__init_subclass__(**kwargs)
@@ -227,8 +230,7 @@ class System:
         if is_built_in_undo(undo):
             put_back(self._table_by_name, undo.operation.cls, entry)
             return {"state": "undone", "undone": True}
-        ref = self._declared[entry.operation].operation.ref
-        found = entry.args.get(ref, (entry.body or {}).get(ref)) if ref else None
+        found = reference_of(self._declared[entry.operation].operation, entry.args, entry.body)
         body = undo.fn(self, **{str(undo.operation.ref): found})
         return {**(body or {}), "state": "undone", "undone": True}
 

@@ -2,27 +2,35 @@
 
 from __future__ import annotations
 
+import sysconfig
+import traceback
 from collections.abc import Iterable, Mapping
+from pathlib import Path
 from types import MappingProxyType
-from typing import Any
+from typing import Any, Final
 
 from sagaproof._model.effect import Binding, Change, Effect
 from sagaproof._model.event import Applied, Broke, Event, Rejected, Wrote
+from sagaproof._model.fault import FORWARDED
 from sagaproof._model.operation import Operation, TableInfo, event_source
 from sagaproof._world.clock import Clock, Ids
 from sagaproof._world.delivery import Delivery, Emission, Handled
+from sagaproof._world.references import amount_of, reference_of, unread_declaration
 from sagaproof._world.standing import Standing
 from sagaproof._world.system import System
-from sagaproof.errors import HostClash, UsageError
+from sagaproof.errors import HostClash, SagaproofError, UsageError
 
 __all__ = ["World"]
+
+_LIBRARIES: Final = (str(Path(__file__).parent), sysconfig.get_path("stdlib"), sysconfig.get_path("purelib"))
 
 
 class World:
     """The systems together. `deliver` is how anything reaches them during a run.
 
     `outbox` holds the events that they have sent and that nobody has been told of yet, oldest first.
-    `declared` are those of the operations that no system has brought along.
+    `declared` are those of the operations that no system has brought along. `error` is the first mistake
+    in a fake or a declaration that this run has met; it is kept because the code under test may catch it.
     """
 
     def __init__(self, systems: Iterable[System]) -> None:
@@ -31,6 +39,7 @@ class World:
         self.log: list[Event] = []
         self.standing = Standing()
         self.outbox: list[tuple[System, Emission]] = []
+        self.error: SagaproofError | None = None
         self.systems: Mapping[str, System] = MappingProxyType(_by_name(systems))
         self.operations: dict[str, Operation] = {}
         self.declared: dict[str, Operation] = {}
@@ -74,6 +83,7 @@ class World:
         self.log = []
         self.standing = Standing()
         self.outbox = []
+        self.error = None
         for system in self.systems.values():
             system.reset()
 
@@ -101,12 +111,22 @@ class World:
         again: bool = False,
     ) -> Handled:
         """Let one delivery of a logical call arrive: run it, log what it did, check the invariants."""
-        handled = system.handle(delivery)
+        try:
+            handled = system.handle(delivery)
+            if handled.changes:
+                self._commit(system, delivery, handled, call, undoes, late=late, again=again)
+        except SagaproofError as error:
+            self.error = self.error or error
+            raise
+        except Exception as error:
+            if system._wraps_user_code:  # noqa: SLF001  # not for subclasses of users
+                raise
+            mistake = _error_of_fake(system, delivery, error)
+            self.error = self.error or mistake
+            raise mistake from error
         if handled.events:
             self.outbox.extend((system, emission) for emission in handled.events)
-        if handled.changes:
-            self._commit(system, delivery, handled, call, undoes, late=late, again=again)
-        elif not handled.ok:
+        if not handled.changes and not handled.ok:
             self.log.append(Rejected(self.clock.elapsed, call, handled.status, handled.code, late))
         return handled
 
@@ -150,14 +170,18 @@ class World:
         again: bool,
     ) -> None:
         operation = self.operations[f"{system.name}.{delivery.operation}"]
+        ref = reference_of(operation, delivery.args, handled.body)
+        amount = amount_of(operation, delivery.args, handled.body)
+        if None in (ref, amount) and delivery.target_key is None and FORWARDED not in operation.traits:
+            self.error = self.error or unread_declaration(operation, delivery.args, handled.body)
         effect = Effect(
             id=len(self.standing.effects),
             call=call,
             system=system.name,
             operation=delivery.operation,
             cls=operation.cls,
-            ref=_ref(operation, delivery, handled),
-            amount=_amount(operation, delivery, handled),
+            ref=None if ref is None else str(ref),
+            amount=amount if isinstance(amount, int) else None,
             key=delivery.key,
             args=delivery.args,
             changes=handled.changes,
@@ -199,21 +223,11 @@ def _by_name(systems: Iterable[System]) -> dict[str, System]:
     return named
 
 
-def _ref(operation: Operation, delivery: Delivery, handled: Handled) -> str | None:
-    if operation.ref is None:
-        return None
-    found = delivery.args.get(operation.ref)
-    if found is None and isinstance(handled.body, Mapping):
-        found = handled.body.get(operation.ref)
-    elif found is None and isinstance(handled.body, str):
-        found = handled.body  # a tool that returns its reference and nothing else
-    return None if found is None else str(found)
-
-
-def _amount(operation: Operation, delivery: Delivery, handled: Handled) -> int | None:
-    if operation.amount is None:
-        return None
-    found = delivery.args.get(operation.amount)
-    if found is None and isinstance(handled.body, Mapping):
-        found = handled.body.get(operation.amount)
-    return found if isinstance(found, int) else None
+def _error_of_fake(system: System, delivery: Delivery, error: Exception) -> UsageError:
+    innermost = traceback.extract_tb(error.__traceback__)[::-1]
+    frame = next((one for one in innermost if not one.filename.startswith(_LIBRARIES)), innermost[0])
+    return UsageError(
+        f"the fake of {system.name}.{delivery.operation} raised {type(error).__name__}: {error}",
+        where=f"{frame.filename}:{frame.lineno}",
+        advice="Fix the fake. To refuse a call, raise sagaproof.Refusal.",
+    )
