@@ -53,7 +53,7 @@ def leaves_a_thread() -> None:
 
 async def leaves_a_task() -> None:
     note()
-    left = asyncio.get_running_loop().create_task(asyncio.sleep(9), name="mailer")
+    left = asyncio.get_running_loop().create_task(asyncio.Event().wait(), name="mailer")
     await asyncio.sleep(0)
     assert not left.done()
 

@@ -503,6 +503,20 @@ def test_calls_of_one_turn_are_all_asked_before_one_is_answered(
 # Exploring --------------------------------------------------------------------------------------------------
 
 
+def test_a_pause_is_tried_in_a_script_that_differs_only_after_the_restart(shop, agent) -> None:
+    def found(*scripts: Script) -> set[tuple[str, str]]:
+        subject = Subject("toy", agent, {"shop": shop}, checks(), scripts=scripts)
+        campaign = explore(subject, Settings(faults=1, families=("pause",)))
+        return {(one.script.name, one.check) for one in campaign.findings}
+
+    twice = (ToolCall("buy", {"item": "salt"}, "c3"),) * 2
+    usual = Script("usual", CALLS, is_cut=False, after_restart=AfterRestart.GIVE_UP)
+    other = Script("other", CALLS, after_restart=twice)
+    assert ("other", "one-runner") in found(other)
+    assert ("other", "one-runner") in found(usual, other)
+    assert ("usual", "one-runner") not in found(usual, other)
+
+
 def test_every_call_and_every_write_of_every_process_is_died_at(shop: System, bank: System) -> None:
     store = Store()
 

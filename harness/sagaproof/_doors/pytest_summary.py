@@ -23,6 +23,7 @@ class Heard(TypedDict):
     runs: int
     findings: int
     notes: list[str]
+    gaps: list[str]
     calls: list[str]
     sometimes: list[str]
     code: dict[str, Any] | None
@@ -41,6 +42,7 @@ def heard_of(part: ScenarioPart, line: str, whole: str = "") -> Heard:
         "runs": part.runs,
         "findings": len(part.findings),
         "notes": list(part.notes),
+        "gaps": list(part.unchecked),
         "calls": [] if part.replayed is None or part.findings else calls(part.replayed),
         "sometimes": sometimes_lines(part),
         "code": None if part.code is None else part.code.model_dump(mode="json"),
@@ -49,11 +51,11 @@ def heard_of(part: ScenarioPart, line: str, whole: str = "") -> Heard:
 
 
 def summary(heard: Mapping[str, Heard], *, verbose: bool) -> list[str]:
-    """A line for each test that is incomplete or got no plan, or for each, then the notes, then one for all.
+    """A line for each test that is incomplete, has gaps or got no plan, then the notes, then one for all.
 
     Each is told with `verbose`. Without it only the first notes are, and no state that was reached is.
     """
-    told = [(name, one) for name, one in heard.items() if verbose or one["status"] in _TOLD]
+    told = [(name, one) for name, one in heard.items() if verbose or one["status"] in _TOLD or one["gaps"]]
     noted = told_together((name, note) for name, one in heard.items() for note in one["notes"])
     notes = [f"{names}  note: {note}" for names, note in noted]
     if len(notes) > _NOTES_MAX and not verbose:
@@ -93,9 +95,10 @@ def _total(heard: Sequence[Heard]) -> str:
         parts.append(f"{counts['incomplete']} incomplete")
     if counts["error"]:
         parts.append(f"{counts['error']} with a harness error")
+    gaps = ", ".join(sorted({gap for one in heard for gap in one["gaps"]}))
     return (
         f"{_many(len(heard), 'explored test')}: {', '.join(parts)}; "
-        f"{_many(runs, 'run')}, {_many(findings, 'finding')}"
+        f"{_many(runs, 'run')}, {_many(findings, 'finding')}{f'; gaps: {gaps}' if gaps else ''}"
     )
 
 

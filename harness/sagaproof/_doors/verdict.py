@@ -42,7 +42,7 @@ def _besides(part: ScenarioPart, first: str) -> Iterator[str]:
     texts += [f"incomplete: {text}" for text in part.incomplete if part.runs or not part.errors]
     texts += [f"note: {text}" for text in part.notes]
     yield from (f" {text}" for text in texts if text != first)
-    if part.runs and (part.errors or part.incomplete) and not first.endswith(f"({tally_line(part)})"):
+    if part.runs and (part.errors or part.incomplete) and f"({tally_line(part)})" not in first:
         yield f" covered: {tally_line(part)}"
 
 

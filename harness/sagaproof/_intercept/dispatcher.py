@@ -53,6 +53,7 @@ class Dispatcher:
 
     For reports it keeps `would_hang`, the places where a client without a read timeout got no response;
     `unrouted`, the requests that no operation answers; and `passed`, the other hosts that were contacted.
+    `on_passed_write` is called with the host and the user's line for each write to one of those in a run.
     """
 
     def __init__(
@@ -65,6 +66,7 @@ class Dispatcher:
         self.would_hang: list[str] = []
         self.unrouted: list[str] = []
         self.passed: dict[str, str] = {}
+        self.on_passed_write: Callable[[str, str], None] = lambda _host, _site: None
         self.observed = [system for system in systems.values() if isinstance(system, ObservedSystem)]
         self.normalizer = Normalizer()
         hosts = dict(hosts or {})
@@ -145,7 +147,9 @@ class Dispatcher:
         is_allowed = any(fnmatchcase(endpoint or target.host, pattern) for pattern in self._allowed)
         if self._is_strict and not target.is_read and not is_allowed:
             return True
-        self.passed[target.host] = caller_site()
+        site = self.passed[target.host] = caller_site()
+        if self._is_observing and not target.is_read:
+            self.on_passed_write(endpoint or target.host, site)
         return False
 
     def _find(self, target: Target) -> Found | Misfit | None:
@@ -264,7 +268,7 @@ class Dispatcher:
     async def _reply_async(self, system: System, delivery: Delivery, timeout_s: float | None) -> Reply:
         gate = self._gate()
         if not self.observed:
-            admission = gate.admit(system, delivery, timeout_s)
+            admission = gate.admit(system, delivery, timeout_s, awaits=True)
             return await settle(gate, admission, gate.resolve(admission))
         # Any step may deliver a late call to an async backend.
         return await bridged(lambda: wait(self._one_at_a_time(gate, system, delivery, timeout_s)))
@@ -275,7 +279,7 @@ class Dispatcher:
         """Forward concurrent calls in order, so that the timing of sockets cannot change the history."""
         lock = self._locks.setdefault(asyncio.get_running_loop(), asyncio.Lock())
         async with lock:
-            admission = gate.admit(system, delivery, timeout_s)
+            admission = gate.admit(system, delivery, timeout_s, awaits=True)
             reply = gate.resolve_user_code(admission)
         async with lock:  # the calls that are waiting go first
             pass

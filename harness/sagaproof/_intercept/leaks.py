@@ -7,15 +7,14 @@ that opens sockets without CPython's socket module (native clients, uvloop), and
 from __future__ import annotations
 
 import socket
-import sys
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from fnmatch import fnmatchcase
-from functools import cache
 from types import MappingProxyType
 from typing import Any, Final, NamedTuple, Self
 from unittest import mock
 
+from sagaproof._intercept.audit_hook import listen
 from sagaproof._intercept.audit_targets import WATCHED, is_loopback, normal
 from sagaproof._intercept.forwarding import refuse_remote
 from sagaproof._taps.site import caller_site
@@ -77,7 +76,7 @@ class LeakGuard:
         if self._allowed:
             self._resolve = socket.getaddrinfo
             self._patch.start()
-        _install()
+        listen(WATCHED, _watch)
         _active.append(self)
         return self
 
@@ -146,12 +145,6 @@ def _error(leak: Leak, advice: str) -> LeakError:
     )
 
 
-@cache
-def _install() -> None:
-    """Put the hook in place, once: CPython has no way to take one out, so without a guard it sleeps."""
-    sys.addaudithook(_hook)
-
-
-def _hook(event: str, args: tuple[Any, ...]) -> None:
-    if _active and event in WATCHED:
+def _watch(event: str, args: tuple[Any, ...]) -> None:
+    if _active:
         _active[0].watch(event, args)

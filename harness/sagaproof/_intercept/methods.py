@@ -14,11 +14,11 @@ from unittest import mock
 from sagaproof._intercept.bridge import wait
 from sagaproof._intercept.forwarding import is_forwarding
 from sagaproof._intercept.patching import hooked
+from sagaproof._model.paths import read_path
 from sagaproof._taps.direct import see
 from sagaproof._taps.reply import Reply
 from sagaproof._taps.site import caller_site, is_foreign
 from sagaproof._wire.messages import Request, Response, Target
-from sagaproof._model.paths import read_path
 from sagaproof._wire.observed import ObservedSystem
 from sagaproof._wire.suggestions import quoted
 from sagaproof.errors import UsageError, suggest

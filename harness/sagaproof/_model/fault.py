@@ -9,9 +9,11 @@ from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.point import Phase
 
 __all__ = [
+    "CALLABLE",
     "CALLS",
     "FORWARDED",
     "NO_HTTP",
+    "RAISES",
     "REDIRECTS",
     "Applied",
     "Fault",
@@ -150,6 +152,11 @@ class Fault:
         return self.scope is not Scope.CALL
 
     @property
+    def delays(self) -> bool:
+        """Whether the caller waits for about as long as its timeout."""
+        return self.slow or self.learnt is Learnt.TIMEOUT
+
+    @property
     def may_kill(self) -> bool:
         """Whether the process dies of it, or may: a store that fails can be more than a saga bears."""
         return self.learnt is Learnt.DEATH or self.harm is not None or self.errno is not None
@@ -207,6 +214,12 @@ FORWARDED = "forwarded"
 
 NO_HTTP = "no-http"
 """The trait of an operation whose caller gets a result object instead of an HTTP body."""
+
+CALLABLE = "callable"
+"""The trait of a function that `world.tool` wraps."""
+
+RAISES = "raises"
+"""The trait of such a function that is known to report failures with exceptions."""
 
 _API_SPECIFIC = frozenset(
     {

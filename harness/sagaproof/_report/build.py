@@ -79,6 +79,7 @@ def _scenario(outcome: Outcome, campaign: Campaign, *, stable: bool) -> Scenario
         code=code_part(campaign.code, sites),
         excluded=_excluded(campaign),
         notes=texts(campaign.notes),
+        unchecked=tuple(sorted(texts(campaign.unchecked))),
         incomplete=texts(campaign.incomplete),
         errors=texts(told_once(campaign.errors, _replays(campaign))),
         seconds=None if stable else round(campaign.seconds, 3),

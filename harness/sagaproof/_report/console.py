@@ -62,7 +62,11 @@ def headline(scenario: ScenarioPart) -> str:
     count += f", {known} of them known," if known else ""
     runs = "1 run" if scenario.runs == 1 else f"{scenario.runs} runs"
     head = {"error": "harness error: ", "incomplete": "incomplete: "}.get(scenario.status, "")
-    return f"{head}{count} in {runs} ({tally_line(scenario)})"
+    return f"{head}{count} in {runs} ({tally_line(scenario)}){_gaps(scenario)}"
+
+
+def _gaps(scenario: ScenarioPart) -> str:
+    return f"; gaps: {', '.join(scenario.unchecked)}" if scenario.unchecked else ""
 
 
 def tally_line(scenario: ScenarioPart) -> str:
@@ -157,7 +161,7 @@ def print_summary(report: Report, console: Console) -> None:
             Text(scenario.status, style=_COLOURS[scenario.status] if is_open else ""),
             str(len(scenario.findings)),
             Text(met, style={"met": "green", "NOT MET": "bold red"}.get(met, "")),
-            _in_red(tally_line(scenario), from_=", audit: "),
+            _in_red(tally_line(scenario) + _gaps(scenario), from_=", audit: "),
         )
     if report.scenarios:
         console.print(table)

@@ -396,7 +396,8 @@ class ScenarioPart(_Part):
     `replayed` is there if it was not explored, but one plan of it replayed. `shard` is there if only a share
     of its plans was counted, and `gaps` has what only all shards together can tell. `fault_free` is a digest
     of the run without faults: where it differs, the saga or its set-up does. `revision` is that of the code,
-    where the environment names one.
+    where the environment names one. `unchecked` names the gaps that do not fail a test, such as writes to a
+    database or a flaky finding; `notes` has their details.
     """
 
     name: str
@@ -425,6 +426,7 @@ class ScenarioPart(_Part):
     gaps: tuple[GapPart, ...] = ()
     fault_free: str | None = None
     revision: str | None = None
+    unchecked: tuple[str, ...] = ()
 
 
 class OriginalPart(_Part):

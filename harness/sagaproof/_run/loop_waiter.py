@@ -11,10 +11,10 @@ from abc import ABC, abstractmethod
 from threading import get_ident
 from typing import Any, Final
 
-from sagaproof._run import real_time
 from sagaproof._run.active_run import ActiveRun
 from sagaproof._run.idle import is_blocked, is_idle
 from sagaproof._run.pool_work import current_job, jobs_about_to_start, pending_jobs
+from sagaproof._run.processor import Patience
 from sagaproof._run.where import frames_of, is_of_user, stacks, tasks_of_user
 from sagaproof._taps.polling import is_polling
 from sagaproof._taps.stopped import SagaStopped
@@ -110,14 +110,16 @@ class LoopWaiter(ABC):
             _waiting.pop(get_ident(), None)
 
     def _wait(self, clock: Clock, timeout: float | None) -> Events:
-        begun, elapsed = real_time.monotonic(), clock.elapsed
+        patience, elapsed = Patience(), clock.elapsed
         events: Events = self._poll(0)
         step = _HANDOVER_S
         while not events and self._clock() is clock and clock.elapsed == elapsed:
             if timeout is None or self._may_jump():
-                left = self._patience(clock, timeout) - (real_time.monotonic() - begun)
+                left = self._patience(clock, timeout)
+                if 0 < left < math.inf:
+                    left -= patience.elapsed()
             else:
-                left, begun = self._hold(timeout), real_time.monotonic()
+                left, patience = self._hold(timeout), Patience()
                 if left <= 0:
                     break
             if self._has_callbacks():

@@ -7,7 +7,6 @@ each other.
 
 from __future__ import annotations
 
-import asyncio
 import itertools
 import sys
 import threading
@@ -25,8 +24,6 @@ from sagaproof._run.processor import share_of
 from sagaproof._run.where import stacks
 
 __all__ = ["Job", "current_job", "jobs_about_to_start", "pending_jobs", "pools_follow_runs", "used_workers"]
-
-_RUN_IN_EXECUTOR: Final = asyncio.BaseEventLoop.run_in_executor.__code__
 
 _STALLED_S: Final = 0.1
 """A job that hardly uses a processor for this long loses its turn: it is waiting on a lock or a socket."""
@@ -170,7 +167,8 @@ def pools_follow_runs() -> Iterator[None]:
         if run is None or type(pool).__name__ == "InterpreterPoolExecutor":  # that one pickles its work
             return original(pool, fn, *args, **kwargs)
         caller = sys._getframe(1)  # noqa: SLF001
-        job = Job(run, pool, caller.f_locals["self"] if caller.f_code is _RUN_IN_EXECUTOR else None)
+        is_awaited = caller.f_code.co_name == "run_in_executor" and "self" in caller.f_locals
+        job = Job(run, pool, caller.f_locals["self"] if is_awaited else None)
         with _changed:
             _pending.append(job)
         try:

@@ -8,7 +8,9 @@ import time
 from pathlib import Path
 from typing import Final, NamedTuple
 
-__all__ = ["Share", "share_of"]
+from sagaproof._run import real_time
+
+__all__ = ["Patience", "Share", "share_of"]
 
 _THREAD_CPU_CLOCK: Final = 6
 """The low bits of the id of a thread's CPU clock on Linux: `CPUCLOCK_PERTHREAD_MASK | CPUCLOCK_SCHED`."""
@@ -19,6 +21,27 @@ class Share(NamedTuple):
 
     had: float = 0.0
     waited_for: float = 0.0
+
+
+class Patience:
+    """A stopwatch that leaves out the time for which other processes kept a thread from the processor.
+
+    A limit that is measured with it lets threads do as much on a busy machine as on an idle one.
+    """
+
+    def __init__(self) -> None:
+        self._begun = real_time.monotonic()
+        self._waits: dict[int, float] = {}
+        self._kept_off = 0.0
+
+    def elapsed(self) -> float:
+        """Return the seconds since it was made, less the longest wait of a thread since the first reading."""
+        kept_off = 0.0
+        for ident in filter(None, (thread.ident for thread in threading.enumerate())):
+            waited = share_of(ident).waited_for
+            kept_off = max(kept_off, waited - self._waits.setdefault(ident, waited))
+        self._kept_off = max(self._kept_off, kept_off)
+        return real_time.monotonic() - self._begun - self._kept_off
 
 
 def share_of(thread: int) -> Share:

@@ -24,10 +24,15 @@ from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.script import Script
 from sagaproof._run.as_played import Twins
+from sagaproof._run.background_tasks import BackgroundTasks
+from sagaproof._run.bypasses import Bypasses
 from sagaproof._run.crash_state import crash_state
+from sagaproof._run.dead_process import DeadProcess
 from sagaproof._run.drive import drive, drive_on, recover_only
+from sagaproof._run.late_errors import report_late_errors
 from sagaproof._run.loop import LoopReport, run_async, run_on_current_loop
 from sagaproof._run.real_crash import Apart, RealCrash
+from sagaproof._run.response_delay import ResponseDelay
 from sagaproof._run.standstill import Standstill
 from sagaproof._run.steps import finish_sync
 from sagaproof._run.surroundings import Limits, Surroundings
@@ -83,6 +88,11 @@ class Runner:
         self._real = RealCrash(world, self._around, self._journals) if real else None
         self._host = host
         self._sampled: set[str] = set()
+        self._probed: set[str] = set()
+        self._skew_s = 0.0
+        self._tasks = BackgroundTasks()
+        self._delay = ResponseDelay(world.clock)
+        self._dead = DeadProcess(world, self._around.note)
         world.provide("journal", self._journals)
         if real and (self._around.dispatcher.observed or (host is not None and host.is_strict)):
             raise UsageError(
@@ -119,6 +129,14 @@ class Runner:
         """What a user should know of the runs so far although no check judges it."""
         return self._around.notes()
 
+    def gaps(self) -> list[str]:
+        """The names of what the runs so far did without being checked."""
+        return self._around.gaps()
+
+    def watching_bypasses(self) -> Bypasses:
+        """Return a context in which writes that no tap sees are noted."""
+        return Bypasses(self._around.note)
+
     def said(self) -> tuple[Any, ...]:
         """What the notes are made of, to be taken in elsewhere by `hear`."""
         return self._around.said()
@@ -145,12 +163,28 @@ class Runner:
         finally:
             self._around.quiet.aloud = before
 
+    @contextmanager
+    def clock_ahead(self, seconds: float) -> Iterator[None]:
+        """Set the saga's wall clock ahead in the runs inside."""
+        before, self._skew_s = self._skew_s, seconds
+        try:
+            yield
+        finally:
+            self._skew_s = before
+
     def run(self, script: Script, plan: Plan, twin: History | None = None) -> History:
         """One run. Raises `NotInjected` if a planned fault never met its point; errors name the plan."""
         try:
             if not plan and self._around.dispatcher.observed and script.name not in self._sampled:
                 self._find_varying_fields(script)
+            self._tasks.has_given_up = False
             history = self._run(script, self._begin(plan), twin)
+            if self._tasks.has_given_up and script.name not in self._probed:
+                # A fault-free run shows which tasks never end. Run again without waiting for those.
+                self._probed.add(script.name)
+                if plan:
+                    self._run(script, self._begin(EMPTY), None)
+                history = self._run(script, self._begin(plan), twin)
             return self._twins.beside(history, self.run) if script.tolerates and twin is not None else history
         except SagaproofError as error:
             error.under(script.name, str(plan), opaque=script.opaque)
@@ -160,10 +194,9 @@ class Runner:
         """Compare two fault-free runs, one at another time and with other random values."""
         self._sampled.add(script.name)
         normalizer = self._around.dispatcher.normalizer
-        first, gate = normalizer.start_sample(), self._begin(EMPTY)
-        self.world.clock.skew = _OTHER_TIME_S
-        with self._around.other_randomness():
-            self._run(script, gate, None)
+        first = normalizer.start_sample()
+        with self._around.other_randomness(), self.clock_ahead(_OTHER_TIME_S):
+            self._run(script, self._begin(EMPTY), None)
         second = normalizer.start_sample()
         self._run(script, self._begin(EMPTY), None)
         normalizer.learn(first, second)
@@ -174,7 +207,9 @@ class Runner:
         gate.events.listeners.read_claim = self._word
         if self._turn_invariants:
             gate.after_turn = partial(self._look, gate, self._turn_invariants)
+        gate.delay = self._delay
         self.world.begin(gate)
+        self.world.clock.skew = self._skew_s
         self._journals.begin()
         return gate
 
@@ -217,11 +252,13 @@ class Runner:
         if not plan:
             self._note_errors_of_handlers(log)
         self._around.raise_leak()
+        if world.state.error is not None:
+            raise world.state.error
         world.require_undos()
         missed = [injection for injection, met in gate.injected.items() if not met]
         if missed:
             raise _not_injected(plan, missed, script, world)
-        return History(
+        history = History(
             script,
             plan,
             log,
@@ -234,6 +271,8 @@ class Runner:
             dated=world.state.clock.asked or self._kills(plan),
             timed=world.state.clock.timed,
         )
+        report_late_errors(gate.late_errors, history, self._around.note, is_test_active=strict)
+        return history
 
     def _gate(self, plan: Plan) -> Gate:
         """What the calls of a run go through."""
@@ -250,8 +289,12 @@ class Runner:
         return self._real is not None and dies and not any(fault.pauses for fault in faults)
 
     def _here(self, gate: Gate, work: Callable[[], None]) -> None:
-        gate.process.at_death = self._around.keep_chance
+        gate.process.at_death = self._died
         work()
+
+    def _died(self) -> None:
+        self._around.keep_chance()
+        self._dead.died()
 
     def _live(self, script: Script, gate: Gate, apart: Apart) -> None:
         """The saga's part of a run, from its first process to the one that comes to an end."""
@@ -306,6 +349,7 @@ class Runner:
             if not gate.process.dead and not self._is_brought_down(ending, gate):
                 gate.on_pause = before
                 return standstill.heir or ending
+            self._dead.clean_up()
             gate.process.restart()
 
     def _process(self, steps: Coroutine[Any, Any, Ending], gate: Gate) -> Ending:
@@ -316,15 +360,16 @@ class Runner:
             return self._steps(steps, gate, loop)
         finally:
             self._around.end(loop, died=gate.process.dead)
+            self._dead.clean_up()
 
     def _steps(self, steps: Coroutine[Any, Any, Ending], gate: Gate, loop: LoopReport | None) -> Ending:
         try:
             if not self.driver.asynchronous:
                 return finish_sync(_told_of_events(steps, gate))
             if is_bridged():
-                return run_on_current_loop(_as_root(steps, gate), loop or LoopReport())
+                return run_on_current_loop(_as_root(steps, gate, self._tasks), loop or LoopReport())
             return run_async(
-                _as_root(steps, gate),
+                _as_root(steps, gate, self._tasks),
                 self.world.clock,
                 self._slept,
                 seconds_max=self.limits.virtual_s_max,
@@ -337,7 +382,8 @@ class Runner:
     def _slept(self, seconds: float) -> None:
         self.world.gate.process.refuse_the_dead()
         state = self.world.state
-        state.log.append(Slept(state.clock.elapsed, seconds))
+        if not self._delay.is_due():
+            state.log.append(Slept(state.clock.elapsed, seconds))
         if state.outbox and not self.driver.asynchronous:
             self.world.gate.events.hand_out()
 
@@ -399,13 +445,16 @@ class Runner:
             return None
 
 
-async def _as_root(steps: Coroutine[Any, Any, Ending], gate: Gate) -> Ending:
+async def _as_root(steps: Coroutine[Any, Any, Ending], gate: Gate, tasks: BackgroundTasks) -> Ending:
     """The task that is cancelled if the saga is; a cancellation that comes after its end is none."""
     gate.whole = Whole()
+    older = asyncio.all_tasks()
     ending = await steps
     gate.whole = None
     with suppress(asyncio.CancelledError):
         await asyncio.sleep(0)
+    if ending.how != "hung":
+        await tasks.finish(older, lambda: gate.process.dead or bool(gate.closed), is_fault_free=not gate.plan)
     await gate.events.come_to_rest()
     return ending
 

@@ -10,6 +10,7 @@ from typing import Any, Final, NamedTuple
 from sagaproof._run import real_time
 from sagaproof._run.idle import is_idle
 from sagaproof._run.pool_work import jobs_about_to_start, used_workers
+from sagaproof._run.processor import Patience
 from sagaproof._run.where import site_of_frame, stacks
 
 __all__ = ["Straggler", "ThreadsOfRun"]
@@ -51,14 +52,14 @@ class ThreadsOfRun:
     def end(self) -> tuple[Straggler, ...]:
         """The run is over: wait shortly for its threads, and name those that stay, sorted."""
         self.alive = ()
-        until = real_time.monotonic() + JOIN_S
-        while jobs_about_to_start(None) and real_time.monotonic() < until:
+        patience = Patience()
+        while jobs_about_to_start(None) and patience.elapsed() < JOIN_S:
             real_time.sleep(_HANDOVER_S)
         started = [t for t in threading.enumerate() if t not in self._before or t in used_workers]
         for thread in started:
             if thread not in self._before:
                 thread.join(_HANDOVER_S)
-            while thread.is_alive() and not _is_idle(thread) and real_time.monotonic() < until:
+            while thread.is_alive() and not _is_idle(thread) and patience.elapsed() < JOIN_S:
                 thread.join(_HANDOVER_S)
         self.alive = tuple(thread for thread in started if thread.is_alive() and not _is_idle(thread))
         return tuple(sorted(map(_described, self.alive)))

@@ -8,8 +8,10 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from typing import Any, Protocol, Self
 
+from sagaproof._intercept.audit_targets import is_loopback
 from sagaproof._intercept.dispatcher import Dispatcher
 from sagaproof._intercept.leaks import LeakGuard
+from sagaproof._run.active_run import run_of_thread
 from sagaproof._run.loop import LoopReport
 from sagaproof._run.quiet import Quiet
 from sagaproof._run.randomness import Randomness
@@ -75,7 +77,8 @@ class Surroundings:
         self.companion: Companion | None = None
         self._stack = ExitStack()
         self._hangs = 0
-        self._noted: dict[str, None] = {}
+        self._noted: dict[str, str] = {}
+        self._tap.on_passed_write = self._passed_write
         self._kept_chance: object = None
         self._is_setting_up = False
         self.has_completed_run = False
@@ -155,9 +158,10 @@ class Surroundings:
         self.quiet.end()
         stragglers = self._threads.end()
         for straggler in () if died else stragglers:
-            self.note(f"thread {straggler.name} ({straggler.target}) outlived its run, at {straggler.site}")
+            text = f"thread {straggler.name} ({straggler.target}) outlived its run, at {straggler.site}"
+            self.note(text, "unfinished threads")
         for task in loop.left if loop is not None and not died else ():
-            self.note(f"task {task.name} was left behind by its run, at {task.site}")
+            self.note(f"task {task.name} was left behind by its run, at {task.site}", "unfinished tasks")
 
     @property
     def threads_left(self) -> tuple[threading.Thread, ...]:
@@ -176,7 +180,7 @@ class Surroundings:
 
     def notes(self) -> list[str]:
         """All there is to say so far, each once."""
-        said = [*self._noted]
+        said = sorted(self._noted, key=lambda text: not self._noted[text])
         said += [f"a client without a timeout would wait for ever at {site}" for site in self._tap.would_hang]
         said += [f"no operation answers {request}" for request in self._tap.unrouted]
         said += [f"waits in real time: {wait}" for wait in self._watchdog.real_waits]
@@ -187,19 +191,31 @@ class Surroundings:
 
     def said(self) -> tuple[Any, ...]:
         """What `notes` is made of, to be taken in elsewhere by `hear`."""
-        return (tuple(self._noted), [*self._tap.would_hang], [*self._tap.unrouted], self._watchdog.real_waits)
+        return (dict(self._noted), [*self._tap.would_hang], [*self._tap.unrouted], self._watchdog.real_waits)
 
     def hear(self, said: tuple[Any, ...]) -> None:
         """Take in what is to be noted of runs that were made in another process."""
         noted, would_hang, unrouted, waits = said
-        self._noted.update(dict.fromkeys(noted))
+        self._noted.update(noted)
         for known, more in ((self._tap.would_hang, would_hang), (self._tap.unrouted, unrouted)):
             known.extend(text for text in more if text not in known)
         self._watchdog.note_waits(waits)
 
-    def note(self, text: str) -> None:
-        """Keep something that a user should know, once."""
-        self._noted.setdefault(text)
+    def note(self, text: str, gap: str = "") -> None:
+        """Keep something that a user should know, once. `gap` names what was not checked because of it."""
+        self._noted.setdefault(text, gap)
+
+    def gaps(self) -> list[str]:
+        """The names of the gaps that were noted."""
+        return sorted(set(self._noted.values()) - {""})
+
+    def _passed_write(self, host: str, site: str) -> None:
+        if run_of_thread() is not None and site:
+            self.note(
+                f"the saga writes to {host} at {site}. These requests get no faults and their effects are "
+                "not checked. Declare the service with observed(...)",
+                "loopback traffic" if is_loopback(host) else "traffic to allowed hosts",
+            )
 
     # From one process to another ------------------------------------------------------------------------
 

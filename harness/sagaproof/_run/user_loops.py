@@ -19,7 +19,7 @@ from sagaproof._run.where import frames_of, sites_of_loop, tasks_of_user
 from sagaproof._taps.stopped import SagaStopped
 from sagaproof._world.clock import Clock
 
-__all__ = ["loops_follow_runs", "switch_loops"]
+__all__ = ["follows_run", "loops_follow_runs", "switch_loops"]
 
 _DIGITS: Final = 6
 """Jumps are rounded to microseconds, so that they do not depend on the loop's time when the run began."""
@@ -153,6 +153,12 @@ def _attach(loop: Any, *, may_be_new: bool) -> None:
     run = run_of_thread()
     if run is not None and loop._thread_id in {None, get_ident()}:  # noqa: SLF001
         _UserLoop(loop, run, is_new=may_be_new and not loop._scheduled)  # noqa: SLF001
+
+
+def follows_run(loop: Any) -> bool:
+    """Whether a loop is in virtual time now."""
+    waiter = _owner_of_time(loop)
+    return isinstance(waiter, _UserLoop) and waiter.switch().run is not None
 
 
 def switch_loops() -> None:

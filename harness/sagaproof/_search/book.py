@@ -12,7 +12,7 @@ from typing import Any, NamedTuple, TypeVar
 from sagaproof._model.claim import Claim
 from sagaproof._model.plan import Plan
 from sagaproof._model.point import PointClass
-from sagaproof._search.record import Record, is_crash
+from sagaproof._search.record import Record, restarts_saga
 from sagaproof._search.task import Task
 
 __all__ = ["Book", "Verdicts"]
@@ -64,7 +64,7 @@ class Book:
         if self.like is None:
             return own
         alike = (record.extensions for record in self.like.parents[k - 1] if record.lives)
-        return own + sum(sum(map(is_crash, extensions)) for extensions in alike)
+        return own + sum(sum(map(restarts_saga, extensions)) for extensions in alike)
 
     def add(self, record: Record) -> None:
         """Keep a record; what it has in common with others is there once."""
@@ -140,7 +140,7 @@ class Book:
         """Each plan under which a check held, with the one that it extends."""
         if self.like is not None:
             alike = self.like._held_by_children(slug, faults_max)  # noqa: SLF001  # a book as well
-            yield from (held for held in alike if not any(map(is_crash, held[0])))
+            yield from (held for held in alike if not any(map(restarts_saga, held[0])))
         for plan, (parent, verdicts) in self._children.items():
             if faults_max is None or len(plan) < faults_max:
                 for added, found in zip(parent.extensions, verdicts, strict=True):

@@ -136,7 +136,7 @@ class Campaign:
     """The outcome of exploring one saga under test. `seconds` is real, `incomplete` says what is missing.
 
     Of a shard `gaps` says what may be missing, as far as this shard has seen. `errors_of` has the run of each
-    error that came up in one.
+    error that came up in one. `unchecked` names the gaps that do not fail a test; `notes` has the details.
     """
 
     name: str
@@ -150,6 +150,7 @@ class Campaign:
     excluded: dict[tuple[str, str], str] = field(default_factory=dict)
     notes: list[str] = field(default_factory=list)
     incomplete: list[str] = field(default_factory=list)
+    unchecked: list[str] = field(default_factory=list)
     gaps: list[Gap] = field(default_factory=list)
     errors: list[str] = field(default_factory=list)
     errors_of: dict[str, RunName] = field(default_factory=dict)

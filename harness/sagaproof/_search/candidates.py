@@ -7,8 +7,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from functools import lru_cache
 from typing import NamedTuple
 
-from sagaproof._model.event import Called, Ended, Noted, Sent
-from sagaproof._model.fault import FORWARDED, REDIRECTS, Applied, Fault, Learnt, applicable
+from sagaproof._model.event import Called, Ended, Noted, Sent, Told
+from sagaproof._model.fault import CALLABLE, FORWARDED, RAISES, REDIRECTS, Applied, Fault, Learnt, applicable
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass, Operation
@@ -21,6 +21,7 @@ __all__ = ["Candidates", "cells_of", "classes_of", "point_class"]
 
 
 _POINTS = (Called, Noted, Sent)
+_IN_BODY = frozenset({Learnt.SOFT, Learnt.ACCEPTED})
 _ROUNDS_MAX = 3
 _LOOP_MIN = 50
 
@@ -74,6 +75,8 @@ class Candidates:
             if FORWARDED in operation.traits and _repeats_applied_key(history, called):
                 # The service responds from its memory of the key, before it would validate anything.
                 options = tuple(option for option in options if FAULTS[option.fault].family != "rejection")
+            if CALLABLE in operation.traits and not _returns_responses(history, called, operation):
+                options = tuple(option for option in options if FAULTS[option.fault].learnt not in _IN_BODY)
             yield called, options
 
     def _first_rounds(self, points: list[Called | Noted | Sent]) -> Iterator[Called | Noted | Sent]:
@@ -174,6 +177,13 @@ def _repeats_applied_key(history: History, called: Called | Noted | Sent) -> boo
         return False
     position = history.events.index(called)
     return any(e.key == called.key and history.applied_at[e.id] < position for e in history.effects)
+
+
+def _returns_responses(history: History, called: Called | Noted | Sent, operation: Operation) -> bool:
+    """Whether a wrapped function may pass on an API's response, and with it an error or a 202 in the body."""
+    return RAISES not in operation.traits and any(
+        told.point == called.point and told.ok and isinstance(told.body, Mapping) for told in history.of(Told)
+    )
 
 
 def _wants_a_new_process(fault: Fault) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 
 from sagaproof._checks.campaign_check import Check
 from sagaproof._checks.protocol import Facts, RunName
@@ -15,6 +16,7 @@ from sagaproof._run.runner import Runner
 from sagaproof._search.book import Book
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.gaps import Gap
+from sagaproof._search.reproduction import reproduces
 from sagaproof._search.subject import Subject
 from sagaproof._search.watch import Watch
 from sagaproof.errors import SagaproofError
@@ -49,7 +51,7 @@ class Conclusion:
         campaign.facts = facts = watch.facts.facts()
         campaign.excluded = watch.candidates.excluded
         self._judge.conclude(self._books, {script.name: script for script in self._subject.all_scripts()})
-        campaign.findings = self._judge.findings()
+        campaign.findings = list(filter(self._reproduces, self._judge.findings()))
         self._illustrate_all()
         for gap in watch.candidates.gaps():
             campaign.miss(gap)
@@ -72,7 +74,7 @@ class Conclusion:
             count = self._campaign.checks[check.slug]
             reached = bool(count.held or count.violated)
             count.applies = self._judge.applies(check, facts) or reached
-            if count.applies and not reached:
+            if count.applies and not reached and not self._campaign.errors:
                 self._campaign.miss(self._unreached(check))
 
     def _unreached(self, check: Check) -> Gap:
@@ -101,8 +103,30 @@ class Conclusion:
 
     # Histories ------------------------------------------------------------------------------------------
 
+    def _reproduces(self, finding: Finding) -> bool:
+        """Replay a finding. If that ends in an error of the harness, the finding is kept beside it."""
+
+        def replay(ahead_s: float) -> History:
+            if not ahead_s:
+                return self._history(finding.script, finding.plan)
+            with self._runner.clock_ahead(ahead_s):
+                return self._runner.run(finding.script, finding.plan, self._baselines[finding.script.name])
+
+        try:
+            return reproduces(finding, replay, partial(self._shows, finding), self._campaign)
+        except SagaproofError:
+            return True
+
+    def _shows(self, finding: Finding, history: History) -> bool:
+        """Whether a replay violates the check; for a check that compares runs, whether it ends as before."""
+        record, _ = self._judge.judge(history)
+        if not finding.over_runs:
+            return finding.check in record.violated
+        first = self._books[finding.script.name].record_of(finding.plan)
+        return (record.claim, record.violated) == (first.claim, first.violated)
+
     def _illustrate_all(self) -> None:
-        """Get the histories of the findings; one that does not come again keeps its words all the same."""
+        """Get the histories of the findings; after an error of the harness one keeps its words."""
         for finding in self._campaign.findings:
             try:
                 self._illustrate(finding)
@@ -120,5 +144,6 @@ class Conclusion:
     def _history(self, script: Script, plan: Plan) -> History:
         """One run often shows several findings, or is the twin of several."""
         if (script.name, plan) not in self._histories:
-            self._histories[script.name, plan] = self._runner.run(script, plan, self._baselines[script.name])
+            history = self._runner.run(script, plan, self._baselines[script.name])
+            self._histories[script.name, plan] = history
         return self._histories[script.name, plan]

@@ -98,6 +98,7 @@ class Explorer:
             self._hands.close()
         self._end().conclude()
         self.campaign.notes += self._runner.notes()
+        self.campaign.unchecked += self._runner.gaps()
         self.campaign.seconds = time.perf_counter() - began
         return self.campaign
 
@@ -174,7 +175,8 @@ class Explorer:
         """The empty plan, twice: a difference is an error of the set-up, not of the saga."""
         with Unsteady() as unsteady:
             first = self._runner.run(script, EMPTY)
-        history = self._runner.run(script, EMPTY)
+        with self._runner.watching_bypasses():
+            history = self._runner.run(script, EMPTY)
         require_same(first, history)
         self.campaign.notes += [said for said in unsteady.notes() if said not in self.campaign.notes]
         if raised(history):

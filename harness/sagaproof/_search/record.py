@@ -11,7 +11,7 @@ from sagaproof._model.faults import FAULTS
 from sagaproof._model.plan import Injection, Plan
 from sagaproof._model.point import Point, PointClass
 
-__all__ = ["Record", "is_crash"]
+__all__ = ["Record", "is_crash", "restarts_saga"]
 
 
 @dataclass(slots=True)
@@ -75,20 +75,15 @@ class Record:
         return weight
 
     @property
-    def crashes(self) -> tuple[Injection, ...]:
-        """The faults in its plan that kill a process."""
-        return tuple(filter(is_crash, self.plan))
-
-    @property
     def lives(self) -> bool:
-        """Whether no process died in this run."""
-        return not self.crashes
+        """Whether the first process ran the saga alone."""
+        return not any(map(restarts_saga, self.plan))
 
     def until_a_crash(self) -> Record:
-        """This record for a script that is the same until the process dies: extended by a crash only."""
+        """This record for a script that is the same until a restart: extended by crashes and pauses only."""
         return replace(
             self,
-            extensions=tuple(filter(is_crash, self.extensions)),
+            extensions=tuple(filter(restarts_saga, self.extensions)),
             unfiltered=self.extensions,
             stands_for=tuple(record.until_a_crash() for record in self.stands_for),
         )
@@ -97,3 +92,8 @@ class Record:
 def is_crash(injection: Injection) -> bool:
     """Whether a fault kills the process, or may."""
     return FAULTS[injection.fault].may_kill
+
+
+def restarts_saga(injection: Injection) -> bool:
+    """Whether another process may take over the saga under a fault."""
+    return is_crash(injection) or FAULTS[injection.fault].pauses

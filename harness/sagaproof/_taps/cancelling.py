@@ -21,6 +21,12 @@ async def settle(gate: Gate, admission: Admission, reply: Reply) -> Reply:
     """
     if reply.learnt is Learnt.CANCELLED:
         reply = await _cancelled(gate, admission, reply)
+    elif reply.wait_s and gate.delay is not None:
+        try:
+            await gate.delay.wait(reply.wait_s)
+        except asyncio.CancelledError:  # the caller's own deadline has passed
+            gate.tell(silent(reply)._replace(learnt=Learnt.TIMEOUT))
+            raise
     else:
         await asyncio.sleep(0)
     gate.tell(reply)

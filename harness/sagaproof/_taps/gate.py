@@ -22,9 +22,9 @@ from sagaproof._taps.harms import Harms
 from sagaproof._taps.injector import Injector
 from sagaproof._taps.logical import LogicalCalls
 from sagaproof._taps.misanswer import misanswer
-from sagaproof._taps.misdelivery import Deliveries
+from sagaproof._taps.misdelivery import Deliveries, LateError
 from sagaproof._taps.process import Process
-from sagaproof._taps.reply import Admission, Reply, Write, answer, silent
+from sagaproof._taps.reply import Admission, Delay, Reply, Write, answer, silent
 from sagaproof._taps.site import caller_site
 from sagaproof._taps.stopped import SagaStopped
 from sagaproof._taps.store import NO_HOOKS, Store
@@ -72,6 +72,7 @@ class Gate:
         self.refused_at: Point | None = None
         self.events = Events(world, self.process, self._fault_at)
         self.whole: Whole | None = None
+        self.delay: Delay | None = None
         self.on_pause: Callable[[Point], None] | None = None
         self.after_turn: Callable[[], None] | None = None
         self.on_call: Callable[[Phase, Operation], None] | None = None
@@ -87,6 +88,11 @@ class Gate:
     def injected(self) -> dict[Injection, int]:
         """How many arrivals each planned fault has met so far."""
         return self._injector.met
+
+    @property
+    def late_errors(self) -> list[LateError]:
+        """The exceptions that the user's code has raised when a late call arrived."""
+        return self._deliveries.errors
 
     # The two steps of a call ----------------------------------------------------------------------------
 
@@ -119,11 +125,14 @@ class Gate:
             self.cancel()
         return reply
 
-    def admit(self, system: System, delivery: Delivery, timeout_s: float | None = None) -> Admission:
+    def admit(
+        self, system: System, delivery: Delivery, timeout_s: float | None = None, *, awaits: bool = False
+    ) -> Admission:
         """Let a call arrive: who is calling, and which fault is planned here."""
         self._hand_out_events()
         with self._lock:
-            return self._admit(system, delivery, timeout_s)
+            admission = self._admit(system, delivery, timeout_s)
+        return admission._replace(awaits=True) if awaits and admission.fault is not None else admission
 
     def _admit(self, system: System, delivery: Delivery, timeout_s: float | None) -> Admission:
         self._refuse_if_closed()
@@ -134,7 +143,7 @@ class Gate:
         operation = self._operation(system, delivery)
         logical = self._logical.identify(operation, delivery, world)
         point = Point(operation.full, logical.n, logical.attempts, self.process.restarts)
-        fault = self._injector.fault_at(point, logical, clock.elapsed) if self._faulty else None
+        fault = self._injector.fault_at(point, operation, logical, clock.elapsed) if self._faulty else None
         world.log.append(
             Called(
                 clock.elapsed,
@@ -204,7 +213,7 @@ class Gate:
     def _tell(self, reply: Reply) -> None:
         self.process.refuse_the_dead()
         world = self.world
-        call, point, phase, learnt, ok, status, body, _, _ = reply
+        call, point, phase, learnt, ok, status, body, _, _, _ = reply
         if ok:
             self._logical.learnt(call)
         elif phase is Phase.ESCALATE:
@@ -323,22 +332,26 @@ class Gate:
             self._deliveries.land_sent()
         if fault.learnt is Learnt.DEATH:
             self._die(admission.point)
-        self._let_time_pass(fault, admission)
+        wait_s = self._let_time_pass(fault, admission)
         if fault.learnt is Learnt.CANCELLED and handled is not None:
             return answer(admission, handled)._replace(learnt=Learnt.CANCELLED)
-        return misanswer(fault, admission, handled, self.world)
+        return misanswer(fault, admission, handled, self.world)._replace(wait_s=wait_s)
 
-    def _let_time_pass(self, fault: Fault, admission: Admission) -> None:
-        """Waiting for what does not come, or comes at the last moment; and clocks that are set."""
+    def _let_time_pass(self, fault: Fault, admission: Admission) -> float:
+        """Advance the clock for a slow or missing response, or return how long its caller has to await it."""
         clock = self.world.clock
-        waits_s = max(0.0, (admission.timeout_s or DEFAULT_TIMEOUT_S) - LATENCY_S)
-        if fault.outlasts_key:
-            waits_s = max(waits_s, admission.system.key_lifetime_s + 1.0)
-        if fault.learnt is Learnt.TIMEOUT:
-            clock.elapsed += waits_s
-        elif fault.slow:
-            clock.elapsed += max(0.0, waits_s - LATENCY_S)
         clock.skew += fault.jump_s
+        if not fault.delays:
+            return 0.0
+        wait_s = max(0.0, (admission.timeout_s or DEFAULT_TIMEOUT_S) - LATENCY_S)
+        if fault.slow:
+            wait_s = max(0.0, wait_s - LATENCY_S)
+        if fault.outlasts_key:
+            wait_s = max(wait_s, admission.system.key_lifetime_s + 1.0)
+        elif admission.awaits and self.delay is not None:
+            return wait_s
+        clock.elapsed += wait_s
+        return 0.0
 
     def _cancelled(self, admission: Admission, reply: Reply, *, blocks: bool) -> Reply:
         """A call that its task does not wait for: it is cancelled here; any other task is not it.
@@ -357,9 +370,14 @@ class Gate:
         return reply._replace(learnt=Learnt.ANSWER if reply.ok else Learnt.STATUS)
 
     def pause_after(self, admission: Admission) -> None:
-        """Let another process take the saga up before the caller goes on, if its fault says so."""
-        if admission.fault is not None and admission.fault.pauses and self.on_pause is not None:
+        """Let another process, or other threads, act before the caller goes on, if its fault says so."""
+        fault = admission.fault
+        if fault is None:
+            return
+        if fault.pauses and self.on_pause is not None:
             self.on_pause(admission.point)
+        elif fault.delays and not admission.awaits and self.delay is not None:
+            self.delay.give_way()
 
     def cancel(self) -> None:
         """Cancel the saga, as its user would: it gets to know of it where it waits, or waits next."""

@@ -21,7 +21,7 @@ from sagaproof._world.system import System
 from sagaproof._world.world import World
 from sagaproof.errors import UsageError, suggest
 
-__all__ = ["WorldHandle"]
+__all__ = ["WorldHandle", "folder_of"]
 
 
 class WorldHandle:
@@ -137,13 +137,14 @@ class WorldHandle:
         """Put a tap around a callable, sync or async, and return the callable to use instead.
 
         `cls` is its effect class, `undo` the tool (or its name) that takes it back, `ref` the argument or
-        the field of the returned mapping that names the object (give any name if the callable returns just
-        the reference, as a text), `amount` the one in minor units; `escalates` says that a person is told
-        by it.
+        the field of the result that names the object (a dotted path such as `data.id`; any name if the
+        callable returns just the id), `amount` the one in minor units; `escalates` says that a person is
+        told by it.
 
         Each success counts as an effect. `idempotent` says whether a second one with the same arguments, or
         an undo of what is not there, changes nothing; unless said, that is taken for true of undos of class
-        3 or less only. `errors` makes, for a status such as 503, the exception that the callable's own client
+        3 or less, and of a repeated call that has an idempotency key among its arguments and returns the
+        same reference. `errors` makes, for a status such as 503, the exception that the callable's own client
         would raise; without it a status arrives as `ToolError`.
         """
         called = name or str(getattr(fn, "__name__", ""))
@@ -190,3 +191,8 @@ class WorldHandle:
 
     def _current(self) -> Gate:
         return self.gate
+
+
+def folder_of(world: WorldHandle) -> Path | None:
+    """Return `world.path` if the current run has asked for it."""
+    return None if world._folder is None else world.path  # noqa: SLF001

@@ -18,7 +18,7 @@ from sagaproof._world.world import World
 
 __all__ = ["Handover", "adopt", "unpack"]
 
-_OF_GATE: Final = frozenset({"world", "plan", "process", "events", "whole", "harms", "_lock"})
+_OF_GATE: Final = frozenset({"world", "plan", "process", "events", "whole", "harms", "delay", "_lock"})
 _OF_WORLD: Final = frozenset({"systems", "tables", "clock", "ids", "operations", "log"})
 _OF_SYSTEM: Final = frozenset(vars(System).keys()) | {
     *("clock", "ids", "keys", "tables", "on_outside_write", "on_outside_event"),

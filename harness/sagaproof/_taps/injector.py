@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable
 from math import inf
 
-from sagaproof._model.fault import Fault
+from sagaproof._model.fault import CALLABLE, Fault
 from sagaproof._model.faults import FAULTS
+from sagaproof._model.operation import Operation
 from sagaproof._model.plan import ALL, Injection, Plan
 from sagaproof._model.point import Point
 from sagaproof._taps.logical import LogicalCall
@@ -25,10 +26,10 @@ class Injector:
         self._lasting: list[tuple[Injection, float]] = []
         self._stores: list[tuple[Injection, int]] = []
 
-    def fault_at(self, point: Point, logical: LogicalCall, now: float) -> Fault | None:
+    def fault_at(self, point: Point, operation: Operation, logical: LogicalCall, now: float) -> Fault | None:
         """The fault for this arrival: one that reaches all calls, one planned here, or one that lasts."""
         if self._lasting:
-            outage = self._reaching(point.operation, now)
+            outage = self._reaching(operation, now)
             if outage is not None:
                 self.met[outage] += 1
                 return FAULTS[outage.fault]
@@ -46,10 +47,15 @@ class Injector:
         self.met[logical.injection] += 1
         return FAULTS[logical.injection.fault]
 
-    def _reaching(self, operation: str, now: float) -> Injection | None:
+    def _reaching(self, operation: Operation, now: float) -> Injection | None:
         """The fault from an earlier call that this one meets as well."""
+        # Wrapped functions share one system, but the one that alerts a person belongs to another vendor.
+        is_separate = operation.escalates and CALLABLE in operation.traits
         for injection, until in self._lasting:
-            if now < until and FAULTS[injection.fault].reaches(injection.point.operation, operation):
+            at = injection.point.operation
+            if is_separate and at != operation.full:
+                continue
+            if now < until and FAULTS[injection.fault].reaches(at, operation.full):
                 return injection
         return None
 

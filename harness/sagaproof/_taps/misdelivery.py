@@ -2,22 +2,33 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Hashable
 from typing import Any, Final, NamedTuple
 
 from sagaproof._model.effect import Binding, Record
-from sagaproof._model.event import Landed, Meddled, Rejected
+from sagaproof._model.event import Ended, Landed, Meddled, Rejected
 from sagaproof._model.fault import Applied, Fault, Lands, Learnt
 from sagaproof._model.operation import Operation
 from sagaproof._model.point import Phase
 from sagaproof._taps.misanswer import error_of
 from sagaproof._taps.reply import Admission
+from sagaproof._taps.site import is_foreign
 from sagaproof._world.delivery import Delivery, Handled
 from sagaproof._world.system import System
 from sagaproof._world.world import World
 from sagaproof.errors import SagaproofError
 
-__all__ = ["Deliveries"]
+__all__ = ["Deliveries", "LateError"]
+
+
+class LateError(NamedTuple):
+    """An exception of the user's code in a late call. `is_deliberate`: its type says that it is a refusal."""
+
+    call: int
+    text: str
+    is_deliberate: bool
+    is_after_end: bool
 
 
 class _Late(NamedTuple):
@@ -32,11 +43,12 @@ class _Late(NamedTuple):
 class Deliveries:
     """Delivers calls as their faults say, and keeps what is on its way, be it late or somebody else's."""
 
-    __slots__ = ("_late", "_world")
+    __slots__ = ("_late", "_world", "errors")
 
     def __init__(self, world: World) -> None:
         self._world = world
         self._late: list[_Late] = []
+        self.errors: list[LateError] = []
 
     def apply(self, fault: Fault, admission: Admission) -> Handled | None:
         """Deliver a call as the fault says; None if nothing of it has arrived so far."""
@@ -113,6 +125,9 @@ class Deliveries:
             raise
         except Exception as error:  # noqa: BLE001  # it may raise anything, and is not to end another call
             code = type(error).__name__
+            if late:
+                is_after_end = any(isinstance(event, Ended) for event in self._world.log)
+                self.errors.append(LateError(call, f"{code}: {error}", _is_refusal(error), is_after_end))
             self._world.log.append(Rejected(self._world.clock.elapsed, call, 500, code, late))
             return Handled(500, None, code=code)
 
@@ -154,6 +169,17 @@ class Deliveries:
 
     def __bool__(self) -> bool:
         return bool(self._late)
+
+
+def _is_refusal(error: Exception) -> bool:
+    """Whether an exception has a class of the user's own, or a 4xx status, as errors of SDKs have."""
+    file = getattr(sys.modules.get(type(error).__module__), "__file__", None)
+    holders = (error, getattr(error, "response", None))
+    statuses = (
+        getattr(one, name, None) for one in holders for name in ("status", "status_code", "http_status")
+    )
+    is_rejection = any(isinstance(status, int) and 400 <= status < 500 for status in statuses)
+    return is_rejection or (file is not None and not is_foreign(file))
 
 
 _NONE_OF_IT: Final = {"error": {"code": "nothing_done", "message": "none of it was done"}}

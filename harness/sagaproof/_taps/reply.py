@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, Protocol
 
 from sagaproof._model.fault import Applied, Fault, Learnt
 from sagaproof._model.operation import Operation
@@ -12,7 +12,7 @@ from sagaproof._taps.store import Store
 from sagaproof._world.delivery import Delivery, Handled
 from sagaproof._world.system import System
 
-__all__ = ["Admission", "Reply", "Write", "answer", "silent"]
+__all__ = ["Admission", "Delay", "Reply", "Write", "answer", "silent"]
 
 
 class Reply(NamedTuple):
@@ -27,6 +27,8 @@ class Reply(NamedTuple):
     body: Any
     retry_after: str | None = None
     wire: Any = None
+    wait_s: float = 0.0
+    """How long an asynchronous caller has yet to wait for it."""
 
 
 class Admission(NamedTuple):
@@ -39,6 +41,18 @@ class Admission(NamedTuple):
     point: Point
     fault: Fault | None
     timeout_s: float | None
+    awaits: bool = False
+    """Whether the caller waits in an event loop instead of blocking its thread."""
+
+
+class Delay(Protocol):
+    """How callers wait for a slow or missing response."""
+
+    async def wait(self, seconds: float) -> None:
+        """Wait in the running event loop."""
+
+    def give_way(self) -> None:
+        """Let others go first, after a wait that blocked the calling thread."""
 
 
 class Write(NamedTuple):

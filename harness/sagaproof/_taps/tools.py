@@ -27,7 +27,9 @@ from sagaproof.errors import UsageError, suggest
 
 __all__ = ["ToolSpec", "Tools"]
 
-_KEY_NAME: Final = re.compile(r"key|.*(idempoten|dedup).*|request[_-]?(id|key)|client[_-]?token", re.IGNORECASE)
+_KEY_NAME: Final = re.compile(
+    r"key|.*(idempoten|dedup).*|request[_-]?(id|key)|client[_-]?token", re.IGNORECASE
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,7 +118,9 @@ class Tools(System):
             known = self._declared.get(self._name_of(undo))
             if known is None or forward in known.operation.undoes:
                 continue
-            ref = known.operation.ref or self._declared[forward].operation.ref
+            ref, params = known.operation.ref, known.operation.params
+            if ref is None and (inherited := self._declared[forward].operation.ref):
+                ref = params[0] if len(params) == 1 else inherited
             linked = replace(known.operation, ref=ref, undoes=(*known.operation.undoes, forward))
             self._declare(linked, self._functions[linked.name])
 
@@ -195,7 +199,7 @@ def _run_tool(
     )
     row = {"tool": described.name, "ref": ref, "args": dict(args)}
     for key, known in list(tools.effects.rows.items()):
-        if known["tool"] in described.undoes and known["ref"] == ref:
+        if known["tool"] in described.undoes and str(known["ref"]) == str(ref):
             tools.effects.drop(key)
             return result
         if is_repeatable and known == row:
@@ -242,15 +246,14 @@ class _Tap:
     def around_async(self, fn: Callable[..., Awaitable[Any]]) -> Callable[..., Awaitable[Any]]:
         async def tap(*args: Any, **kwargs: Any) -> Any:
             door = self._gate()
-            admission = door.admit(self._tools, self._delivery(args, kwargs))
+            admission = door.admit(self._tools, self._delivery(args, kwargs), awaits=True)
             outcomes = [await _outcome(fn, args, kwargs) for _ in range(_deliveries(admission))]
             self._tools.outcomes.extend(outcomes)  # from here on nothing else can run in between
             try:
                 reply = door.resolve_user_code(admission)
             finally:
                 self._tools.outcomes.clear()
-            waits = reply.learnt is Learnt.CANCELLED
-            if waits:
+            if reply.learnt is Learnt.CANCELLED or reply.wait_s:
                 return see(await settle(door, admission, reply), self._spec.errors)
             reply = door.settle(admission, reply)
             door.pause_after(admission)

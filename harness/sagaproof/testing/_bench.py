@@ -104,13 +104,14 @@ class Bench:
         self._calls += 1
         try:
             return self.world.deliver(self.system, delivery, self._calls, binding)
-        except Exception as error:  # an operation of a user's may raise anything
+        except Exception as error:  # noqa: BLE001  # an operation of a user's may raise anything
+            cause = error.__cause__ if error is self.world.error and error.__cause__ else error
             raise ContractBroken(
-                f"raised {error!r} where it should refuse",
+                f"raised {cause!r} where it should refuse",
                 rule="refuses-properly",
                 where=where,
                 advice="Raise Refusal(status, code, message): anything else would end the run.",
-            ) from error
+            ) from cause
 
     def _check_changes(self, described: Operation, handled: Handled, before: State, where: str) -> None:
         after = self.state()

@@ -1,0 +1,134 @@
+"""Notice writes that no tap sees: to a database, or over a socket that is not intercepted.
+
+Connections are often older than the run, so calls are watched with a profile function. That is too slow for
+every run; one fault-free run of each script is watched.
+"""
+
+from __future__ import annotations
+
+import socket
+import sqlite3
+import sys
+import threading
+from collections.abc import Callable
+from contextlib import suppress
+from types import FrameType
+from typing import Any, Final, Self
+
+from sagaproof._intercept.audit_targets import is_loopback, normal
+from sagaproof._run.active_run import run_of_thread
+from sagaproof._run.where import frames_of, is_of_user, place
+
+__all__ = ["Bypasses"]
+
+_STATEMENTS: Final = frozenset({"execute", "executemany", "executescript"})
+_SENDS: Final = frozenset({"send", "sendall", "sendmsg", "write"})
+_READ_ONLY: Final = ("select", "show", "set", "pragma", "begin", "savepoint", "release", "rollback", "commit")
+
+_ACCOUNTED_FOR: Final = (
+    *("sagaproof._taps.tools", "sagaproof._taps.durable", "sagaproof._world", "sagaproof._drivers.dbos"),
+    *("sagaproof._intercept.forwarding", "sagaproof._drivers.journal", "dbos"),
+    *("socketserver", "logging", "http.client", "httpcore", "aiohttp"),
+)
+"""Modules whose I/O is tapped, is a server's response or a log line, or is judged by the dispatcher."""
+
+_RUNNER: Final = "sagaproof._run.runner"
+
+
+class Bypasses:
+    """While entered, reports each kind of bypass with `note`. Does nothing under another profiler."""
+
+    def __init__(self, note: Callable[[str, str], None]) -> None:
+        self._note = note
+        self._is_watching = False
+        self._found: set[str] = set()
+        self._changes_before: dict[int, int] = {}
+
+    def __enter__(self) -> Self:
+        self._is_watching = sys.getprofile() is None and threading.getprofile() is None
+        if self._is_watching:
+            threading.setprofile(self._look)
+            sys.setprofile(self._look)
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        if self._is_watching:
+            self._is_watching = False
+            sys.setprofile(None)
+            threading.setprofile(None)
+
+    def _look(self, frame: FrameType, event: str, function: Any) -> None:
+        if not self._is_watching:
+            sys.setprofile(None)  # a thread that outlives the run
+        elif event == "call":
+            if frame.f_code.co_name in _STATEMENTS:
+                self._python_statement(frame)
+        elif event in {"c_call", "c_return"}:
+            name = getattr(function, "__name__", "")
+            if name in _STATEMENTS:
+                self._native_statement(frame, getattr(function, "__self__", None), event)
+            elif name in _SENDS and event == "c_call":
+                self._send(frame, getattr(function, "__self__", None))
+
+    def _python_statement(self, frame: FrameType) -> None:
+        driver = _driver(frame.f_globals.get("__name__"))
+        texts = (value for value in frame.f_locals.values() if isinstance(value, str)) if driver else iter(())
+        if driver and not next(texts, "").lstrip().lower().startswith(_READ_ONLY):
+            self._database(frame, driver)
+
+    def _native_statement(self, frame: FrameType, owner: object, event: str) -> None:
+        if not isinstance(owner, sqlite3.Connection | sqlite3.Cursor):
+            if driver := _driver(type(owner).__module__):
+                self._database(frame, driver)
+            return
+        with suppress(sqlite3.Error):  # it is closed
+            changes = (owner.connection if isinstance(owner, sqlite3.Cursor) else owner).total_changes
+            if event == "c_call":
+                self._changes_before[id(owner)] = changes
+            elif self._changes_before.pop(id(owner), changes) != changes:
+                self._database(frame, "sqlite3")
+
+    def _database(self, frame: FrameType, driver: str) -> None:
+        if not str(frame.f_globals.get("__name__")).startswith("sagaproof."):
+            self._report(frame, "database writes", f"writes to a database with {driver}")
+
+    def _send(self, frame: FrameType, owner: object) -> None:
+        if not isinstance(owner, socket.socket) or owner.family not in {socket.AF_INET, socket.AF_INET6}:
+            return
+        # A database driver's own traffic is reported by its statements.
+        if any(_driver(one.f_globals.get("__name__")) for one in frames_of(frame)):
+            return
+        with suppress(OSError):  # it is not connected
+            host = normal(owner.getpeername()[0])
+            gap = "loopback traffic" if is_loopback(host) else "traffic to allowed hosts"
+            self._report(frame, gap, f"sends data to {host} with a client that is not intercepted")
+
+    def _report(self, frame: FrameType, gap: str, what: str) -> None:
+        site = "" if what in self._found or run_of_thread() is None else _site(frame)
+        if site:
+            self._found.add(what)
+            self._note(
+                f"the saga {what} at {site}. These calls get no faults and their effects are not checked. "
+                "Declare the client object with observed(...), or wrap its functions with world.tool",
+                gap,
+            )
+
+
+def _driver(module: object) -> str:
+    """Return the package of a module if it is a database driver. PEP 249 requires `paramstyle`."""
+    package = str(module).partition(".")[0]
+    return package if "paramstyle" in getattr(sys.modules.get(package), "__dict__", ()) else ""
+
+
+def _site(frame: FrameType) -> str:
+    """Return the user's line that leads to a frame; empty if there is none or the I/O is accounted for."""
+    site = ""
+    for outer in frames_of(frame):
+        module = str(outer.f_globals.get("__name__"))
+        if module == _RUNNER:
+            break
+        if module.startswith(_ACCOUNTED_FOR):
+            return ""
+        if not site and is_of_user(outer):
+            site = place(outer)
+    return site

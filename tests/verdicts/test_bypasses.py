@@ -1,0 +1,161 @@
+"""Writes that no tap sees are taken back or named in the summary line."""
+
+import socket
+import sqlite3
+from contextlib import closing
+
+import aiosqlite
+import httpx
+import pytest
+from tests.intercept.support import explored, findings, serving
+
+from sagaproof._report.build import build_scenario
+from sagaproof._report.console import headline
+from sagaproof._search.expected import Outcome
+
+
+def credit(world):
+    world.direct.billing.issue_credit(customer="c", amount=5)
+
+
+@pytest.fixture
+def db():
+    with closing(sqlite3.connect(":memory:")) as connection:
+        connection.executescript("create table stock(n); insert into stock values (5)")
+        yield connection
+
+
+def test_a_write_to_a_database_is_named_in_the_summary_line(db):
+    def saga(world):
+        world.billing.add_customer("c")
+        db.cursor().execute("update stock set n = n - 1")
+        credit(world)
+
+    campaign = explored(saga, faults=0)
+    assert headline(build_scenario(Outcome(campaign))).endswith("1 run); gaps: database writes")
+    assert f"writes to a database with sqlite3 at {__file__}:" in campaign.notes[-1]
+
+
+@pytest.mark.parametrize("how", ["read", "tool", "store"])
+def test_a_read_or_a_tapped_write_is_no_gap(db, how):
+    def reserve():
+        db.execute("select n from stock" if how == "read" else "update stock set n = n - 1")
+
+    def saga(world):
+        world.billing.add_customer("c")
+        {"read": reserve, "tool": world.tool(reserve, cls=2), "store": world.durable(reserve)}[how]()
+        credit(world)
+
+    assert explored(saga, faults=0).unchecked == []
+
+
+@pytest.mark.parametrize(
+    ("statement", "gaps"), [("select 1", []), ("create table t(n)", ["database writes"])]
+)
+def test_a_driver_that_is_written_in_python_is_noticed(statement, gaps):
+    async def saga(world):
+        world.billing.add_customer("c")
+        async with aiosqlite.connect(":memory:") as db:
+            await db.execute(statement)
+        credit(world)
+
+    assert explored(saga, faults=0).unchecked == gaps
+
+
+@pytest.mark.parametrize(("method", "gaps"), [("GET", []), ("POST", ["loopback traffic"])])
+def test_a_write_to_a_loopback_server_is_a_gap(method, gaps):
+    def saga(world):
+        world.billing.add_customer("c")
+        httpx.request(method, url, trust_env=False)
+        credit(world)
+
+    with serving(lambda *_: (200, {})) as url:
+        assert explored(saga, faults=0).unchecked == gaps
+
+
+def test_data_on_a_connection_that_is_older_than_the_test_is_a_gap():
+    def saga(world):
+        world.billing.add_customer("c")
+        cache.sendall(b"SET order 1\r\n")
+        credit(world)
+
+    with (
+        socket.create_server(("127.0.0.1", 0)) as server,
+        socket.create_connection(server.getsockname()) as cache,
+    ):
+        assert explored(saga, faults=0).unchecked == ["loopback traffic"]
+
+
+# A process that is dead only in a simulation ------------------------------------------------------------
+
+
+def crash_after_the_credit(handle):
+    def saga(world):
+        world.billing.add_customer("c")
+        handle(world)
+
+    only_after = {"*=crash-before": "one is enough", "*=crash-late": "one is enough"}
+    return explored(saga, faults=1, families=["crash"], exclude=only_after, recover=handle)
+
+
+def marks_in_finally(world):
+    if not (world.path / "sent").exists():
+        try:
+            credit(world)
+        finally:
+            (world.path / "sent").mkdir()
+            (world.path / "sent" / "at").write_text("noon")
+
+
+def marks_in_a_buffer(world):
+    with (world.path / "log").open("a+") as log:
+        if not log.tell():
+            log.write("sending")
+            credit(world)
+
+
+def commits_in_finally(world):
+    with closing(sqlite3.connect(world.path / "db")) as db:
+        db.executescript(
+            "pragma synchronous=off; pragma journal_mode=wal; create table if not exists sent(n)"
+        )
+        if not db.execute("select * from sent").fetchall():
+            try:
+                credit(world)
+            finally:
+                db.execute("insert into sent values (1)")
+                db.commit()
+
+
+def marks_first_and_cleans_up(world):
+    if not (world.path / "sending").exists():
+        (world.path / "sending").write_text("1")
+        try:
+            credit(world)
+        except BaseException:
+            (world.path / "sending").unlink()
+            raise
+
+
+@pytest.mark.parametrize(
+    ("handle", "is_repeated"),
+    [
+        (marks_in_finally, True),
+        (marks_in_a_buffer, True),
+        (commits_in_finally, True),
+        (marks_first_and_cleans_up, False),
+    ],
+)
+def test_what_a_dead_process_does_below_world_path_is_taken_back(handle, is_repeated):
+    found = findings(crash_after_the_credit(handle))
+    assert ("applied-once billing.issue_credit.1=crash-after" in found) == is_repeated
+
+
+def test_what_a_dead_process_writes_elsewhere_is_a_gap(tmp_path):
+    def handle(world):
+        try:
+            world.direct.billing.issue_credit(customer="c", amount=5, key="k")
+        finally:
+            (tmp_path / "sent").write_text("1")
+
+    assert crash_after_the_credit(handle).unchecked == ["files written after a simulated crash"]

@@ -1,0 +1,163 @@
+"""Timers and other tasks run while a response is slow, and background tasks finish before the verdict."""
+
+import asyncio
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import httpx
+import pytest
+from tests.intercept.support import explored, findings
+
+from sagaproof._model.event import Slept, Told
+
+CREDIT = {"customer": "c", "amount": 5}
+MAIL = {"to": "a@example.test", "subject": "s", "body": "b"}
+
+
+async def over_http(_world):
+    async with httpx.AsyncClient(timeout=5) as http:
+        await http.post("https://billing.test/credits", json=CREDIT)
+
+
+async def in_a_thread(_world):
+    await asyncio.to_thread(httpx.post, "https://billing.test/credits", json=CREDIT, timeout=5)
+
+
+async def through_a_tool(world):
+    async def issue_credit():
+        pass
+
+    await world.tool(issue_credit, cls=4)()
+
+
+@pytest.mark.parametrize("deadline", [1, 100])
+@pytest.mark.parametrize(
+    ("credit", "system"), [(over_http, "billing"), (in_a_thread, "billing"), (through_a_tool, "tools")]
+)
+def test_a_deadline_fires_during_a_slow_response(credit, system, deadline):
+    async def saga(world):
+        world.billing.add_customer("c")
+        try:
+            await asyncio.wait_for(credit(world), deadline)
+        except TimeoutError:
+            return "compensated"  # the credit stands
+        return "completed"
+
+    found = findings(explored(saga, f"{system}.issue_credit.1=slow"))
+    assert (f"compensated-is-clean {system}.issue_credit.1=slow" in found) == (deadline == 1)
+    assert bool(found) == (deadline == 1)
+
+
+@pytest.mark.parametrize("fault", ["slow", "timeout"])
+def test_a_deadline_fires_at_its_own_time_in_a_loop_of_the_saga(fault):
+    waited = []
+
+    async def attempt(world):
+        begun = time.monotonic()
+        try:
+            await asyncio.wait_for(over_http(world), 1)
+        except TimeoutError:
+            waited.append(time.monotonic() - begun)
+
+    def saga(world):
+        world.billing.add_customer("c")
+        asyncio.run(attempt(world))
+
+    explored(saga, f"billing.issue_credit.1={fault}")
+    assert waited[0] == pytest.approx(1)
+
+
+def test_a_sibling_overtakes_a_slow_call_and_the_wait_is_no_sleep():
+    async def saga(world):
+        world.billing.add_customer("c")
+        async with httpx.AsyncClient() as http:
+            await asyncio.gather(over_http(world), http.post("https://mail.test/messages", json=MAIL))
+
+    history = explored(saga, "billing.issue_credit.1=slow").replayed
+    assert [told.point.operation for told in history.of(Told)] == ["mail.send", "billing.issue_credit"]
+    assert not list(history.of(Slept))
+
+
+def test_a_job_of_a_pool_overtakes_a_slow_one():
+    finished = []
+
+    def saga(world):
+        world.billing.add_customer("c")
+        finished.clear()
+        calls = {"credit": lambda: world.direct.billing.issue_credit(**CREDIT), "other": lambda: None}
+        with ThreadPoolExecutor(2) as pool:
+            pool.submit(time.sleep, 0)
+            list(pool.map(lambda name: (time.sleep(1), calls[name](), finished.append(name)), calls))
+
+    explored(saga, "billing.issue_credit.1=slow")
+    assert finished == ["other", "credit"]
+
+
+@pytest.mark.parametrize("stops_sibling", [False, True])
+def test_a_task_that_writes_after_the_saga_has_returned_is_judged(stops_sibling):
+    async def credit_later(world):
+        await asyncio.sleep(2)
+        await over_http(world)
+
+    async def saga(world):
+        world.billing.add_customer("c")
+        task = asyncio.create_task(credit_later(world))
+        async with httpx.AsyncClient() as http:
+            if (await http.get("https://billing.test/customers/c")).is_error:
+                if stops_sibling:
+                    task.cancel()
+                return "compensated"
+        await task
+        return "completed"
+
+    found = findings(explored(saga, "billing.get_customer.1=422"))
+    assert ("compensated-is-clean billing.get_customer.1=422" in found) != stops_sibling
+    assert bool(found) != stops_sibling
+
+
+def test_a_write_that_is_left_to_a_background_task_gets_faults():
+    tasks = set()
+
+    async def saga(world):
+        world.billing.add_customer("c")
+        tasks.add(asyncio.create_task(over_http(world)))
+
+    found = findings(explored(saga, faults=1, families=["rejection"]))
+    assert "completed-is-complete billing.issue_credit.1=422" in found
+
+
+@pytest.mark.parametrize("period", [0, 1, 10_000])
+def test_an_endless_task_is_a_named_gap_and_is_not_waited_for(period):
+    tasks = set()
+
+    async def poll(world):
+        while True:
+            await asyncio.sleep(period)
+            if period:
+                world.direct.crm.list_orders()
+
+    async def saga(world):
+        world.billing.add_customer("c")
+        tasks.add(asyncio.create_task(poll(world)))
+        await over_http(world)
+
+    campaign = explored(saga, faults=0)
+    assert findings(campaign) == set()
+    assert campaign.unchecked == ["unfinished tasks"]
+    assert len(campaign.baseline.calls) == 1
+
+
+def test_a_queue_worker_does_the_work_that_is_ready():
+    tasks = set()
+
+    async def work(world, queue):
+        while await queue.get():
+            await over_http(world)
+
+    async def saga(world):
+        world.billing.add_customer("c")
+        queue = asyncio.Queue()
+        tasks.add(asyncio.create_task(work(world, queue)))
+        queue.put_nowait("credit")
+
+    assert [effect.operation for effect in explored(saga, faults=0).baseline.effects] == ["issue_credit"]
