@@ -16,6 +16,7 @@ integration = pytest.mark.integration
         pytest.param("getting_started", 4, marks=integration),
         pytest.param("testing_with_fakes", 6, marks=integration),
         ("existing_tests", 1),
+        ("verdicts", 1),
     ],
 )
 def test_the_page_can_be_followed_from_top_to_bottom(page, walk, name, commands):
