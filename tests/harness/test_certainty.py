@@ -22,7 +22,7 @@ def test_a_status_is_definite_for_the_checks_exactly_where_it_is_for_the_runtime
     assert for_checks == {s for s in statuses if classify(StatusError(s)) is not Verdict.AMBIGUOUS}
 
 
-@pytest.mark.parametrize("name", ["500", "502", "503", "504", "timeout", "lost", "accepted", "crash-before"])
+@pytest.mark.parametrize("name", ["500", "502", "504", "timeout", "lost", "accepted", "crash-before"])
 def test_an_indefinite_fault_leaves_the_outcome_unknown(name: str) -> None:
     assert name in SILENT_FAULTS
     assert not says_not_applied(FAULTS[name])
@@ -32,6 +32,11 @@ def test_an_indefinite_fault_leaves_the_outcome_unknown(name: str) -> None:
 def test_a_definite_fault_says_that_nothing_was_applied(name: str) -> None:
     assert name not in SILENT_FAULTS
     assert says_not_applied(FAULTS[name])
+
+
+@pytest.mark.parametrize("status", [409, 503])
+def test_a_status_that_depends_on_the_api_is_neither(status: int) -> None:
+    assert certainty_of(Learnt.STATUS, status) is Certainty.API_SPECIFIC
 
 
 def test_a_fault_that_applies_the_whole_call_never_gives_a_definite_error() -> None:

@@ -17,7 +17,7 @@ __all__ = ["AmbiguousPivotIsPivot"]
 class AmbiguousPivotIsPivot:
     """An ambiguous pivot is a pivot (O19).
 
-    If a call of class 5 ended in silence (a timeout, a torn or unreadable answer, any 5xx, a
+    If a call of class 5 ended in silence (a timeout, a torn or unreadable answer, a 5xx other than 503, a
     dead process), then no undo of an effect from before it is invoked until it is known what became of it,
     also where by luck it was not applied. It is known by a success, by a fence or a cancellation that was
     answered, or by a read that says applied or failed. A read that says absent settles nothing, since the

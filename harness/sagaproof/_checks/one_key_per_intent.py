@@ -5,7 +5,7 @@ from __future__ import annotations
 from sagaproof._checks.answers import told_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._checks.say import asked_for, call_text, site_text
-from sagaproof._model.certainty import is_definite
+from sagaproof._model.certainty import may_be_definite
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.timestamps import volatile_fields, without_volatile
 
@@ -56,7 +56,7 @@ def _judge_attempts(history: History, call: Call) -> Verdict | None:
         key = arrival.called.key
         if number:
             before = call.arrivals[number - 1]
-            was_definite = before.told is not None and is_definite(before.told)
+            was_definite = before.told is not None and may_be_definite(before.told)
             if key == before.called.key or was_definite:
                 pass
             elif not _is_shut(history, call.operation.system, before.called.key, arrival.position):

@@ -1,6 +1,6 @@
 """What an answer proves about its call. Checks and the search ask here and have no rule of their own.
 
-The rule is that of the runtime ("What an error says" in docs/saga_runtime.md): "not applied" needs proof.
+An error is definite exactly where it is for the runtime ("What an error says" in docs/saga_runtime.md).
 """
 
 from __future__ import annotations
@@ -12,7 +12,15 @@ from sagaproof._model.event import Told
 from sagaproof._model.fault import Applied, Fault, Learnt
 from sagaproof._model.faults import FAULTS
 
-__all__ = ["SILENT_FAULTS", "Certainty", "certainty_of", "is_definite", "is_silence", "says_not_applied"]
+__all__ = [
+    "SILENT_FAULTS",
+    "Certainty",
+    "certainty_of",
+    "is_definite",
+    "is_silence",
+    "may_be_definite",
+    "says_not_applied",
+]
 
 
 class Certainty(StrEnum):
@@ -22,10 +30,12 @@ class Certainty(StrEnum):
     DEFINITE = "not applied"
     INDEFINITE = "may have been applied, or may still be"
     API_SPECIFIC = "only the API can tell"
-    """A 409, or an exception of the called code itself. No check requires or forbids either reading."""
+    """A 409, a 503, or an exception of the called code. No check requires or forbids either reading."""
 
 
-_CONFLICT: Final = 409
+_API_SPECIFIC_STATUSES: Final = frozenset({409, 503})
+"""A 503 from the service means that it did not take the request (RFC 9110, 15.6.4); one from a proxy may not."""
+
 _REQUEST_TIMEOUT: Final = 408
 _WITHOUT_STATUS: Final[dict[str, Certainty]] = {
     **dict.fromkeys(
@@ -38,13 +48,13 @@ _WITHOUT_STATUS: Final[dict[str, Certainty]] = {
 
 
 def certainty_of(learnt: str, status: int | None) -> Certainty:
-    """Classify what a caller saw. Every 5xx is indefinite, and so is any `Learnt` that is not listed here.
+    """Classify what a caller saw. Any `Learnt` that is not listed here is indefinite.
 
     An error that follows a redirect therefore needs a `Learnt` of its own, not `STATUS` or `REFUSED`.
     """
     if learnt != Learnt.STATUS:
         return _WITHOUT_STATUS.get(learnt, Certainty.INDEFINITE)
-    if status == _CONFLICT:
+    if status in _API_SPECIFIC_STATUSES:
         return Certainty.API_SPECIFIC
     is_refusal = status is not None and 400 <= status < 500 and status != _REQUEST_TIMEOUT
     return Certainty.DEFINITE if is_refusal else Certainty.INDEFINITE
@@ -53,6 +63,11 @@ def certainty_of(learnt: str, status: int | None) -> Certainty:
 def is_definite(told: Told) -> bool:
     """Whether an error proves that this attempt was not applied."""
     return certainty_of(told.learnt, told.status) is Certainty.DEFINITE
+
+
+def may_be_definite(told: Told) -> bool:
+    """Whether a saga may take an error to mean that this attempt was not applied."""
+    return certainty_of(told.learnt, told.status) in {Certainty.DEFINITE, Certainty.API_SPECIFIC}
 
 
 def is_silence(told: Told) -> bool:

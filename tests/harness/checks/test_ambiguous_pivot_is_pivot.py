@@ -22,7 +22,7 @@ Run = Callable[..., History]
 Systems = Callable[[], dict[str, Any]]
 CHECK = AmbiguousPivotIsPivot()
 FAILURE = (ToolError, OSError)
-SILENCES = ("timeout", "lost", "torn", "garbage", "late", "500-applied", "500", "503", "504", "dropped")
+SILENCES = ("timeout", "lost", "torn", "garbage", "late", "500-applied", "500", "502", "504", "dropped")
 
 
 def saga(world: Any, settle: Callable[[Any], bool], *, attempts: int = 1) -> str:
@@ -135,8 +135,8 @@ def test_a_retry_that_succeeds_holds(run: Run) -> None:
     assert CHECK.judge(history).state is State.HELD
 
 
-def test_a_refusal_is_no_silence(run: Run) -> None:
-    for fault in ("422", "refused", "409", "429", "soft-error"):
+def test_a_refusal_and_an_unavailable_service_are_no_silence(run: Run) -> None:
+    for fault in ("422", "refused", "503", "429", "soft-error"):
         history = run(lambda world: saga(world, guesses), f"mail.send.1={fault}")
         assert CHECK.judge(history).state is State.NOT_REACHED
 
@@ -221,4 +221,4 @@ def test_it_applies_where_there_is_a_pivot_an_undo_and_a_silence() -> None:
     assert CHECK.applies(facts(classes={4, 5}, undos={"bank.reverse"}, faults={"timeout"}))
     assert not CHECK.applies(facts(classes={4}, undos={"bank.reverse"}, faults={"timeout"}))
     assert not CHECK.applies(facts(classes={4, 5}, undos=set(), faults={"timeout"}))
-    assert not CHECK.applies(facts(classes={4, 5}, undos={"bank.reverse"}, faults={"refused", "422"}))
+    assert not CHECK.applies(facts(classes={4, 5}, undos={"bank.reverse"}, faults={"503", "422"}))

@@ -189,7 +189,7 @@ def test_stopping_at_the_first_failed_undo_with_full_escalation(violations: Viol
         return "completed"
 
     for fault in ("503", "lost", "timeout", "422"):
-        assert violations(saga, f"mail.send.1=refused,hotel.cancel.1={fault}") == {}
+        assert violations(saga, f"mail.send.1=503,hotel.cancel.1={fault}") == {}
 
 
 def test_undos_of_effects_declared_independent_in_any_order(violations: Violations) -> None:
@@ -204,8 +204,8 @@ def test_undos_of_effects_declared_independent_in_any_order(violations: Violatio
             return "compensated"
         return "completed"
 
-    assert violations(saga, "mail.send.1=refused", independent=[("bank.*", "hotel.*")]) == {}
-    assert set(violations(saga, "mail.send.1=refused")) == {"reverse-order"}
+    assert violations(saga, "mail.send.1=503", independent=[("bank.*", "hotel.*")]) == {}
+    assert set(violations(saga, "mail.send.1=503")) == {"reverse-order"}
 
 
 def test_a_reversal_that_stands_beside_the_original(violations: Violations) -> None:
@@ -218,7 +218,7 @@ def test_a_reversal_that_stands_beside_the_original(violations: Violations) -> N
             return "compensated"
         return "completed"
 
-    assert violations(saga, "mail.send.1=refused") == {}
+    assert violations(saga, "mail.send.1=503") == {}
 
 
 def test_reads_anywhere(violations: Violations) -> None:
@@ -231,7 +231,7 @@ def test_reads_anywhere(violations: Violations) -> None:
 
     saga = unwinds_with(look_and_reverse)
 
-    assert violations(saga, "mail.send.1=refused") == {}
+    assert violations(saga, "mail.send.1=503") == {}
     assert violations(saga) == {}
 
 
@@ -275,7 +275,7 @@ def test_a_duplicate_that_no_client_can_prevent(violations: Violations) -> None:
         return "completed"
 
     assert violations(saga, "hotel.book.1=duplicate") == {}
-    assert violations(saga, "hotel.book.1=duplicate,mail.send.1=refused") == {}
+    assert violations(saga, "hotel.book.1=duplicate,mail.send.1=503") == {}
 
 
 def test_a_hold_that_is_released_in_the_ordinary_way(violations: Violations) -> None:
@@ -302,7 +302,7 @@ def test_one_undo_that_clears_away_what_two_calls_made(violations: Violations) -
             return "compensated"
         return "completed"
 
-    assert violations(saga, "mail.send.1=refused") == {}
+    assert violations(saga, "mail.send.1=503") == {}
 
 
 def test_a_write_that_was_repeated_with_the_same_value(violations: Violations) -> None:
@@ -317,7 +317,7 @@ def test_a_write_that_was_repeated_with_the_same_value(violations: Violations) -
         return "completed"
 
     for undo in ("", ",crm.set_status.2=lost", ",crm.set_status.2=again"):
-        assert violations(saga, f"crm.set_status.1=lost,mail.send.1=refused{undo}") == {}
+        assert violations(saga, f"crm.set_status.1=lost,mail.send.1=503{undo}") == {}
 
 
 def test_a_timeout_that_was_taken_for_done_and_came_late(violations: Violations) -> None:

@@ -23,7 +23,7 @@ Systems = Callable[[], dict[str, Any]]
 CHECK = FullPicture()
 FAILURE = (ToolError, OSError)
 WHOLE = ("credit", "room", "mail", "error", "undo")
-UNDO_FAILS = "mail.send.1=422,bank.reverse.1=503"
+UNDO_FAILS = "mail.send.1=503,bank.reverse.1=503"
 
 
 def saga(world: Any, *parts: str) -> str:

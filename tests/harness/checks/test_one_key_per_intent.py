@@ -43,7 +43,7 @@ def test_a_key_that_changes_is_found(judged: Judged) -> None:
 
 
 def test_a_key_that_is_left_out_is_found(judged: Judged) -> None:
-    verdict = judged(attempts("k1", None), "bank.issue.1=503")[SLUG]
+    verdict = judged(attempts("k1", None), "bank.issue.1=500")[SLUG]
 
     assert verdict.claim == "bank.issue.1 was made again with no key instead of key 'k1'"
 

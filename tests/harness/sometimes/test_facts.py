@@ -68,7 +68,7 @@ def test_it_applies_to_a_saga_that_does_everything(slug: str) -> None:
         ("pivot-rejected", {"classes": frozenset({1, 3})}),
         ("pivot-in-doubt-then-yes", {"keys": False}),
         ("pivot-in-doubt-then-no", {"keys": False}),
-        ("pivot-in-doubt-to-the-end", {"faults": frozenset({"422"})}),
+        ("pivot-in-doubt-to-the-end", {"faults": frozenset({"503"})}),
         ("retried-past-pivot", {"past_pivot": False}),
         ("told-past-pivot", {"escalates": False}),
         ("crash-between-effect-and-journal", {"durable": False}),
