@@ -2,16 +2,22 @@
 
 import socket
 import sqlite3
-from contextlib import closing
+from contextlib import closing, suppress
+from typing import ClassVar
 
 import aiosqlite
 import httpx
 import pytest
+from hypothesis import Phase, settings
 from tests.intercept.support import explored, findings, serving
 
+from sagaproof import AgentMachine
+from sagaproof._doors.machine_results import RESULTS
+from sagaproof._doors.machine_summary import lines
 from sagaproof._report.build import build_scenario
 from sagaproof._report.console import headline
 from sagaproof._search.expected import Outcome
+from sagaproof.saga import Runtime, tool
 
 
 def credit(world):
@@ -25,15 +31,38 @@ def db():
         yield connection
 
 
-def test_a_write_to_a_database_is_named_in_the_summary_line(db):
+@pytest.mark.parametrize(
+    "statement", ["update stock set n = n - 1", "insert into stock values (1) returning n"]
+)
+def test_a_write_to_a_database_is_named_in_the_summary_line(db, statement):
     def saga(world):
         world.billing.add_customer("c")
-        db.cursor().execute("update stock set n = n - 1")
+        db.cursor().execute(statement).fetchone()
         credit(world)
 
     campaign = explored(saga, faults=0)
     assert headline(build_scenario(Outcome(campaign))).endswith("1 run); gaps: database writes")
     assert f"writes to a database with sqlite3 at {__file__}:" in campaign.notes[-1]
+
+
+def test_a_machine_names_its_gaps(db):
+    def start(world):
+        post = world.tool(lambda: None, name="post", cls=2)
+
+        @tool(cls=2)
+        def reserve():
+            db.execute("update stock set n = n - 1")
+            post()
+
+        return Runtime([reserve], journal=world.journal).start("s")
+
+    class Agent(AgentMachine):
+        agent = staticmethod(start)
+        tools: ClassVar = {"reserve": {}}
+
+    with suppress(AssertionError, ExceptionGroup):  # the findings do not matter here
+        Agent.run(settings(max_examples=5, derandomize=True, database=None, phases=[Phase.generate]))
+    assert lines([RESULTS[-1].as_json()], verbose=False)[0].endswith("; gaps: database writes")
 
 
 @pytest.mark.parametrize("how", ["read", "tool", "store"])

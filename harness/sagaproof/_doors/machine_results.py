@@ -58,6 +58,9 @@ class MachineResult:
             "runs": self.session.trials.runs,
             "rules": {name: asdict(count) for name, count in sorted(tables.rules.items())},
             "never_went_through": self._never(),
+            "unchecked": {
+                gap: self._redacted(note) for gap, note in self.session.trials.runner.gaps().items()
+            },
             "steps": {name: asdict(count) for name, count in sorted(tables.steps.items())},
             "sometimes": {slug: count.count for slug, count in campaign.sometimes.items()},
             "promoted": None if self.session.promotion is None else asdict(self.session.promotion),

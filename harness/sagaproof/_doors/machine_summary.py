@@ -23,6 +23,9 @@ def lines(machines: Sequence[Mapping[str, Any]], *, verbose: bool) -> list[str]:
             f"{one['name']}  {one['examples']} examples in {one['runs']} runs: "
             f"{count or 'no'} finding{'' if count == 1 else 's'}"
         )
+        if gaps := one.get("unchecked"):
+            found[-1] += f"; gaps: {', '.join(gaps)}"
+            found += [f"  note: {note}" for note in gaps.values()]
         promoted = one["promoted"]
         if promoted and promoted["scripts"]:
             left = f", {promoted['left']} faults left out" if promoted["left"] else ""

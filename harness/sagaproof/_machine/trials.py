@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Hashable, Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import groupby
@@ -59,6 +60,7 @@ class Trials:
         self.runner = runner
         self.campaign = Campaign(subject.name, settings, ())
         self.runs = 0
+        self._watched: set[str] = set()
         self.facts = FactBook()
         self._judge = Judge(subject.checks, self.campaign, subject.sometimes)
         self.candidates = Candidates(
@@ -66,8 +68,11 @@ class Trials:
         )
 
     def fault_free(self, script: Script) -> History:
-        """The run without faults, which is its own twin."""
-        history = self.run(script, EMPTY, None)
+        """The run without faults, which is its own twin. The first one with a new tool is watched."""
+        tools = {call.tool for call in script.every_call()}
+        with nullcontext() if tools <= self._watched else self.runner.watching_bypasses():
+            history = self.run(script, EMPTY, None)
+        self._watched |= tools
         history.twin = history
         return history
 

@@ -25,6 +25,7 @@ __all__ = [
     "as_text",
     "card",
     "findings_text",
+    "gaps_text",
     "headline",
     "print_scenario",
     "print_summary",
@@ -62,10 +63,11 @@ def headline(scenario: ScenarioPart) -> str:
     count += f", {known} of them known," if known else ""
     runs = "1 run" if scenario.runs == 1 else f"{scenario.runs} runs"
     head = {"error": "harness error: ", "incomplete": "incomplete: "}.get(scenario.status, "")
-    return f"{head}{count} in {runs} ({tally_line(scenario)}){_gaps(scenario)}"
+    return f"{head}{count} in {runs} ({tally_line(scenario)}){gaps_text(scenario)}"
 
 
-def _gaps(scenario: ScenarioPart) -> str:
+def gaps_text(scenario: ScenarioPart) -> str:
+    """What follows the tally if something went unchecked: `; gaps: database writes`."""
     return f"; gaps: {', '.join(scenario.unchecked)}" if scenario.unchecked else ""
 
 
@@ -161,7 +163,7 @@ def print_summary(report: Report, console: Console) -> None:
             Text(scenario.status, style=_COLOURS[scenario.status] if is_open else ""),
             str(len(scenario.findings)),
             Text(met, style={"met": "green", "NOT MET": "bold red"}.get(met, "")),
-            _in_red(tally_line(scenario) + _gaps(scenario), from_=", audit: "),
+            _in_red(tally_line(scenario) + gaps_text(scenario), from_=", audit: "),
         )
     if report.scenarios:
         console.print(table)

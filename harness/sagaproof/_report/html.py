@@ -14,7 +14,7 @@ from markupsafe import Markup
 from sagaproof._report.card_view import CardView, anchors, cards, worst
 from sagaproof._report.check_view import checked
 from sagaproof._report.code_view import code_view
-from sagaproof._report.console import headline, tally_line
+from sagaproof._report.console import gaps_text, headline, tally_line
 from sagaproof._report.explanation import effect_of
 from sagaproof._report.fault_words import meaning_of
 from sagaproof._report.grid_view import MEANINGS, grid_view
@@ -87,7 +87,7 @@ def _view(number: int, scenario: ScenarioPart, findings: Mapping[str, FindingPar
         "part": scenario,
         "verdict": verdict(scenario),
         "headline": headline(scenario),
-        "tally_line": tally_line(scenario),
+        "tally_line": tally_line(scenario) + gaps_text(scenario),
         "code": code_view(scenario.code),
         "checked": checked(scenario.checks),
         "cards": cards(scenario, findings),

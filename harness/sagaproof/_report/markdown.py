@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
-from sagaproof._report.console import tally_line
+from sagaproof._report.console import gaps_text, tally_line
 from sagaproof._report.group import Group, grouped, varied
 from sagaproof._report.harden import weaknesses
 from sagaproof._report.schema import Report, ScenarioPart
@@ -55,7 +55,7 @@ def _table(report: Report) -> Iterator[str]:
     yield "| --- | --- | --- | --- | --- |"
     for one in report.scenarios[:_ROWS_MAX]:
         cells = f"{one.cells.covered} of {one.cells.coverable}"
-        row = (_code(one.name), _status(one), _count(one), cells, _escaped(tally_line(one)))
+        row = (_code(one.name), _status(one), _count(one), cells, _escaped(tally_line(one) + gaps_text(one)))
         yield f"| {' | '.join(row)} |"
     if len(report.scenarios) > _ROWS_MAX:
         yield f"\n... and {len(report.scenarios) - _ROWS_MAX} more scenarios."

@@ -22,6 +22,9 @@ from sagaproof._run.where import frames_of, is_of_user, place
 __all__ = ["Bypasses"]
 
 _STATEMENTS: Final = frozenset({"execute", "executemany", "executescript"})
+_FETCHES: Final = frozenset({"fetchone", "fetchmany", "fetchall"})
+"""SQLite counts the changes of a statement with RETURNING only when its rows have been fetched."""
+
 _SENDS: Final = frozenset({"send", "sendall", "sendmsg", "write"})
 _READ_ONLY: Final = ("select", "show", "set", "pragma", "begin", "savepoint", "release", "rollback", "commit")
 
@@ -65,7 +68,7 @@ class Bypasses:
                 self._python_statement(frame)
         elif event in {"c_call", "c_return"}:
             name = getattr(function, "__name__", "")
-            if name in _STATEMENTS:
+            if name in _STATEMENTS or name in _FETCHES:
                 self._native_statement(frame, getattr(function, "__self__", None), event)
             elif name in _SENDS and event == "c_call":
                 self._send(frame, getattr(function, "__self__", None))

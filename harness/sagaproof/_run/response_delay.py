@@ -41,6 +41,7 @@ class ResponseDelay:
             self._clock.advance(seconds)
             await asyncio.sleep(0)
             return
+        self._clock.timed = True  # the search must not take this wait for one without consequences
         due = self._clock.elapsed + seconds
         self._due.append(due)
         try:

@@ -129,8 +129,8 @@ class Runner:
         """What a user should know of the runs so far although no check judges it."""
         return self._around.notes()
 
-    def gaps(self) -> list[str]:
-        """The names of what the runs so far did without being checked."""
+    def gaps(self) -> dict[str, str]:
+        """What the runs so far did without being checked: the name of each gap, and a note on it."""
         return self._around.gaps()
 
     def watching_bypasses(self) -> Bypasses:

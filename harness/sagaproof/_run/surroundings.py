@@ -205,9 +205,9 @@ class Surroundings:
         """Keep something that a user should know, once. `gap` names what was not checked because of it."""
         self._noted.setdefault(text, gap)
 
-    def gaps(self) -> list[str]:
-        """The names of the gaps that were noted."""
-        return sorted(set(self._noted.values()) - {""})
+    def gaps(self) -> dict[str, str]:
+        """The names of the gaps that were noted, each with its first note."""
+        return dict(sorted({gap: text for text, gap in reversed(self._noted.items()) if gap}.items()))
 
     def _passed_write(self, host: str, site: str) -> None:
         if run_of_thread() is not None and site:

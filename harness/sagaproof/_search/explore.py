@@ -98,7 +98,7 @@ class Explorer:
             self._hands.close()
         self._end().conclude()
         self.campaign.notes += self._runner.notes()
-        self.campaign.unchecked += self._runner.gaps()
+        self.campaign.unchecked += self._runner.gaps().keys()
         self.campaign.seconds = time.perf_counter() - began
         return self.campaign
 
