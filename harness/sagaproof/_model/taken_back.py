@@ -78,7 +78,9 @@ class TakenBack:
         resource = self._resource(undo, earlier)
         if resource is None:
             return []
-        refs, inside = {undo.ref}, []
+        # A reference that the caller chose, such as an order number, is shared by writes of all kinds.
+        is_chosen = undo.ref in _references(resource.args, self._operations[resource.full].ref)
+        refs, inside = set() if is_chosen else {undo.ref}, []
         for effect in earlier:
             is_later = effect.call > resource.call and effect.operation != resource.operation
             if is_later and effect.undoes is None and self._is_inside(effect, undo, refs):
@@ -116,6 +118,8 @@ class TakenBack:
             return False
         if any(self._is_own_undo(other, writing, deleting) for other in self._operations.values()):
             return False
+        if writing.name in deleting.undoes and effect.ref == undo.ref:
+            return True
         return not refs.isdisjoint(_references(effect.args, deleting.ref))
 
     @staticmethod

@@ -99,6 +99,17 @@ def test_a_tool_whose_effect_outlasts_the_order_is_found(declared: dict[str, Any
     assert with_tools(**declared) >= RESIDUE
 
 
+@pytest.mark.parametrize("undo", [None, "cancel"])
+def test_a_reference_that_the_caller_chose_needs_a_shared_undo(undo: str | None) -> None:
+    def saga(world: Any) -> str:
+        world.tool(lambda order: order, name="open", cls=3, ref="order", undo="cancel")("o1")
+        world.tool(lambda order: order, name="book", cls=3, ref="order", undo=undo)("o1")
+        world.tool(lambda order: order, name="cancel", cls=3, ref="order")("o1")
+        return "compensated"
+
+    assert violated(saga) & RESIDUE == (set() if undo else RESIDUE)
+
+
 def when_observed(path: str, *, undo: str = "DELETE /orders/{id}", plan: str = "", **inner: Any) -> set[str]:
     ids = itertools.count(1)
 
