@@ -115,15 +115,21 @@ def test_a_task_that_writes_after_the_saga_has_returned_is_judged(stops_sibling)
     assert bool(found) != stops_sibling
 
 
-def test_a_write_that_is_left_to_a_background_task_gets_faults():
+@pytest.mark.parametrize("pages", [False, True])
+def test_a_background_task_gets_faults_and_must_report_its_failure(pages):
     tasks = set()
 
+    async def confirm(world):
+        await asyncio.sleep(1)
+        async with httpx.AsyncClient() as http:
+            if (await http.post("https://mail.test/messages", json=MAIL)).is_error and pages:
+                world.direct.desk.open_case(title="mail.send failed", package={})
+
     async def saga(world):
-        world.billing.add_customer("c")
-        tasks.add(asyncio.create_task(over_http(world)))
+        tasks.add(asyncio.create_task(confirm(world)))
 
     found = findings(explored(saga, faults=1, families=["rejection"]))
-    assert "completed-is-complete billing.issue_credit.1=422" in found
+    assert found == (set() if pages else {"completed-is-complete mail.send.1=422"})
 
 
 @pytest.mark.parametrize("period", [0, 1, 10_000])

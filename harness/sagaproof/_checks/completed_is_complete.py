@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Hashable
 
 from sagaproof._checks.answers import told_text
@@ -21,7 +22,8 @@ class CompletedIsComplete:
     If the saga claims *completed*, as its fault-free run does, then every effect of the fault-free run stands
     here too, whatever ids it got, and none has been taken back in part. The fault-free run itself must not
     have unwound. What is there too often is left to `applied-once`. Where a person has answered a case,
-    the steps that the agent never asked for are not missed.
+    the steps that the agent never asked for are not missed. Nor is the work of a background task that opened
+    a case: the saga had returned by then, and could not say *escalated*.
     """
 
     slug = "completed-is-complete"
@@ -43,8 +45,16 @@ class CompletedIsComplete:
                 return verdict
         if twin is history or history.is_like_twin:
             return HELD
-        missing = twin.net - history.net - left_unasked(history, twin)
+        missing = twin.net - history.net - left_unasked(history, twin) - _escalated_later(history, twin)
         return _lacks(history, twin, next(iter(missing))) if missing else HELD
+
+
+def _escalated_later(history: History, twin: History) -> Counter[Hashable]:
+    """The background effects of the fault-free run, if a case was opened after this run had returned."""
+    here, there = history.ending.background, twin.ending.background
+    if here is None or there is None or all(history.applied_at[case.id] < here for case in history.cases):
+        return Counter()
+    return Counter(twin.meaning(effect) for effect in twin.standing if twin.applied_at[effect.id] >= there)
 
 
 def _judge_undone(history: History, *, of_its_own: bool) -> Verdict | None:

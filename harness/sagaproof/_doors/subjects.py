@@ -136,7 +136,8 @@ def _check_patterns(exploration: Exploration, world: WorldHandle) -> None:
     }
     for option, patterns in patterns_of.items():
         for pattern in patterns:
-            if not pattern.startswith("tools.") and not any(fnmatchcase(name, pattern) for name in known):
+            fits = pattern == "*" or any(fnmatchcase(name, pattern) for name in known)
+            if not fits and not pattern.startswith("tools."):
                 raise UsageError(
                     f"{option}= names {pattern!r}, which is no operation of this test",
                     where=exploration.name,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from sagaproof._report.console import CARDS_MAX, findings_text, headline, tally_line
+from sagaproof._report.console import CARDS_MAX, findings_text, gaps_text, headline, tally_line
 from sagaproof._report.explanation import explain_command
 from sagaproof._report.schema import ScenarioPart
 
@@ -21,7 +21,7 @@ def first_line(part: ScenarioPart, *, replayed: str | None = None) -> str:
         return headline(part)
     count = len(part.findings)
     found = {0: "no finding", 1: "1 finding"}.get(count, f"{count} findings")
-    return f"{found} in the replay of {replayed or 'no fault'}"
+    return f"{found} in the replay of {replayed or 'no fault'}{gaps_text(part)}"
 
 
 def verdict(

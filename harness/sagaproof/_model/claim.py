@@ -35,10 +35,12 @@ class ErrorLink(NamedTuple):
 class Ending(NamedTuple):
     """How a run of the saga ended. `claim` is None where it never got to say anything.
 
-    `how` is one of `returned`, `raised`, `hung`, `failed-assertion`.
+    `how` is one of `returned`, `raised`, `hung`, `failed-assertion`. `background` is the position in the
+    history from which on only tasks that it left running were at work, if there were any.
     """
 
     how: str
     claim: Claim | None
     errors: tuple[ErrorLink, ...] = ()
     where: str = ""
+    background: int | None = None

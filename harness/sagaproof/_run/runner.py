@@ -271,6 +271,8 @@ class Runner:
             dated=world.state.clock.asked or self._kills(plan),
             timed=world.state.clock.timed,
         )
+        for text in gate.suspect_errors:
+            self._around.note(text, "errors in mocks")
         report_late_errors(gate.late_errors, history, self._around.note, is_test_active=strict)
         return history
 
@@ -450,11 +452,13 @@ async def _as_root(steps: Coroutine[Any, Any, Ending], gate: Gate, tasks: Backgr
     gate.whole = Whole()
     older = asyncio.all_tasks()
     ending = await steps
-    gate.whole = None
+    gate.whole, returned_at = None, len(gate.world.log)
     with suppress(asyncio.CancelledError):
         await asyncio.sleep(0)
     if ending.how != "hung":
         await tasks.finish(older, lambda: gate.process.dead or bool(gate.closed), is_fault_free=not gate.plan)
+        if len(gate.world.log) > returned_at:
+            ending = ending._replace(background=returned_at)
     await gate.events.come_to_rest()
     return ending
 

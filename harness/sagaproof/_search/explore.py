@@ -122,6 +122,8 @@ class Explorer:
         except SagaproofError as error:
             self.campaign.errors.append(f"{error.slug}: {error}")
         self._end().conclude_replay(plan, compared=beside is not None)
+        self.campaign.notes += self._runner.gaps().values()
+        self.campaign.unchecked += self._runner.gaps().keys()
         return self.campaign
 
     def _compared(self, script: Script, plan: Plan) -> Record:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import threading
+import traceback
 from collections.abc import Callable, Hashable
 from typing import Final, NoReturn
 
@@ -44,6 +45,9 @@ LATENCY_S: Final = 0.01
 _ABOVE: Final = 3
 """Between `_admit` and whoever called a tap: `call` or `admit`, and the tap itself."""
 
+_MISTAKES: Final = (AttributeError, ImportError, NameError, NotImplementedError, TypeError)
+"""Exceptions by which no service refuses a call."""
+
 DEFAULT_TIMEOUT_S: Final = 60.0
 """How long a caller without a timeout of its own waits for an answer that does not come."""
 
@@ -52,7 +56,8 @@ class Gate:
     """All calls of one run go through here; a planned fault is put on those that meet its point.
 
     `closed` says why no further call is taken, `unheard` that a call for help has failed at least once,
-    `refused_at` where a store of the saga's own last answered with an error.
+    `refused_at` where a store of the saga's own last answered with an error. `suspect_errors` describes the
+    exceptions of mocks and wrapped functions that look like mistakes in them.
     """
 
     def __init__(self, world: World, plan: Plan = EMPTY, *, calls_max: int = 500, sites: bool = True) -> None:
@@ -61,6 +66,7 @@ class Gate:
         self.process = Process(world)
         self.closed = ""
         self.unheard = False
+        self.suspect_errors: list[str] = []
         self._calls_max = calls_max
         self._sites = sites
         self._injector = Injector(plan)
@@ -192,6 +198,12 @@ class Gate:
         """Note that the called code itself raised, with no effect that we know of."""
         with self._lock:
             world = self.world
+            if isinstance(error, _MISTAKES):
+                place = traceback.extract_tb(error.__traceback__)[-1]
+                self.suspect_errors.append(
+                    f"{admission.operation.full} raised {type(error).__name__}: {error} at "
+                    f"{place.filename}:{place.lineno}, which counts as a failed call. Is it a bug in the mock?"
+                )
             body = {"error": {"code": type(error).__name__, "message": str(error)}}
             world.log.append(
                 Told(

@@ -24,6 +24,7 @@ READ: Final = "read"
 REF: Final = "<ref>"
 """The field that holds a reference; no request has a field of this name."""
 
+_DELETING: Final = re.compile(r"(\w+_)?(delete|remove|drop|discard)")
 _ID_FIELD: Final = re.compile(r"(data\.)?\w+(_id|Id|Arn)")
 
 
@@ -56,8 +57,11 @@ def endpoints_of(spec: Observed) -> Iterator[Endpoint]:
 def _inside(write: Write, route: Route) -> str | None:
     """If `route` deletes a resource that `write` writes into, return the write's parameter that names it.
 
-    A write whose undo is no deletion, such as a payment with its refund, outlasts the resource.
+    A write whose undo is no deletion, such as a payment with its refund, outlasts the resource. A method has
+    no path, so a write must name it as its undo, and the parameter as its `ref`.
     """
+    if route.method != "DELETE" and write.undo == route and isinstance(write.ref, str):
+        return write.ref if _DELETING.match(route.name) else None
     if route.method != "DELETE" or not route.parameters or write.irreversible or write.alert:
         return None
 

@@ -80,6 +80,7 @@ class ObservedSystem(System):
         self._by_specificity = sorted(self._endpoints.values(), key=lambda one: len(one.route.parameters))
         self._references: dict[str, Write] = {}
         self._last_responses: dict[tuple[str, str], Response] = {}
+        self._undo_results: dict[tuple[str, object], str | None] = {}
         self._response = Response(200)
 
     def reset(self) -> None:
@@ -89,6 +90,7 @@ class ObservedSystem(System):
         self.errors = []
         self._references = {}
         self._last_responses = {}
+        self._undo_results = {}
 
     # Matching requests ----------------------------------------------------------------------------------
 
@@ -285,6 +287,7 @@ class ObservedSystem(System):
         ]
         if rows:
             self.effects.drop(rows[-1])
+            self._undo_results[operation.name, ref] = self._new_id(ref)
             return True
         if self._references.get(ref) not in endpoint.undoes:
             if endpoint.write is None and any(
@@ -295,10 +298,19 @@ class ObservedSystem(System):
                 )
             return False
         # A second refund pays twice. Deleting or cancelling an object that the path names does not.
-        if endpoint.route.method == "POST" and not endpoint.route.parameters:
+        first, again = self._undo_results.get((operation.name, ref)), self._new_id(ref)
+        is_new_entry = self.spec.is_object and None not in {first, again} and first != again
+        if is_new_entry or (endpoint.route.method == "POST" and not endpoint.route.parameters):
             row = {"operation": operation.name, REF: ref, "arguments": delivery.args}
             self.effects.put(self.ids.next(operation.name), row)
         return True
+
+    def _new_id(self, ref: object) -> str | None:
+        """Return the id in the result of an undo, unless it is that of the compensated object."""
+        result = self._response.decoded()
+        found = result if isinstance(result, str | int) else read_path(result, "id")
+        is_new = found is not None and not isinstance(found, bool) and self.normalizer.known_as(found) != ref
+        return str(found) if is_new and any(map(str.isdigit, str(found))) else None
 
     def _reference(self, write: Write, fields: Mapping[str, Any]) -> object:
         """Read the reference of the object that a write created."""
