@@ -65,8 +65,15 @@ class Carts:
         self.carts.pop(cart_id, None)
 
 
-@pytest.mark.parametrize("deletes", [True, False])
-def test_deleting_a_cart_takes_back_its_items(deletes):
+@pytest.mark.parametrize(
+    ("deletes", "fault", "checks"),
+    [
+        (True, "422", set()),
+        (False, "422", {"no-silent-residue"}),
+        (True, "outage", {"no-silent-residue"}),
+    ],
+)
+def test_deleting_a_cart_takes_back_its_items(deletes, fault, checks):
     def saga():
         carts = Carts()
         carts.create("c1")
@@ -79,5 +86,5 @@ def test_deleting_a_cart_takes_back_its_items(deletes):
             raise
 
     writes = [write("create", undo="delete"), write("add", undo="delete", ref="cart_id")]
-    campaign = explored(saga, "carts.add.3=422", systems=[observed(Carts, writes=writes)])
-    assert bool(findings(campaign)) != deletes
+    campaign = explored(saga, f"carts.add.3={fault}", systems=[observed(Carts, writes=writes)])
+    assert {text.split()[0] for text in findings(campaign)} == checks

@@ -38,7 +38,7 @@ class NoUndoSkipped:
         if not known or any(_is_pivot(effect) for effect in history.effects):
             return NOT_REACHED
         for effect in known:
-            if effect.call in history.undos_of or effect not in history.residue or history.is_named(effect):
+            if effect not in history.residue or _was_tried(effect, history) or history.is_named(effect):
                 continue
             call = history.calls[effect.call]
             return violated(
@@ -47,6 +47,19 @@ class NoUndoSkipped:
                 calls=[call.index],
             )
         return HELD
+
+
+def _was_tried(effect: Effect, history: History) -> bool:
+    """Whether an undo was meant for it. One that deletes a resource is bound to the last write inside it."""
+    if effect.call in history.undos_of:
+        return True
+    return any(
+        undo.operation.deletes
+        and undo.operation.system == effect.system
+        and effect.operation in undo.operation.undoes
+        and undo.first.args.get(undo.operation.ref or "") == effect.ref
+        for undo in history.undo_calls
+    )
 
 
 def _began(history: History) -> int:

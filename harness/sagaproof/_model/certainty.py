@@ -34,7 +34,7 @@ class Certainty(StrEnum):
 
 
 _API_SPECIFIC_STATUSES: Final = frozenset({409, 503})
-"""A 503 from the service means that it did not take the request (RFC 9110, 15.6.4); one from a proxy may not."""
+"""A service's 503 means that it did not take the request (RFC 9110, 15.6.4); a proxy's may not."""
 
 _REQUEST_TIMEOUT: Final = 408
 _WITHOUT_STATUS: Final[dict[str, Certainty]] = {

@@ -202,7 +202,7 @@ class Gate:
                 place = traceback.extract_tb(error.__traceback__)[-1]
                 self.suspect_errors.append(
                     f"{admission.operation.full} raised {type(error).__name__}: {error} at "
-                    f"{place.filename}:{place.lineno}, which counts as a failed call. Is it a bug in the mock?"
+                    f"{place.filename}:{place.lineno}, which counts as a failed call. Check the mock"
                 )
             body = {"error": {"code": type(error).__name__, "message": str(error)}}
             world.log.append(
