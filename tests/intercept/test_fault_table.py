@@ -270,8 +270,9 @@ def test_a_client_that_follows_a_redirect_gets_the_error_of_the_result_page(stag
     client = FOLLOWING[name]
     with stage(fault) as (url, gate, count):
         if fault == "redirect":
-            with pytest.raises(client.refused, match=r"refused"):
+            with pytest.raises(client.refused, match=r"refused") as caught:
                 client.post(url)
+            assert classify(caught.value) == "ambiguous"
         else:
             assert client.post(url)[0] == 403
         assert count() == 1, "the write arrives, and the request for the result page does not"

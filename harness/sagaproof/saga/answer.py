@@ -59,16 +59,15 @@ def holds_secret(value: object, depth: int = _DEPTH_MAX, seen: set[int] | None =
 def _convert(
     value: Any, path: tuple[str, ...], above: tuple[int, ...], lost: dict[tuple[str, ...], str]
 ) -> Any:
-    if value is None or type(value) in {str, bool}:
+    if value is None or type(value) in {str, bool} or (type(value) is int and value.bit_length() <= 64):
         return value
     if len(path) < _DEPTH_MAX and id(value) not in above:
         above = (*above, id(value))
         with suppress(Exception):  # a caller's object; the effect of the call is there all the same
             if isinstance(value, _CONTAINERS):
                 return [_convert(one, (*path, str(at)), above, lost) for at, one in enumerate(value)]
-            if not isinstance(value, Mapping) and not attribute(
-                value, "read"
-            ):  # pydantic would drain a stream
+            # pydantic would drain a stream.
+            if not isinstance(value, Mapping) and not callable(attribute(value, "read")):
                 with suppress(Exception):
                     to_text(plain := to_jsonable_python(value))
                     return plain

@@ -92,7 +92,7 @@ class Core:
         """Append a record and take it into the state. What the journal did not take has not happened."""
         with self.lock:
             body = body | {
-                name: self.redactor.text(body[name]) for name in _ERRORS if type(body.get(name)) is str
+                name: self.redactor.text(body[name]) for name in _ERRORS if _may_quote(body.get(name))
             }
             record, number = Record(kind, body), self.state.number + 1
             try:
@@ -264,6 +264,10 @@ class Core:
             latches, self._latches = self._latches, []
         for latch in latches:
             latch.open()
+
+
+def _may_quote(value: object) -> bool:
+    return isinstance(value, str) and value != "undone"  # the usual `how`, which saves a search per undo
 
 
 def _unless_stopped(core: Core, judge: Callable[[Exception], Verdict], error: Exception) -> Verdict:

@@ -49,7 +49,8 @@ def desk_key_field(saga: str, within: str) -> dict[str, str]:
 
 def _fitted(key: str) -> str:
     """Escape a space at either end, which HTTP would strip, and shorten a long key with a digest."""
-    key = re.sub(r"^ | $", "%20", key)
+    if key != key.strip():
+        key = re.sub(r"^ | $", "%20", key)
     if len(key) <= _LENGTH_MAX:
         return key
     tail = _BEFORE_DIGEST + _digest(key)
