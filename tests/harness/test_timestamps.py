@@ -66,9 +66,9 @@ fresh_values = pytest.mark.parametrize("fresh", FRESH.values(), ids=FRESH)
 def test_a_delayed_call_is_the_same_call(fresh: Callable[[], dict[str, Any]]) -> None:
     def saga(world: Any) -> None:
         world.direct.shop.look()
-        world.direct.shop.order(**fresh())
+        world.direct.shop.order(**fresh(), key="first")
         time.sleep(5)
-        world.direct.shop.order(**fresh())
+        world.direct.shop.order(**fresh(), key="second")
 
     assert findings(saga, "slow", "clock") == set()
 

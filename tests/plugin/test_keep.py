@@ -20,12 +20,13 @@ DESK = """
 
     class Desk:
         def __init__(self, world):
-            self.placed = []
+            self.placed, self.answers = [], {}
 
         def call(self, tool, args, call_id):
-            order = send("POST", "/orders", args)
-            self.placed.append(order["id"])
-            return order
+            if call_id not in self.answers:
+                self.answers[call_id] = send("POST", "/orders", args)
+                self.placed.append(self.answers[call_id]["id"])
+            return self.answers[call_id]
 
         def give_up(self):
             while self.placed:

@@ -91,8 +91,10 @@ def plans(draw: st.DrawFn) -> Plan:
         kinds = [
             fault.name
             for fault in FAULTS.values()
-            if applicable(fault, known, Phase.FORWARD) and fault.learnt is not Learnt.DEATH
-        ]  # the dead make no further calls
+            if applicable(fault, known, Phase.FORWARD)
+            and fault.learnt is not Learnt.DEATH
+            and fault.family != "redirect"
+        ]  # the dead make no further calls, and a direct call is never redirected
         point = Point(known.full, draw(st.integers(1, 3)), draw(st.integers(1, 2)))
         times = draw(st.sampled_from([1, 2, ALL]))
         found[point] = Injection(point, draw(st.sampled_from(kinds)), times)

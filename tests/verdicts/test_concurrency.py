@@ -78,19 +78,28 @@ def test_a_sibling_overtakes_a_slow_call_and_the_wait_is_no_sleep():
     assert not list(history.of(Slept))
 
 
-def test_a_job_of_a_pool_overtakes_a_slow_one():
+@pytest.mark.parametrize(
+    ("plan", "order"), [("", "credit other"), ("billing.issue_credit.1=slow", "other credit")]
+)
+def test_a_job_of_a_pool_overtakes_a_slow_one(plan, order):
     finished = []
 
     def saga(world):
+        def credit():
+            while len(jobs) < 2:  # a blocking wait would pass the turn on
+                pass
+            world.direct.billing.issue_credit(**CREDIT)
+            finished.append("credit")
+
         world.billing.add_customer("c")
         finished.clear()
-        calls = {"credit": lambda: world.direct.billing.issue_credit(**CREDIT), "other": lambda: None}
+        jobs = []
         with ThreadPoolExecutor(2) as pool:
-            pool.submit(time.sleep, 0)
-            list(pool.map(lambda name: (time.sleep(1), calls[name](), finished.append(name)), calls))
+            jobs.append(pool.submit(credit))
+            jobs.append(pool.submit(finished.append, "other"))
 
-    explored(saga, "billing.issue_credit.1=slow")
-    assert finished == ["other", "credit"]
+    assert findings(explored(saga, plan)) == set()
+    assert finished == order.split()
 
 
 @pytest.mark.parametrize("stops_sibling", [False, True])
