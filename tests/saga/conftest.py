@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import ExitStack
 from dataclasses import dataclass, field
 from typing import Any
 
 import pytest
 from pydantic import BaseModel
 
-from sagaproof.saga import ABSENT, Case, Found, Record, Retry, Step, Superseded, Tool
+from sagaproof.saga import ABSENT, Case, Found, Record, Retry, SqliteJournal, Step, Superseded, Tool
 
 
 class Crash(BaseException):
@@ -223,3 +224,17 @@ def crash() -> type[Crash]:
 @pytest.fixture
 def http() -> type[Http]:
     return Http
+
+
+@pytest.fixture
+def close_journals(monkeypatch):
+    """Close the journals that a test opens. Python 3.13 warns about a connection that is left open."""
+    initialize = SqliteJournal.__init__
+    with ExitStack() as stack:
+
+        def closed_later(journal, *args, **kwargs):
+            initialize(journal, *args, **kwargs)
+            stack.callback(journal.close)
+
+        monkeypatch.setattr(SqliteJournal, "__init__", closed_later)
+        yield

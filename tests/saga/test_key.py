@@ -13,6 +13,8 @@ from sagaproof.saga import CallableDesk, Decision, Record, Retry, Runtime, Sqlit
 from sagaproof.saga.decision_state import Question
 from sagaproof.saga.key import key_of
 
+pytestmark = pytest.mark.usefixtures("close_journals")
+
 NAMES = ("", "a", "a/b", "a/b/c", "b/c", "b", "c", "a%2Fb", "a%b", "/", "%", "%2F", "case", "a/case")
 FOREIGN = ("é", "%C3%A9", "e\u0301", "a\nb", "a%0Ab", "\0", "注文")
 

@@ -32,6 +32,8 @@ import urllib3
 from sagaproof.saga import AsyncRuntime, CallableDesk, Retry, Runtime, SqliteJournal, Tool, Verdict
 from sagaproof.saga.classify import classify, classify_undo, retry_after
 
+pytestmark = pytest.mark.usefixtures("close_journals")
+
 DEFINITE, TRANSIENT, AMBIGUOUS = Verdict.DEFINITE, Verdict.TRANSIENT, Verdict.AMBIGUOUS
 NOW = 1_700_000_000.0
 RETRY_AFTER = {"seconds": "7", "date": "Tue, 14 Nov 2023 22:13:27 GMT"}

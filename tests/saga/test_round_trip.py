@@ -41,6 +41,8 @@ from sagaproof.saga import (
     ToolMistake,
 )
 
+pytestmark = pytest.mark.usefixtures("close_journals")
+
 
 class Login(BaseModel):
     password: SecretStr
