@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Callable
 from typing import Any, Final
 
+from sagaproof._run.loop_waiter import next_timer
 from sagaproof._taps.stopped import SagaStopped
 
 __all__ = ["BackgroundTasks"]
@@ -44,8 +45,7 @@ class BackgroundTasks:
             if loop._ready:  # noqa: SLF001
                 await asyncio.sleep(0)
             elif awaited:
-                timers = (timer.when() for timer in loop._scheduled if not timer.cancelled())  # noqa: SLF001
-                timeout = min([end, *timers]) - loop.time()
+                timeout = min(end, next_timer(loop)) - loop.time()
                 await asyncio.wait(awaited, timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
             else:
                 break

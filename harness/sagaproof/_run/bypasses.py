@@ -19,7 +19,7 @@ from sagaproof._intercept.audit_targets import is_loopback, normal
 from sagaproof._run.active_run import run_of_thread
 from sagaproof._run.where import frames_of, is_of_user, place
 
-__all__ = ["Bypasses"]
+__all__ = ["Bypasses", "traffic_gap"]
 
 _STATEMENTS: Final = frozenset({"execute", "executemany", "executescript"})
 _FETCHES: Final = frozenset({"fetchone", "fetchmany", "fetchall"})
@@ -103,8 +103,7 @@ class Bypasses:
             return
         with suppress(OSError):  # it is not connected
             host = normal(owner.getpeername()[0])
-            gap = "loopback traffic" if is_loopback(host) else "traffic to allowed hosts"
-            self._report(frame, gap, f"sends data to {host} with a client that is not intercepted")
+            self._report(frame, traffic_gap(host), f"sends data to {host} with a client that is not intercepted")
 
     def _report(self, frame: FrameType, gap: str, what: str) -> None:
         site = "" if what in self._found or run_of_thread() is None else _site(frame)
@@ -115,6 +114,11 @@ class Bypasses:
                 "Declare the client object with observed(...), or wrap its functions with world.tool",
                 gap,
             )
+
+
+def traffic_gap(host: str) -> str:
+    """Return the name of the gap for unchecked traffic to a host."""
+    return "loopback traffic" if is_loopback(host) else "traffic to allowed hosts"
 
 
 def _driver(module: object) -> str:

@@ -20,7 +20,7 @@ from sagaproof._taps.polling import is_polling
 from sagaproof._taps.stopped import SagaStopped
 from sagaproof._world.clock import Clock
 
-__all__ = ["GRACE_S", "Events", "LoopWaiter", "too_long"]
+__all__ = ["GRACE_S", "Events", "LoopWaiter", "next_timer", "too_long"]
 
 Events = list[tuple[selectors.SelectorKey, int]]
 
@@ -205,6 +205,12 @@ class LoopWaiter(ABC):
         if busy:
             return math.inf if timeout is None else min(timeout, self._grace_s)
         return _HANDOVER_S if others else 0.0
+
+
+def next_timer(loop: Any) -> float:
+    """Return when the next timer of a loop is due, in the loop's time; infinity if it has none."""
+    timers = loop._scheduled  # noqa: SLF001
+    return min((timer.when() for timer in timers if not timer.cancelled()), default=math.inf)
 
 
 def too_long(seconds_max: float, waiting_at: str) -> SagaStopped:

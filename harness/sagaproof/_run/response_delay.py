@@ -7,6 +7,7 @@ import threading
 from contextlib import suppress
 from typing import Any, Final
 
+from sagaproof._run.loop_waiter import next_timer
 from sagaproof._run.pool_work import current_job
 from sagaproof._run.processor import Patience
 from sagaproof._run.user_loops import follows_run
@@ -59,11 +60,10 @@ class ResponseDelay:
             _wait_for_turns(job.loop)
 
 
-def _has_other_work(loop: Any, seconds: float) -> bool:
+def _has_other_work(loop: asyncio.AbstractEventLoop, seconds: float) -> bool:
     """Whether anything could happen meanwhile. A jump of the loop costs real time if it has sockets."""
-    end, current = loop.time() + seconds, asyncio.current_task()
-    timers = (timer for timer in loop._scheduled if not timer.cancelled())  # noqa: SLF001
-    return any(timer.when() <= end for timer in timers) or any(t is not current for t in tasks_of_user(loop))
+    current = asyncio.current_task()
+    return next_timer(loop) <= loop.time() + seconds or any(t is not current for t in tasks_of_user(loop))
 
 
 def _wait_for_turns(loop: asyncio.AbstractEventLoop) -> None:

@@ -8,10 +8,10 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from typing import Any, Protocol, Self
 
-from sagaproof._intercept.audit_targets import is_loopback
 from sagaproof._intercept.dispatcher import Dispatcher
 from sagaproof._intercept.leaks import LeakGuard
 from sagaproof._run.active_run import run_of_thread
+from sagaproof._run.bypasses import traffic_gap
 from sagaproof._run.loop import LoopReport
 from sagaproof._run.quiet import Quiet
 from sagaproof._run.randomness import Randomness
@@ -214,7 +214,7 @@ class Surroundings:
             self.note(
                 f"the saga writes to {host} at {site}. These requests get no faults and their effects are "
                 "not checked. Declare the service with observed(...)",
-                "loopback traffic" if is_loopback(host) else "traffic to allowed hosts",
+                traffic_gap(host),
             )
 
     # From one process to another ------------------------------------------------------------------------

@@ -144,6 +144,5 @@ class Conclusion:
     def _history(self, script: Script, plan: Plan) -> History:
         """One run often shows several findings, or is the twin of several."""
         if (script.name, plan) not in self._histories:
-            history = self._runner.run(script, plan, self._baselines[script.name])
-            self._histories[script.name, plan] = history
+            self._histories[script.name, plan] = self._runner.run(script, plan, self._baselines[script.name])
         return self._histories[script.name, plan]
