@@ -1,7 +1,10 @@
 """Writes that no tap sees are taken back or named in the summary line."""
 
+import asyncio
 import socket
 import sqlite3
+import sys
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from typing import ClassVar
 
@@ -11,7 +14,9 @@ import pytest
 from hypothesis import Phase, settings
 from tests.intercept.support import explored, findings, serving
 
-from sagaproof import AgentMachine
+from sagaproof import AgentMachine, explore
+from sagaproof._doors.campaigns import campaign_of_call
+from sagaproof._doors.exploration import exploration_of
 from sagaproof._doors.machine_results import RESULTS
 from sagaproof._doors.machine_summary import lines
 from sagaproof._report.build import build_scenario
@@ -188,3 +193,33 @@ def test_what_a_dead_process_writes_elsewhere_is_a_gap(tmp_path):
             (tmp_path / "sent").write_text("1")
 
     assert crash_after_the_credit(handle).unchecked == ["files written after a simulated crash"]
+
+
+# Nothing of the user's on the stack, or nothing seen ------------------------------------------------------
+
+
+@pytest.mark.parametrize("gap", ["database writes", "loopback traffic"])
+def test_a_write_in_a_task_of_a_library_is_a_gap(gap):
+    async def saga(world):
+        world.billing.add_customer("c")
+        async with aiosqlite.connect(":memory:") as db, httpx.AsyncClient(trust_env=False) as http:
+            await asyncio.gather(db.execute("create table t(n)") if "database" in gap else http.post(url))
+        credit(world)
+
+    with serving(lambda *_: (200, {})) as url, ThreadPoolExecutor(1) as pool:
+        # In a thread of its own, as under pytest, no frame of this file is below the run.
+        assert pool.submit(
+            campaign_of_call, exploration_of(explore(faults=0)(saga)), (), {}
+        ).result().unchecked == [gap]
+
+
+def test_a_profiler_that_hides_the_writes_is_a_gap():
+    def saga(world):
+        world.billing.add_customer("c")
+        credit(world)
+
+    sys.setprofile(lambda *_: None)
+    try:
+        assert explored(saga, faults=0).unchecked == ["writes hidden by a profiler"]
+    finally:
+        sys.setprofile(None)

@@ -6,6 +6,7 @@ every run; one fault-free run of each script is watched.
 
 from __future__ import annotations
 
+import asyncio
 import socket
 import sqlite3
 import sys
@@ -17,6 +18,7 @@ from typing import Any, Final, Self
 
 from sagaproof._intercept.audit_targets import is_loopback, normal
 from sagaproof._run.active_run import run_of_thread
+from sagaproof._run.pool_work import current_job
 from sagaproof._run.where import frames_of, is_of_user, place
 
 __all__ = ["Bypasses", "traffic_gap"]
@@ -39,7 +41,7 @@ _RUNNER: Final = "sagaproof._run.runner"
 
 
 class Bypasses:
-    """While entered, reports each kind of bypass with `note`. Does nothing under another profiler."""
+    """While entered, reports each kind of bypass with `note`, or that another profiler hides them."""
 
     def __init__(self, note: Callable[[str, str], None]) -> None:
         self._note = note
@@ -52,6 +54,10 @@ class Bypasses:
         if self._is_watching:
             threading.setprofile(self._look)
             sys.setprofile(self._look)
+        else:
+            self._note(
+                "database and socket writes are not noticed under a profiler", "writes hidden by a profiler"
+            )
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -103,7 +109,9 @@ class Bypasses:
             return
         with suppress(OSError):  # it is not connected
             host = normal(owner.getpeername()[0])
-            self._report(frame, traffic_gap(host), f"sends data to {host} with a client that is not intercepted")
+            self._report(
+                frame, traffic_gap(host), f"sends data to {host} with a client that is not intercepted"
+            )
 
     def _report(self, frame: FrameType, gap: str, what: str) -> None:
         site = "" if what in self._found or run_of_thread() is None else _site(frame)
@@ -128,7 +136,7 @@ def _driver(module: object) -> str:
 
 
 def _site(frame: FrameType) -> str:
-    """Return the user's line that leads to a frame; empty if there is none or the I/O is accounted for."""
+    """Return the user's line that leads to a frame, else the frame's own; empty if the I/O is no bypass."""
     site = ""
     for outer in frames_of(frame):
         module = str(outer.f_globals.get("__name__"))
@@ -138,4 +146,11 @@ def _site(frame: FrameType) -> str:
             return ""
         if not site and is_of_user(outer):
             site = place(outer)
-    return site
+    return site or (place(frame) if _is_started_by_saga() else "")
+
+
+def _is_started_by_saga() -> bool:
+    """Whether the caller is a task or a pool's job, as opposed to a callback or a library's own thread."""
+    with suppress(RuntimeError):  # no loop runs in this thread
+        return asyncio.current_task() is not None
+    return current_job() is not None

@@ -210,9 +210,10 @@ class Surroundings:
         return dict(sorted({gap: text for text, gap in reversed(self._noted.items()) if gap}.items()))
 
     def _passed_write(self, host: str, site: str) -> None:
-        if run_of_thread() is not None and site:
+        if run_of_thread() is not None:
+            where = f" at {site}" if site else ""
             self.note(
-                f"the saga writes to {host} at {site}. These requests get no faults and their effects are "
+                f"the saga writes to {host}{where}. These requests get no faults and their effects are "
                 "not checked. Declare the service with observed(...)",
                 traffic_gap(host),
             )
