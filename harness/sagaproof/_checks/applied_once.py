@@ -35,8 +35,8 @@ class AppliedOnce:
 
     A logical call leaves at most one effect of class 3 to 5, and all calls together leave no more effects of
     one meaning than the fault-free run does, where it has any. An irreversible effect counts even if
-    something says that it was taken back. Duplicates that no client can prevent do not count. What an
-    agent asks for again, having been told that it is done, is meant.
+    something says that it was compensated. Duplicates that no client can prevent do not count. If an
+    agent repeats a call after receiving its result, the repetition is intended.
 
     In the fault-free run, two identical writes are meant only if they have different keys or different steps
     of the agent asked for them; never if they are irreversible and the saga says that it did nothing, or took

@@ -32,7 +32,7 @@ class RetryBudgets:
 
     No call is tried more than 50 times; or, where `attempts` declares a number for its operation, more than
     that under one key, nor is it given up before that on a failure that may pass. A look that finds what a
-    lost answer had done, or that an undo has nothing to take back, ends it earlier, and so does a rate limit
+    lost answer had done, or that an undo has nothing to compensate, ends it earlier, and so does a rate limit
     of a day. After a restart the count begins anew, and so it does where an agent asks for anything. Reached
     when a call was tried again, or failed where a number is declared.
 
@@ -132,7 +132,7 @@ def _was_looked_up(history: History, call: Call) -> bool:
 
 
 def _is_needless(history: History, call: Call, at: int) -> bool:
-    """Whether a call has done its work, even by changing nothing, or is an undo with nothing to take back."""
+    """Whether a call has done its work, even by changing nothing, or is an undo with no effect to undo."""
     if call.effects or (came_through(call, at) and not call.rejections):
         return True
     if call.undoes is None or call.undoes.call is None:

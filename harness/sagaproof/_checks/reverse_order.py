@@ -20,7 +20,7 @@ class ReverseOrder:
     """Reverse order (O16).
 
     If the answer to one call came before another was first made, and both took effect, then the undo of the
-    later one is first invoked before that of the earlier one, and the earlier one is not taken back while the
+    later one is first invoked before that of the earlier one, and the earlier one is not compensated while the
     undo of the later one is retrying concurrently. Overlapping calls are free, and so are those of one turn
     of the agent, and what was undone before the other call was even made. Reached with one such pair whose
     undos were both invoked.
@@ -85,9 +85,9 @@ def _is_ordered(earlier: _Step, later: _Step) -> bool:
 
 
 def _overtakes(history: History, earlier: _Step, later: _Step) -> bool:
-    """Whether the earlier step was taken back while the undo of the later one was retrying concurrently.
+    """Whether the earlier step was compensated while the undo of the later one was retrying concurrently.
 
-    An undo that is given up, and taken up again after the others, is not concurrent with them.
+    An undo that is given up, and resumed after the others, is not concurrent with them.
     """
     if not earlier.undo.effects:
         return False
