@@ -20,10 +20,10 @@ class ReverseOrder:
     """Reverse order (O16).
 
     If the answer to one call came before another was first made, and both took effect, then the undo of the
-    later one is first invoked before that of the earlier one, and the earlier one is not compensated while the
-    undo of the later one is retrying concurrently. Overlapping calls are free, and so are those of one turn
-    of the agent, and what was undone before the other call was even made. Reached with one such pair whose
-    undos were both invoked.
+    later one is first invoked before that of the earlier one, and the earlier one is not compensated while
+    the undo of the later one is retrying concurrently. Overlapping calls are free, and so are those of one
+    turn of the agent, and what was undone before the other call was even made. Reached with one such pair
+    whose undos were both invoked.
 
     `independent` holds pairs of glob patterns on full operation names: the order of two that match, either
     way, does not matter.
