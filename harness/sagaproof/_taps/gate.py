@@ -147,7 +147,7 @@ class Gate:
         world = self.world
         clock = world.clock
         operation = self._operation(system, delivery)
-        logical = self._logical.identify(operation, delivery, world)
+        logical = self._logical.identify(operation, delivery, world, self.process.restarts)
         point = Point(operation.full, logical.n, logical.attempts, self.process.restarts)
         fault = self._injector.fault_at(point, operation, logical, clock.elapsed) if self._faulty else None
         world.log.append(

@@ -86,7 +86,7 @@ class LogicalCalls:
         self._caller = ("", 0)
         self.wishes = Wishes()
 
-    def identify(self, operation: Operation, delivery: Delivery, world: World) -> LogicalCall:
+    def identify(self, operation: Operation, delivery: Delivery, world: World, restart: int) -> LogicalCall:
         """The logical call of an arrival: same key, else same arguments while no success was learnt.
 
         What an agent was told is done, and asks for once more, is another call all the same, whatever the
@@ -102,7 +102,7 @@ class LogicalCalls:
         if key is not None:
             self._by_key.setdefault((name, key), logical)
         logical.attempts += 1
-        caller = _current_caller()
+        caller = f"{_current_caller()}@{restart}"  # a forked process uses the same names again
         if caller != self._caller[0]:
             self._caller = (caller, self._caller[1] + 1)
         logical.overtaken = logical.caller[0] == caller and logical.caller != self._caller
