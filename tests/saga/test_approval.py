@@ -238,12 +238,12 @@ def test_a_function_says_which_calls_need_a_person_and_one_that_fails_says_all(
         assert saga.call("mail", {"what": "broken"}).waits
 
 
-def test_a_tool_can_ask_for_approval_and_only_one_of_class_5(world: World) -> None:
+def test_a_tool_can_ask_for_approval_only_if_it_is_irreversible(world: World) -> None:
     tools = [world.tool("mail", 5, approval=True), world.tool("post", 5)]
     saga = Runtime(tools, journal=world, desk=world).start("order")
     assert saga.call("mail", HELLO).waits
     assert saga.call("post", HELLO).ok
-    with pytest.raises(ToolMistake, match="class 5"):
+    with pytest.raises(ToolMistake, match="only for irreversible tools"):
         world.tool("tag", 2, approval=True)
 
 

@@ -103,7 +103,7 @@ def runtime_of(*tools, journal=None):
     ],
 )
 def test_write_that_cannot_be_journalled_is_refused_when_declared(annotation, field):
-    with pytest.raises(ToolMistake, match=f"tool 'act' of class 5: the argument field '{field}'"):
+    with pytest.raises(ToolMistake, match=f"irreversible tool 'act': the argument field '{field}'"):
         taking(annotation)
 
 

@@ -199,3 +199,29 @@ def test_a_key_that_the_agent_would_have_to_make_up_is_refused() -> None:
 def test_what_is_no_journal_is_refused() -> None:
     with pytest.raises(SagaMisuse, match="SqliteJournal"):
         Runtime([], journal="sagas.db")  # type: ignore[arg-type]
+
+
+@pytest.mark.parametrize("effect", EffectClass)
+def test_effect_is_declared_by_name_member_or_number(effect):
+    options = {"undo": undo} if effect.is_undone else {}
+    for declared in ({"effect": effect.name.lower()}, {"effect": effect}, {"cls": int(effect)}):
+        assert Tool(credit, **declared, **options).cls is effect
+        assert tool(**declared, **options)(credit).cls is effect
+
+
+@pytest.mark.parametrize(
+    ("declared", "problem"),
+    [
+        ({}, "declares no effect"),
+        ({"effect": "read", "cls": 1}, "has both effect= and cls="),
+        ({"effect": "write"}, "effect='write' is not valid"),
+        ({"effect": 1}, "effect=1 is not valid"),
+        ({"effect": ["read"]}, "is not valid"),
+        ({"cls": 0}, "cls=0 is not valid"),
+        ({"cls": "read"}, "cls='read' is not valid"),
+    ],
+)
+def test_invalid_effect_is_rejected_with_the_valid_names(declared, problem):
+    names = "'read', 'convergent', 'reversible', 'compensable', 'irreversible'"
+    with pytest.raises(ToolMistake, match=f"tool 'credit'.*{problem}.*{names}"):
+        tool(**declared)(credit)

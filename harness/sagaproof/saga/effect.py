@@ -8,7 +8,7 @@ __all__ = ["EffectClass"]
 
 
 class EffectClass(IntEnum):
-    """How much a call of a tool matters. `cls=4` and `cls=EffectClass.COMPENSABLE` are the same."""
+    """How much a call of a tool matters. `effect="compensable"` and `cls=4` are the same."""
 
     READ = 1
     """Changes nothing: repeated at will, not journalled."""

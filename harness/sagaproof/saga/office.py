@@ -59,7 +59,7 @@ def setup_of(
     named: dict[str, Tool] = {}
     for tool in tools:
         if not isinstance(tool, Tool):
-            raise ToolMistake(f"{tool!r} is no Tool. Decorate the function with @tool(cls=...)")
+            raise ToolMistake(f"{tool!r} is no Tool. Decorate the function with @tool(effect=...)")
         if tool.name in named:
             raise ToolMistake(f"two tools are called {tool.name!r}. Pass name=... to one of them")
         named[tool.name] = tool

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Mapping
-from typing import Any, Final, TypeAlias
+from typing import Any, Final, Literal, TypeAlias
 
 from pydantic import BaseModel
 
@@ -23,11 +23,18 @@ DAY_S: Final = 24 * 3600.0
 Hook: TypeAlias = Callable[..., Any]
 """A function of a `Step`, sync or async as the tool is."""
 
+EffectName: TypeAlias = Literal["read", "convergent", "reversible", "compensable", "irreversible"]
+
+_EFFECTS: Final = {effect.name.lower(): effect for effect in EffectClass}
+
 
 class Tool:
     """One operation that the agent can call.
 
-    `undo(step)` takes an effect back (classes 3 and 4, required). `lookup(step)` returns `Found(answer)`,
+    `effect` is "read", "convergent", "reversible", "compensable" or "irreversible"; `cls` says the same as a
+    number from 1 to 5. Exactly one of the two is required.
+
+    `undo(step)` is required for reversible and compensable tools. `lookup(step)` returns `Found(answer)`,
     `ABSENT` or `IN_FLIGHT`. `fence(step)` makes the service refuse a call that has not arrived: it returns
     None if so, `Found(answer)` if the call had been applied. `still_stands(step)` reads whether the effect
     is there: with it an undo is believed only once that says no; it is asked too where `step.ref` is not
@@ -38,7 +45,7 @@ class Tool:
     key for `key_lifetime_s` (None: for good); a call is not sent again after that. `undo_by_key`:
     the undo needs the key alone and fences a call that has not arrived. `undo_repeatable`: an undo that is
     sent twice acts once. `forward_only`: allowed past the pivot, since nobody will want it undone.
-    `approval`: whether a person has to let each call pass (class 5; None: as the runtime says).
+    `approval`: whether a person has to let each call pass (irreversible tools; None: as the runtime says).
     `errors(error)` returns a `Verdict`, or None for the usual one. Raises `ToolMistake` for what cannot work.
     """
 
@@ -46,7 +53,8 @@ class Tool:
         self,
         call: Callable[..., Any],
         *,
-        cls: int,
+        effect: EffectName | EffectClass | None = None,
+        cls: int | None = None,
         name: str | None = None,
         schema: type[BaseModel] | None = None,
         undo: Hook | None = None,
@@ -67,7 +75,7 @@ class Tool:
     ) -> None:
         self.call = call
         self.name: str = name or str(getattr(call, "__name__", type(call).__name__))
-        self.cls = _class(self.name, cls)
+        self.cls = _effect_class(self.name, effect, cls)
         self.schema = Schema.of(call, self.name, schema)
         self.undo, self.lookup, self.fence = undo, lookup, fence
         self.still_stands, self.before, self.ref = still_stands, before, ref
@@ -94,7 +102,7 @@ class Tool:
         return self.call(*args, **kwargs)
 
     def __repr__(self) -> str:
-        return f"Tool({self.name}, cls={int(self.cls)})"
+        return f"Tool({self.name}, effect={self.cls.name.lower()!r})"
 
     def json_schema(self) -> dict[str, Any]:
         """What the tool takes, as JSON schema, for handing to a model."""
@@ -119,21 +127,36 @@ class Tool:
         return {name: found for name in names if (found := getattr(self, name)) is not None}
 
 
-def tool(*, cls: int, **options: Any) -> Callable[[Callable[..., Any]], Tool]:
+def tool(
+    *, effect: EffectName | EffectClass | None = None, cls: int | None = None, **options: Any
+) -> Callable[[Callable[..., Any]], Tool]:
     """Make a `Tool` of the decorated function; the options are those of `Tool`."""
 
     def make(call: Callable[..., Any]) -> Tool:
-        return Tool(call, cls=cls, **options)
+        return Tool(call, effect=effect, cls=cls, **options)
 
     return make
 
 
-def _class(name: str, cls: int) -> EffectClass:
+def _effect_class(name: str, effect: object, cls: int | None) -> EffectClass:
+    """Return the effect class that exactly one of `effect` and `cls` declares."""
+    if isinstance(effect, str) and cls is None and effect in _EFFECTS:
+        return _EFFECTS[effect]
+    if isinstance(effect, EffectClass) and cls is None:
+        return effect
+    names = ", ".join(map(repr, _EFFECTS))
+    if effect is None and cls is None:
+        raise ToolMistake(f"tool {name!r} declares no effect. Pass effect= with one of {names}")
+    if effect is not None and cls is not None:
+        raise ToolMistake(f"tool {name!r} has both effect= and cls=. Pass only effect=, with one of {names}")
+    if cls is None:
+        raise ToolMistake(f"tool {name!r}: effect={effect!r} is not valid. Use one of {names}")
     try:
         return EffectClass(cls)
     except ValueError:
-        known = ", ".join(f"{int(c)} {c.name.lower()}" for c in EffectClass)
-        raise ToolMistake(f"tool {name!r}: there is no effect class {cls!r}. There are: {known}") from None
+        raise ToolMistake(
+            f"tool {name!r}: cls={cls!r} is not valid. Use 1 to 5, or effect= with one of {names}"
+        ) from None
 
 
 def _takes_one(hook: Callable[..., Any]) -> bool:
@@ -150,13 +173,18 @@ def _takes_one(hook: Callable[..., Any]) -> bool:
 
 
 def _check(made: Tool) -> None:
-    where = f"tool {made.name!r} of class {int(made.cls)}"
+    where = f"{made.cls.name.lower()} tool {made.name!r}"
     if made.cls.is_undone and made.undo is None:
-        raise ToolMistake(f"{where} has no undo. Pass undo=..., or declare class 5 if nothing takes it back")
+        raise ToolMistake(
+            f"{where} has no undo. Pass undo=..., or effect='irreversible' if it cannot be undone"
+        )
     if not made.cls.is_undone and made.undo is not None:
-        raise ToolMistake(f"{where} has an undo that would never run. Declare class 3 or 4, or leave it out")
+        raise ToolMistake(
+            f"{where} has an undo that would never run. "
+            "Remove it, or declare effect='reversible' or effect='compensable'"
+        )
     if made.approval and made.cls is not EffectClass.IRREVERSIBLE:
-        raise ToolMistake(f"{where}: approval=True is for class 5: what can be undone needs none")
+        raise ToolMistake(f"{where}: approval=True is only for irreversible tools")
     if made.cls is not EffectClass.READ and (problem := unjournalled_field(made.schema.model)):
         raise ToolMistake(f"{where}: {problem}")
     for name, hook in made.hooks().items():
