@@ -18,8 +18,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 if TYPE_CHECKING:
-    from sagaproof._doors.pytest_session import PytestSession
-    from sagaproof._taps.handle import WorldHandle
+    from sagaproof._intercept.handle import WorldHandle
+    from sagaproof._plugin.session import PytestSession
 
 _OPTIONS = (
     ("--saga-faults", "K", int, "put up to K faults into one run (default 2; 1 with saga=)"),
@@ -95,7 +95,7 @@ def pytest_load_initial_conftests(
         os.environ.setdefault("COVERAGE_CORE", "ctrace")
     loaded = yield
     if any(arg.startswith("--saga") and arg.partition("=")[0] not in _FLAGS for arg in args):
-        from sagaproof._doors.misspelt import refuse_misspelt  # noqa: PLC0415  # only where there is one
+        from sagaproof._plugin.unknown_options import refuse_misspelt  # noqa: PLC0415  # only where there is one
 
         refuse_misspelt(parser, args, _FLAGS)
     return loaded
@@ -105,7 +105,7 @@ def pytest_load_initial_conftests(
 def pytest_configure(config: pytest.Config) -> None:
     """Check what was asked for before anything is collected."""
     if config.getoption("--hypothesis-profile", None) == "nightly":
-        from sagaproof._doors.machine_profiles import register  # noqa: PLC0415  # only where there is one
+        from sagaproof._machine.profiles import register  # noqa: PLC0415  # only where there is one
 
         register()
     config.pluginmanager.register(_Listener(config), "sagaproof-listener")
@@ -155,10 +155,10 @@ class _Listener:
         report = yield
         is_machine = hasattr(getattr(item, "cls", None), "sagaproof_machine")
         if is_machine and report.failed and call.excinfo is not None and self._config.option.verbose < 2:
-            from sagaproof._doors.machine_repr import short  # noqa: PLC0415  # only where there is one
+            from sagaproof._plugin.machine_repr import short  # noqa: PLC0415  # only where there is one
 
             report.longrepr = short(call.excinfo.value, item) or report.longrepr
-        played = sys.modules.get("sagaproof._doors.machine_results")
+        played = sys.modules.get("sagaproof._api.machine_results")
         if call.when == "call" and played is not None and played.RESULTS:
             told = [result.as_json() for result in played.RESULTS]
             played.RESULTS.clear()
@@ -168,7 +168,7 @@ class _Listener:
     def pytest_terminal_summary(self, terminalreporter: Any) -> None:
         if not self._machines or hasattr(self._config, "workerinput"):
             return
-        from sagaproof._doors.machine_summary import keep, lines, write  # noqa: PLC0415  # only where there is one
+        from sagaproof._plugin.machine_summary import keep, lines, write  # noqa: PLC0415  # only where there is one
 
         terminalreporter.section("sagaproof machines", sep="-")
         for line in lines(self._machines, verbose=self._config.option.verbose > 0):
@@ -230,6 +230,6 @@ def _uses(item: pytest.Item) -> bool:
 
 
 def _session(config: pytest.Config) -> PytestSession:
-    from sagaproof._doors.pytest_session import session_of  # noqa: PLC0415  # the purpose of this module
+    from sagaproof._plugin.session import session_of  # noqa: PLC0415  # the purpose of this module
 
     return session_of(config)

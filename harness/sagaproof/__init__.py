@@ -11,17 +11,17 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
+    from sagaproof._api.agent_machine import AgentMachine
+    from sagaproof._api.explore import explore
     from sagaproof._checks.campaign_check import CampaignCheck
     from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, RunCheck, Verdict, violated
-    from sagaproof._doors.agent_machine import AgentMachine
-    from sagaproof._doors.explore import explore
+    from sagaproof._intercept.direct import ToolError
+    from sagaproof._intercept.handle import WorldHandle as World
     from sagaproof._model.claim import Claim
     from sagaproof._model.history import History
     from sagaproof._model.plan import Plan
     from sagaproof._model.script import AfterRestart, Answer, Script, ToolCall
     from sagaproof._search.scenario import Scenario
-    from sagaproof._taps.direct import ToolError
-    from sagaproof._taps.handle import WorldHandle as World
     from sagaproof._wire.declarations import observed, write
     from sagaproof._world.operation import Refusal, invariant, operation
     from sagaproof._world.system import System
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from sagaproof.errors import SagaproofError
 
 _WHERE = {
-    "AgentMachine": "_doors.agent_machine",
+    "AgentMachine": "_api.agent_machine",
     "Facts": "_checks.protocol",
     "HELD": "_checks.protocol",
     "NOT_REACHED": "_checks.protocol",
@@ -48,10 +48,10 @@ _WHERE = {
     "System": "_world.system",
     "Table": "_world.table",
     "ToolCall": "_model.script",
-    "ToolError": "_taps.direct",
+    "ToolError": "_intercept.direct",
     "Verdict": "_checks.protocol",
-    "World": "_taps.handle",
-    "explore": "_doors.explore",
+    "World": "_intercept.handle",
+    "explore": "_api.explore",
     "invariant": "_world.operation",
     "observed": "_wire.declarations",
     "operation": "_world.operation",

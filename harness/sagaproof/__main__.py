@@ -1,6 +1,6 @@
 """`python -m sagaproof` is the command `sagaproof`."""
 
-from sagaproof._doors.cli import main
+from sagaproof._cli.main import main
 
 if __name__ == "__main__":
     main()

@@ -12,6 +12,6 @@ The engine itself is optional (`pip install "dbos>=3.4"`), loaded when a run fir
 
 from __future__ import annotations
 
-from sagaproof._drivers.dbos import Dbos
+from sagaproof._drivers.engines.dbos.workflow import Dbos
 
 __all__ = ["Dbos"]

@@ -15,17 +15,17 @@ from sagaproof._machine.recorded import around, recorded
 from sagaproof._model.script import IfFailed, OtherWrite, Wait
 
 if TYPE_CHECKING:
-    from sagaproof._doors.agent_machine import PROFILES
-    from sagaproof._doors.replaying import replay
+    from sagaproof._api.agent_machine import PROFILES
+    from sagaproof._api.replay import replay
 
 __all__ = ["PROFILES", "IfFailed", "OtherWrite", "Wait", "around", "recorded", "replay"]
 
-_WHERE = {"PROFILES": "agent_machine", "replay": "replaying"}
+_WHERE = {"PROFILES": "agent_machine", "replay": "replay"}
 
 
 def __getattr__(name: str) -> Any:
     if name not in _WHERE:
         msg = f"module 'sagaproof.machine' has no attribute {name!r}"
         raise AttributeError(msg)
-    # Not everybody has Hypothesis, or needs the doors of pytest.
-    return getattr(import_module(f"sagaproof._doors.{_WHERE[name]}"), name)
+    # Imported on first use, because they load Hypothesis and pytest.
+    return getattr(import_module(f"sagaproof._api.{_WHERE[name]}"), name)

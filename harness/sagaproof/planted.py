@@ -6,6 +6,6 @@ Register a `Planted`, a list of them, or a function that returns one of these in
 
 from __future__ import annotations
 
-from sagaproof._search.planted import Planted
+from sagaproof._api.planted import Planted
 
 __all__ = ["Planted"]

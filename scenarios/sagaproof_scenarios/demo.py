@@ -12,10 +12,10 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from sagaproof._doors.cli_output import Output
-from sagaproof._doors.cli_scenarios import explore_scenarios
-from sagaproof._doors.options import Options
-from sagaproof._doors.registry import scenario
+from sagaproof._api.options import Options
+from sagaproof._api.registry import scenario
+from sagaproof._cli.output import Output
+from sagaproof._cli.run_scenarios import explore_scenarios
 from sagaproof._report.build import build
 from sagaproof._report.card import card
 from sagaproof._report.console import headline

@@ -27,9 +27,9 @@ if __name__ == "__main__":
 from tests.bench import kill_cost  # noqa: E402
 from tests.saga.power.losses import lose  # noqa: E402
 
+from sagaproof._api.registry import scenario  # noqa: E402
+from sagaproof._api.subjects import subject_of_scenario  # noqa: E402
 from sagaproof._checks.protocol import RunCheck, State  # noqa: E402
-from sagaproof._doors.registry import scenario  # noqa: E402
-from sagaproof._doors.subjects import subject_of_scenario  # noqa: E402
 from sagaproof._model.event import Called, Noted  # noqa: E402
 from sagaproof._model.history import History  # noqa: E402
 from sagaproof._model.plan import ALL, EMPTY, Injection, Plan  # noqa: E402

@@ -12,14 +12,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
+from sagaproof._api.planted import Planted
+from sagaproof._api.registry import planted
+from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._checks.campaign_check import Check
 from sagaproof._checks.protocol import NOT_REACHED, Facts, RunCheck, State, Verdict, verdict_of
-from sagaproof._doors.registry import planted
-from sagaproof._doors.subjects import subject_of_scenario
 from sagaproof._model.history import History
 from sagaproof._search.explore import explore
-from sagaproof._search.planted import Planted
-from sagaproof._search.selfcheck import settings_of
+from sagaproof._selfcheck.trials import settings_of
 
 _PART: Final = 5
 _NO_END_S: Final = 1e6

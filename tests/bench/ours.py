@@ -11,13 +11,13 @@ from tests.bench.saga import as_methods, in_world, over_http, set_up, systems
 
 from sagaproof._checks.catalogue import checks
 from sagaproof._drivers.callable import CallableDriver
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.plan import EMPTY
 from sagaproof._model.script import OPAQUE
 from sagaproof._run.runner import Runner
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.judge import Judge
 from sagaproof._search.settings import Settings
-from sagaproof._taps.handle import WorldHandle
 
 
 @contextmanager

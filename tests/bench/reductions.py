@@ -12,14 +12,14 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from sagaproof._doors.registry import planted, scenarios
-from sagaproof._doors.subjects import subject_of_scenario
+from sagaproof._api.registry import planted, scenarios
+from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.explore import explore
 from sagaproof._search.reduce import RULES
 from sagaproof._search.scenario import Scenario
-from sagaproof._search.selfcheck import settings_of
 from sagaproof._search.settings import Settings
+from sagaproof._selfcheck.trials import settings_of
 
 _RUNS_MAX = 100_000_000
 _HEAD = ("scenario", "k", "reachable", "run", "left out", *RULES, "audited", "differ", "findings", "lost")

@@ -9,11 +9,11 @@ from tests.bench.rounds import Once
 from tests.bench.saga import in_world, systems
 
 from sagaproof._drivers.callable import CallableDriver
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.diff import differences
 from sagaproof._model.plan import EMPTY
 from sagaproof._model.script import OPAQUE
 from sagaproof._run.runner import Runner
-from sagaproof._taps.handle import WorldHandle
 from sagaproof_fakes.crm import Crm
 
 

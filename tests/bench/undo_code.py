@@ -12,9 +12,9 @@ import time
 from dataclasses import replace
 from typing import Final
 
-from sagaproof._doors.campaigns import run
-from sagaproof._doors.registry import scenario
-from sagaproof._doors.subjects import subject_of_scenario
+from sagaproof._api.campaigns import run
+from sagaproof._api.registry import scenario
+from sagaproof._api.subjects import subject_of_scenario
 
 SCENARIOS: Final = ("order-by-hand", "credit-rederive", "credit-runtime")
 

@@ -13,11 +13,11 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final
 
-from sagaproof._doors.cli_comparison import EXAMPLES, SEEDS, comparison
-from sagaproof._doors.cli_output import Output
-from sagaproof._doors.cli_selfcheck import checked
-from sagaproof._machine.comparison import Comparison
-from sagaproof._report.comparison_text import head, rows, summary, totals
+from sagaproof._cli.output import Output
+from sagaproof._cli.selfcheck import checked
+from sagaproof._cli.selfcheck_comparison import EXAMPLES, SEEDS, comparison
+from sagaproof._selfcheck.comparison import Comparison
+from sagaproof._selfcheck.comparison_text import head, rows, summary, totals
 
 REPO: Final = Path(__file__).parents[2]
 PAGE: Final = REPO / "docs" / "selfcheck.md"

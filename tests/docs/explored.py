@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from sagaproof._doors.campaigns import run
-from sagaproof._doors.exploration import Exploration
-from sagaproof._doors.options import FileOptions, settings_of
-from sagaproof._doors.subjects import subject_of_test, systems_of_test
+from sagaproof._api.campaigns import run
+from sagaproof._api.explored_test import Exploration
+from sagaproof._api.options import FileOptions, settings_of
+from sagaproof._api.subjects import subject_of_test, systems_of_test
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof._search.campaign import Campaign
-from sagaproof._taps.handle import WorldHandle
 
 __all__ = ["campaign_of"]
 

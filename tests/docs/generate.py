@@ -19,10 +19,10 @@ import typer
 
 import _sagaproof_pytest
 from sagaproof import explore
-from sagaproof._doors.cli import app
-from sagaproof._doors.cli_explain import page_of
-from sagaproof._doors.options import FileOptions
-from sagaproof._doors.registry import planted, systems
+from sagaproof._api.options import FileOptions
+from sagaproof._api.registry import planted, systems
+from sagaproof._cli.explain import page_of
+from sagaproof._cli.main import app
 from sagaproof._model.fault import Applied, Fault, Harm, Learnt
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.operation import STORE_HOOKS

@@ -12,11 +12,11 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final
 
-from sagaproof._doors.cli_output import Output
-from sagaproof._doors.cli_selfcheck import checked
-from sagaproof._report.selfcheck_text import MATRIX, matrix, summary
-from sagaproof._search.ablation import SelfCheck
-from sagaproof._search.selfcheck import Fate
+from sagaproof._cli.output import Output
+from sagaproof._cli.selfcheck import checked
+from sagaproof._selfcheck.ablation import SelfCheck
+from sagaproof._selfcheck.selfcheck_text import MATRIX, matrix, summary
+from sagaproof._selfcheck.trials import Fate
 
 PAGE: Final = Path(__file__).parents[2] / "docs" / "selfcheck.md"
 COMMAND: Final = "./dev exec python tests/docs/measured.py"

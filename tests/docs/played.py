@@ -22,7 +22,7 @@ sys.path.insert(0, str(Path(__file__).parents[2]))
 
 from tests.harness.machine.playing import Play, play, with_all_rules
 
-from sagaproof._doors.registry import planted, scenario
+from sagaproof._api.registry import planted, scenario
 from sagaproof_scenarios.planted.deciding import DECIDING
 
 PAGE: Final = Path(__file__).parents[2] / "docs" / "agent_machine.md"

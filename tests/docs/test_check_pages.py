@@ -12,9 +12,9 @@ from tests.snapshot import FOLDER, require_kept
 
 import sagaproof
 from sagaproof import SagaproofError
+from sagaproof._api.explored_test import exploration_of
 from sagaproof._checks import catalogue
-from sagaproof._doors.cli_explain import page_of
-from sagaproof._doors.exploration import exploration_of
+from sagaproof._cli.explain import page_of
 from sagaproof._report.build import build_scenario
 from sagaproof._report.card import card
 from sagaproof._search.campaign import Campaign, Status

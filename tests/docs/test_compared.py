@@ -10,11 +10,11 @@ from typing import Any, Final
 
 import pytest
 
-from sagaproof._doors.cli_comparison import EXAMPLES, SEEDS
-from sagaproof._doors.registry import planted
-from sagaproof._doors.subjects import subject_of_scenario
-from sagaproof._machine.compare import shows_in_a_run
-from sagaproof._machine.comparison import Comparison, Row
+from sagaproof._api.registry import planted
+from sagaproof._api.subjects import subject_of_scenario
+from sagaproof._cli.selfcheck_comparison import EXAMPLES, SEEDS
+from sagaproof._selfcheck.compare import shows_in_a_run
+from sagaproof._selfcheck.comparison import Comparison, Row
 
 SCRIPT: Final = runpy.run_path(str(Path(__file__).with_name("compared.py")))
 STALE: Final = f"out of date. Run: {SCRIPT['COMMAND']}"

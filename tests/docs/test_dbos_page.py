@@ -11,8 +11,8 @@ import pytest
 pytest.importorskip("dbos", reason="needs dbos")
 
 # Loaded here, for a second copy of DBOS in one process would be another one.
-import sagaproof._drivers.dbos_process
-from sagaproof._drivers import dbos_writes
+import sagaproof._drivers.engines.dbos.process
+from sagaproof._drivers.engines.dbos import writes as dbos_writes
 
 PAGE = "docs/dbos.md"
 
@@ -30,4 +30,4 @@ def test_each_point_is_explained(page: Callable[[str], Any]) -> None:
 
 def test_the_settings_that_are_made_are_named(page: Callable[[str], Any]) -> None:
     text = page(PAGE).text
-    assert all(f"`{name}`" in text for name in sagaproof._drivers.dbos_process._CONFIG)
+    assert all(f"`{name}`" in text for name in sagaproof._drivers.engines.dbos.process._CONFIG)

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from sagaproof._doors.registry import systems
+from sagaproof._api.registry import systems
 
 PAGE = "docs/events.md"
 ROW = re.compile(r"^\| (?P<system>\w+) \| (?P<types>`.+`) \|$", re.MULTILINE)

@@ -11,7 +11,7 @@ import pytest
 from tests.snapshot import FOLDER, require_kept
 
 from sagaproof import System, errors, operation
-from sagaproof._run import surroundings
+from sagaproof._run import environment as surroundings
 from sagaproof._tally.rows import TallyRow, total
 from sagaproof.testing import check_system
 

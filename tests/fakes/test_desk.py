@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 import sagaproof_fakes.desk
+from sagaproof._intercept.direct import ToolError
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.operation import EffectClass
-from sagaproof._taps.direct import ToolError
-from sagaproof._taps.handle import WorldHandle
 from sagaproof.testing import check_system
 from sagaproof_fakes.desk import Desk
 

@@ -10,6 +10,8 @@ import pytest
 
 from sagaproof._checks.catalogue import checks
 from sagaproof._drivers.callable import CallableDriver
+from sagaproof._intercept.direct import ToolError
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.event import Ended, Notified, Sent
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
@@ -18,8 +20,6 @@ from sagaproof._run.runner import Runner
 from sagaproof._search.explore import explore
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
-from sagaproof._taps.direct import ToolError
-from sagaproof._taps.handle import WorldHandle
 from sagaproof._world.system import System
 from sagaproof_fakes import Billing, Desk, Ledger, Mail
 

@@ -12,8 +12,8 @@ from types import ModuleType
 
 import pytest
 
-from sagaproof._taps.direct import ToolError
-from sagaproof._taps.handle import WorldHandle
+from sagaproof._intercept.direct import ToolError
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof.testing import ContractBroken
 
 PAGE = Path(__file__).parents[2] / "docs" / "own_system.md"

@@ -14,9 +14,9 @@ from hypothesis import strategies as st
 from tests.seeds import property_settings
 
 import sagaproof_fakes.ledger
+from sagaproof._intercept.direct import ToolError
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.diff import differences
-from sagaproof._taps.direct import ToolError
-from sagaproof._taps.handle import WorldHandle
 from sagaproof._world.delivery import Delivery
 from sagaproof.errors import UsageError
 from sagaproof.testing import check_system

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 import sagaproof_fakes.mail
-from sagaproof._taps.direct import ToolError
-from sagaproof._taps.handle import WorldHandle
+from sagaproof._intercept.direct import ToolError
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof.errors import UsageError
 from sagaproof.testing import check_system
 from sagaproof_fakes.mail import Mail

@@ -7,11 +7,11 @@ from typing import Any, NamedTuple
 
 import pytest
 
+from sagaproof._inject.gate import Gate
+from sagaproof._intercept.direct import ToolError
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.event import Applied, Meddled, Wrote
 from sagaproof._model.plan import Plan
-from sagaproof._taps.direct import ToolError
-from sagaproof._taps.gate import Gate
-from sagaproof._taps.handle import WorldHandle
 from sagaproof._world.system import System
 from sagaproof_fakes.billing import Billing
 from sagaproof_fakes.crm import Crm

@@ -7,10 +7,10 @@ from typing import Any, ClassVar
 
 import pytest
 
+from sagaproof._inject.gate import Gate
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.plan import Plan
 from sagaproof._report.schema import FindingPart, GridPart, ScenarioPart
-from sagaproof._taps.gate import Gate
-from sagaproof._taps.handle import WorldHandle
 from sagaproof._world.operation import Refusal, invariant, operation
 from sagaproof._world.system import System
 from sagaproof._world.table import Table

@@ -6,14 +6,14 @@ from datetime import date
 import pytest
 
 from sagaproof import Plan
-from sagaproof._doors.cli import main
-from sagaproof._doors.keeping import programs_of
-from sagaproof._doors.kept_tests import keep_in
-from sagaproof._doors.options import file_options
+from sagaproof._api.options import file_options
+from sagaproof._cli.keep_programs import programs_of
+from sagaproof._cli.main import main
 from sagaproof._input import DEPTH_MAX, REPORT_BYTES_MAX, parse_json, parse_toml
 from sagaproof._model.finding import Finding, FindingKey
 from sagaproof._model.point import Phase, PointClass
 from sagaproof._model.script import OPAQUE
+from sagaproof._plugin.kept_tests import keep_in
 from sagaproof._report.finding import finding_part
 from sagaproof._report.json_file import as_json
 from sagaproof._report.known import Known

@@ -6,8 +6,8 @@ from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
 from sagaproof import explore
-from sagaproof._doors.campaigns import campaign_of_call
-from sagaproof._doors.exploration import exploration_of
+from sagaproof._api.campaigns import campaign_of_call
+from sagaproof._api.explored_test import exploration_of
 
 
 class Shop:

@@ -24,12 +24,12 @@ import urllib3
 from tests.intercept.support import serving
 
 from sagaproof import Plan, Refusal, System, Table, observed, operation, write
-from sagaproof._doors.registry import systems
+from sagaproof._api.registry import systems
+from sagaproof._inject.gate import Gate
 from sagaproof._intercept.dispatcher import Dispatcher
 from sagaproof._model.certainty import Certainty, certainty_of
 from sagaproof._model.event import Called, Told
 from sagaproof._model.plan import EMPTY
-from sagaproof._taps.gate import Gate
 from sagaproof._world.world import World
 from sagaproof.errors import InternalError, UsageError
 from sagaproof.saga.classify import classify

@@ -15,12 +15,12 @@ import httpx
 import pytest
 import respx
 
-from sagaproof._intercept import httpx_client
+from sagaproof._inject.gate import Gate
+from sagaproof._intercept.clients import httpx as httpx_client
 from sagaproof._intercept.dispatcher import Dispatcher
 from sagaproof._model.event import Called, Event, Told
 from sagaproof._model.plan import EMPTY, Plan
-from sagaproof._taps.gate import Gate
-from sagaproof._taps.stopped import SagaStopped
+from sagaproof._sandbox.interrupts import SagaStopped
 from sagaproof._world.operation import operation
 from sagaproof._world.system import System
 from sagaproof._world.table import Table

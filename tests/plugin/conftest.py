@@ -13,8 +13,8 @@ from typing import Self
 import pytest
 
 # Nested runs in this process find these loaded, instead of loading them anew each time.
-import sagaproof._doors.cli
-import sagaproof._doors.pytest_session
+import sagaproof._cli.main
+import sagaproof._plugin.session
 import sagaproof._report.whole  # noqa: F401
 
 INI = "[pytest]\nfilterwarnings = error\n"

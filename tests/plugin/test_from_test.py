@@ -11,7 +11,7 @@ import pytest
 from tests.plugin import recorded_projects as projects
 from tests.plugin.recorded_projects import SHOP
 
-from sagaproof._doors import cli
+from sagaproof._cli import main as cli
 
 pytestmark = pytest.mark.slow
 

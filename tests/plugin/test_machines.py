@@ -72,7 +72,7 @@ def test_a_host_that_nobody_answers_is_told_in_a_line_and_can_be_named(example: 
 def test_the_nightly_profile_is_known_and_changes_no_other_test(example: Callable[..., Any]) -> None:
     plain = """
         from hypothesis import settings
-        from sagaproof._doors.machine_profiles import promoted_at_most, usual
+        from sagaproof._machine.profiles import promoted_at_most, usual
 
         def test_settings():
             assert settings().max_examples == 100

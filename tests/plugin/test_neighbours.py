@@ -165,7 +165,7 @@ LIGHT = """
     import sys
 
     def test_it():
-        heavy = {"sagaproof", "pydantic", "respx._main", "rich", "jinja2", "sagaproof._doors"}
+        heavy = {"sagaproof", "pydantic", "respx._main", "rich", "jinja2", "sagaproof._api"}
         assert not heavy & set(sys.modules)
 """
 

@@ -23,8 +23,8 @@ multiprocessing.get_all_start_methods = lambda: ["spawn"]
 
 import httpx
 from sagaproof import explore
-from sagaproof._run.watchdog import Watchdog
-from sagaproof._taps.stopped import SagaStopped
+from sagaproof._sandbox.watchdog import Watchdog
+from sagaproof._sandbox.interrupts import SagaStopped
 
 def body(world):
     world.billing.add_customer("c")

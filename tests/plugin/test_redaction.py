@@ -7,7 +7,7 @@ import shlex
 import pytest
 
 from sagaproof import AgentMachine, Script, ToolCall
-from sagaproof._doors.cli import main
+from sagaproof._cli.main import main
 from sagaproof._report.json_file import as_json
 from sagaproof._report.schema import Report
 from sagaproof.errors import UsageError

@@ -11,14 +11,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 from tests.seeds import property_settings
 
+from sagaproof._inject.gate import Gate
+from sagaproof._intercept.direct import ToolError
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.event import Applied, Called, Told
 from sagaproof._model.fault import Learnt, applicable
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.plan import ALL, EMPTY, Injection, Plan
 from sagaproof._model.point import Phase, Point
-from sagaproof._taps.direct import ToolError
-from sagaproof._taps.gate import Gate
-from sagaproof._taps.handle import WorldHandle
 from sagaproof._world.operation import Refusal, operation
 from sagaproof._world.system import System
 from sagaproof._world.table import Table

@@ -7,8 +7,8 @@ import json
 
 import pytest
 
-from sagaproof._doors.saga_print import in_full, one_line
-from sagaproof._doors.saga_work import shown
+from sagaproof._cli.saga_print import in_full, one_line
+from sagaproof._cli.saga_work import shown
 from sagaproof.saga import (
     AsyncRuntime,
     CallableDesk,

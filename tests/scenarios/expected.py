@@ -9,8 +9,8 @@ from functools import cache
 from typing import Final
 
 from sagaproof import Scenario
-from sagaproof._doors.registry import scenario
-from sagaproof._doors.subjects import subject_of_scenario
+from sagaproof._api.registry import scenario
+from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._model.plan import Plan
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.expected import compare

@@ -9,18 +9,18 @@ from collections.abc import Callable, Hashable
 
 import pytest
 
-from sagaproof._doors.registry import scenario
-from sagaproof._doors.subjects import subject_of_scenario
+from sagaproof._api.registry import scenario
+from sagaproof._api.subjects import subject_of_scenario
+from sagaproof._inject.gate import Gate
 from sagaproof._model.event import Called, Died, Noted
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import Script
 from sagaproof._run.runner import Runner
-from sagaproof._run.virtual_loop import VirtualLoop
+from sagaproof._sandbox.virtual_loop import VirtualLoop
 from sagaproof._search.candidates import Candidates
 from sagaproof._search.running import runner_of
 from sagaproof._search.settings import Settings
-from sagaproof._taps.gate import Gate
 
 
 class Reaper:

@@ -11,11 +11,12 @@ import httpx
 import pytest
 from tests.seeds import seed_or
 
+from sagaproof._api.registry import scenario, systems
+from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._checks.catalogue import checks
 from sagaproof._checks.protocol import RunCheck, State
-from sagaproof._doors.registry import scenario, systems
-from sagaproof._doors.subjects import subject_of_scenario
 from sagaproof._drivers.callable import CallableDriver
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.event import Called, Died, Noted
 from sagaproof._model.fault import Learnt
 from sagaproof._model.faults import FAULTS
@@ -28,7 +29,6 @@ from sagaproof._search.candidates import Candidates
 from sagaproof._search.running import runner_of
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
-from sagaproof._taps.handle import WorldHandle
 
 SEED: Final = seed_or(20260105)
 

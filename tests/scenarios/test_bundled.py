@@ -13,8 +13,8 @@ from tests.scenarios.expected import (
 )
 
 from sagaproof import Scenario
-from sagaproof._doors.registry import scenarios
-from sagaproof._doors.subjects import subject_of_scenario
+from sagaproof._api.registry import scenarios
+from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._search.explore import explore
 from sagaproof._search.settings import Settings
 

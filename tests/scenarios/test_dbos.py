@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from tests.scenarios.expected import campaign_of, require_expected
 
-from sagaproof._doors.registry import scenario
-from sagaproof._doors.subjects import subject_of_scenario
+from sagaproof._api.registry import scenario
+from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE
 from sagaproof._search.explore import replay

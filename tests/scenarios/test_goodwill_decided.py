@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from sagaproof._doors.campaigns import Wanted, run
-from sagaproof._doors.registry import scenario
-from sagaproof._doors.subjects import subject_of_scenario
+from sagaproof._api.campaigns import Wanted, run
+from sagaproof._api.registry import scenario
+from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._model.event import Noted
 
 GIVES_UP = "gives up after the credit"

@@ -14,8 +14,8 @@ from tests.scenarios.expected import (
 )
 
 from sagaproof import Scenario
+from sagaproof._api.registry import scenarios
 from sagaproof._checks.catalogue import ALL
-from sagaproof._doors.registry import scenarios
 
 BUNDLED: Mapping[str, Scenario] = scenarios()
 

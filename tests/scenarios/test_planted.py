@@ -10,17 +10,17 @@ from pathlib import Path
 
 import pytest
 
+from sagaproof._api.planted import Planted
+from sagaproof._api.registry import planted
+from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._checks.catalogue import ALL
-from sagaproof._doors.cli_output import Output
-from sagaproof._doors.cli_selfcheck import checked
-from sagaproof._doors.registry import planted
-from sagaproof._doors.subjects import subject_of_scenario
+from sagaproof._cli.output import Output
+from sagaproof._cli.selfcheck import checked
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.plan import Plan
-from sagaproof._search.ablation import SelfCheck
 from sagaproof._search.explore import replay
-from sagaproof._search.planted import Planted
-from sagaproof._search.selfcheck import Fate, settings_of, tried
+from sagaproof._selfcheck.ablation import SelfCheck
+from sagaproof._selfcheck.trials import Fate, settings_of, tried
 from sagaproof_scenarios.planted.listening import PAID
 from sagaproof_scenarios.planted.reference import Reference, Step
 from sagaproof_scenarios.planted.stories import BOOKING, CUSTOMER, FULL, INVOICE, MAIL, MAIL_EARLY, saga

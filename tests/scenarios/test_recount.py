@@ -9,8 +9,8 @@ from typing import Final
 import pytest
 from tests.scenarios.recount import Cell, Found, Recount
 
-from sagaproof._doors.registry import scenario
-from sagaproof._doors.subjects import subject_of_scenario
+from sagaproof._api.registry import scenario
+from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._report.build import build
 from sagaproof._report.overview import overview
 from sagaproof._report.schema import GridCellPart, Report, ScenarioPart

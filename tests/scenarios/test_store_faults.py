@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from sagaproof._doors.registry import scenarios
-from sagaproof._doors.subjects import subject_of_scenario
+from sagaproof._api.registry import scenarios
+from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._model.event import Called, Died, Noted, Restarted, Spoiled
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.plan import Plan

@@ -15,10 +15,10 @@ from hypothesis import Phase, settings
 from tests.intercept.support import explored, findings, serving
 
 from sagaproof import AgentMachine, explore
-from sagaproof._doors.campaigns import campaign_of_call
-from sagaproof._doors.exploration import exploration_of
-from sagaproof._doors.machine_results import RESULTS
-from sagaproof._doors.machine_summary import lines
+from sagaproof._api.campaigns import campaign_of_call
+from sagaproof._api.explored_test import exploration_of
+from sagaproof._api.machine_results import RESULTS
+from sagaproof._plugin.machine_summary import lines
 from sagaproof._report.build import build_scenario
 from sagaproof._report.console import headline
 from sagaproof._search.expected import Outcome

@@ -11,7 +11,7 @@ from itertools import count
 import pytest
 from tests.intercept.support import explored, findings
 
-from sagaproof._run import processor
+from sagaproof._sandbox import processor
 
 
 def credit(world):

@@ -10,12 +10,12 @@ from sagaproof._coverage.found import CodeFound
 from sagaproof._coverage.hits import Hits
 from sagaproof._coverage.measurement import Measurement
 from sagaproof._coverage.sites import Sites
+from sagaproof._inject.gate import Gate
+from sagaproof._intercept.tools import Tools
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import Script
 from sagaproof._run.runner import Runner
-from sagaproof._taps.gate import Gate
-from sagaproof._taps.tools import Tools
 
 __all__ = ["MeasuredRunner"]
 

@@ -7,8 +7,8 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from sagaproof._drivers.recovery import recovered
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.script import Script, ToolCall
-from sagaproof._taps.handle import WorldHandle
 from sagaproof.errors import InternalError
 
 __all__ = ["CallableDriver"]

@@ -7,8 +7,8 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Any, Protocol
 
 from sagaproof._drivers.recovery import recovered
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.script import Script, ToolCall
-from sagaproof._taps.handle import WorldHandle
 
 __all__ = ["FedDriver", "FedSaga"]
 

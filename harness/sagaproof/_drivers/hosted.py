@@ -16,10 +16,10 @@ from typing import Any, Protocol
 
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._drivers.entry_point import EntryPoint
-from sagaproof._intercept.bridge import bridged
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.claim import Claim
-from sagaproof._taps.handle import WorldHandle
-from sagaproof._taps.site import is_foreign
+from sagaproof._sandbox.call_site import is_foreign
+from sagaproof._sandbox.greenlet_bridge import bridged
 from sagaproof._wire.declarations import Route
 from sagaproof.errors import SagaproofError, UsageError
 

@@ -9,7 +9,7 @@ from sqlite3 import connect
 from typing import TYPE_CHECKING, Any
 
 from sagaproof._drivers.journal_store import journal_store
-from sagaproof._taps.handle import WorldHandle
+from sagaproof._intercept.handle import WorldHandle
 
 if TYPE_CHECKING:
     from sagaproof.saga.decision_state import Decided

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from sagaproof._taps.ready_stores import database
-from sagaproof._taps.store import Store
+from sagaproof._inject.store import Store
+from sagaproof._intercept.ready_stores import database
 
 if TYPE_CHECKING:
     from sqlite3 import Connection

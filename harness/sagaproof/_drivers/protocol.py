@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Protocol
 
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.script import Script, ToolCall
-from sagaproof._taps.handle import WorldHandle
 
 __all__ = ["Driver"]
 

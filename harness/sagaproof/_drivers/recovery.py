@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable
 from typing import Any, Final
 
-from sagaproof._taps.handle import WorldHandle
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof.errors import UsageError
 
 __all__ = ["no_recovery", "recovered"]

@@ -1,1 +1,1 @@
-"""Interceptors: one module per client library, and the dispatcher that connects them to the gate."""
+"""Intercept HTTP requests, direct calls, wrapped functions and stores, and pass them to the gate."""

@@ -9,7 +9,7 @@ from types import ModuleType
 from typing import Final, NamedTuple, Protocol, TypeVar
 
 from sagaproof._intercept.forwarding import is_forwarding
-from sagaproof._intercept.patching import ImportWatcher, Patches
+from sagaproof._sandbox.patching import ImportWatcher, Patches
 from sagaproof._wire.messages import Outcome, Request, Target
 from sagaproof.errors import UsageError
 
@@ -18,15 +18,15 @@ __all__ = ["PATCHES", "Handler", "Result", "handler_for", "intercepting", "is_ac
 E = TypeVar("E", bound=BaseException)
 
 _INTERCEPTORS: Final = {
-    "httpx": "httpx_client",
-    "httpx2": "httpx_client",
-    "urllib.request": "urllib_client",
-    "urllib3": "urllib3_client",
-    "requests": "requests_client",
-    "aiohttp": "aiohttp_client",
-    "botocore.client": "botocore_client",
+    "httpx": "httpx",
+    "httpx2": "httpx",
+    "urllib.request": "urllib",
+    "urllib3": "urllib3",
+    "requests": "requests",
+    "aiohttp": "aiohttp",
+    "botocore.client": "botocore",
 }
-"""For each library, the module of this package whose `install(library, stack)` intercepts it."""
+"""For each library, the module of `clients` whose `install(library, stack)` intercepts it."""
 
 PATCHES: Final = Patches()
 
@@ -71,7 +71,7 @@ def intercepting(handler: Handler, *, on_conflict: Callable[[], None] | None = N
     with ExitStack() as stack:
 
         def install(library: ModuleType) -> None:
-            import_module(f"{__package__}.{_INTERCEPTORS[library.__name__]}").install(library, stack)
+            import_module(f"{__package__}.clients.{_INTERCEPTORS[library.__name__]}").install(library, stack)
 
         stack.callback(PATCHES.restore)
         stack.enter_context(ImportWatcher(list(_INTERCEPTORS), install))

@@ -11,13 +11,13 @@ from types import FunctionType
 from typing import Any, Final, Protocol
 from unittest import mock
 
-from sagaproof._intercept.bridge import wait
+from sagaproof._inject.reply import Reply
+from sagaproof._intercept.direct import see
 from sagaproof._intercept.forwarding import is_forwarding
-from sagaproof._intercept.patching import hooked
 from sagaproof._model.paths import read_path
-from sagaproof._taps.direct import see
-from sagaproof._taps.reply import Reply
-from sagaproof._taps.site import caller_site, is_foreign
+from sagaproof._sandbox.call_site import caller_site, is_foreign
+from sagaproof._sandbox.greenlet_bridge import wait
+from sagaproof._sandbox.patching import hooked
 from sagaproof._wire.messages import Request, Response, Target
 from sagaproof._wire.observed import ObservedSystem
 from sagaproof._wire.suggestions import quoted

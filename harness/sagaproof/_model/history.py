@@ -12,8 +12,8 @@ from functools import lru_cache
 from typing import Any, Final
 
 from sagaproof._model.cached import cached
+from sagaproof._model.case_closure import closed_by
 from sagaproof._model.claim import Claim, Ending
-from sagaproof._model.closing import closed_by
 from sagaproof._model.diff import Difference, changed_fields, differences
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Applied, Asked, Died, Ended, Event, Noted, Spoiled
@@ -21,18 +21,18 @@ from sagaproof._model.fault import Harm
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.index import Arrival, Call, Index
 from sagaproof._model.matching import Request, match_requests
+from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.operation import EffectClass, Operation, TableInfo
 from sagaproof._model.plan import Injection, Plan
 from sagaproof._model.point import Phase
+from sagaproof._model.reversal import TakenBack, amount_left
 from sagaproof._model.script import Script
-from sagaproof._model.taken_back import TakenBack, amount_left
 from sagaproof._model.timestamps import (
     Drift,
     same_request,
     volatile_fields,
     without_volatile,
 )
-from sagaproof._model.words import mentions, words_of
 
 __all__ = ["Arrival", "Call", "History", "mask"]
 

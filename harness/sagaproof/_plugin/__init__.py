@@ -1,1 +1,1 @@
-"""Parts of the pytest plugin."""
+"""The pytest plugin: runs explored tests, and prints and writes their reports."""

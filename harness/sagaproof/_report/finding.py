@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from sagaproof._checks.say import effect_text
+from sagaproof._checks.analysis.wording import effect_text
 from sagaproof._model.effect import Effect
 from sagaproof._model.finding import Finding
 from sagaproof._model.history import History

@@ -17,9 +17,9 @@ from types import FrameType
 from typing import Any, Final, Self
 
 from sagaproof._intercept.audit_targets import is_loopback, normal
-from sagaproof._run.active_run import run_of_thread
-from sagaproof._run.pool_work import current_job
-from sagaproof._run.where import frames_of, is_of_user, place
+from sagaproof._sandbox.active_run import run_of_thread
+from sagaproof._sandbox.pool_work import current_job
+from sagaproof._sandbox.where import frames_of, is_of_user, place
 
 __all__ = ["Bypasses", "traffic_gap"]
 
@@ -31,7 +31,12 @@ _SENDS: Final = frozenset({"send", "sendall", "sendmsg", "write"})
 _READ_ONLY: Final = ("select", "show", "set", "pragma", "begin", "savepoint", "release", "rollback", "commit")
 
 _ACCOUNTED_FOR: Final = (
-    *("sagaproof._taps.tools", "sagaproof._taps.durable", "sagaproof._world", "sagaproof._drivers.dbos"),
+    *(
+        "sagaproof._intercept.tools",
+        "sagaproof._intercept.durable",
+        "sagaproof._world",
+        "sagaproof._drivers.engines",
+    ),
     *("sagaproof._intercept.forwarding", "sagaproof._drivers.journal", "dbos"),
     *("socketserver", "logging", "http.client", "httpcore", "aiohttp"),
 )

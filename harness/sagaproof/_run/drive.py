@@ -10,14 +10,14 @@ from typing import Any
 
 from sagaproof._drivers.claims import error_links, read_claim
 from sagaproof._drivers.protocol import Driver
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.claim import Claim, Ending
 from sagaproof._model.script import AfterRestart, Script
 from sagaproof._run.feed import feed
 from sagaproof._run.pytest_outcomes import is_outcome, tells_pytest
 from sagaproof._run.steps import done
-from sagaproof._run.where import is_of_user
-from sagaproof._taps.handle import WorldHandle
-from sagaproof._taps.stopped import SagaStopped
+from sagaproof._sandbox.interrupts import SagaStopped
+from sagaproof._sandbox.where import is_of_user
 from sagaproof.errors import SagaproofError
 
 __all__ = ["drive", "drive_on", "recover_only"]

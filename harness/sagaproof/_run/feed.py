@@ -8,13 +8,13 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from sagaproof._drivers.protocol import Driver
+from sagaproof._inject.requested_calls import Wish
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.event import Answered, Asked
 from sagaproof._model.script import Answer, OtherWrite, Script, ToolCall, Turn, Wait, calls_of
-from sagaproof._run.other_write import write_as_another
+from sagaproof._run.concurrent_write import write_as_another
 from sagaproof._run.pytest_outcomes import tells_pytest
 from sagaproof._run.steps import done
-from sagaproof._taps.handle import WorldHandle
-from sagaproof._taps.wishes import Wish
 from sagaproof.errors import SagaproofError, UsageError
 
 __all__ = ["feed"]

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
+from sagaproof._inject.delivery_faults import LateError
 from sagaproof._model.history import Call, History
-from sagaproof._taps.misdelivery import LateError
 from sagaproof.errors import UsageError
 
 __all__ = ["report_late_errors"]

@@ -15,7 +15,9 @@ from sagaproof._drivers.claims import read_claim
 from sagaproof._drivers.hosted import HostedTest
 from sagaproof._drivers.journal import Journals
 from sagaproof._drivers.protocol import Driver
-from sagaproof._intercept.bridge import is_bridged
+from sagaproof._inject.gate import Gate
+from sagaproof._inject.whole import Whole
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.claim import Claim, Ending
 from sagaproof._model.event import Broke, Called, Ended, Event, Heard, Noted, Rested, Sent, Slept, Wrote
 from sagaproof._model.fault import Learnt
@@ -23,23 +25,21 @@ from sagaproof._model.faults import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.script import Script
-from sagaproof._run.as_played import Twins
-from sagaproof._run.background_tasks import BackgroundTasks
 from sagaproof._run.bypasses import Bypasses
-from sagaproof._run.crash_state import crash_state
-from sagaproof._run.dead_process import DeadProcess
+from sagaproof._run.crash.crash_state import crash_state
+from sagaproof._run.crash.dead_process import DeadProcess
+from sagaproof._run.crash.pause import Standstill
+from sagaproof._run.crash.real_crash import Apart, RealCrash
 from sagaproof._run.drive import drive, drive_on, recover_only
+from sagaproof._run.effective_script import Twins
+from sagaproof._run.environment import Limits, Surroundings
 from sagaproof._run.late_errors import report_late_errors
-from sagaproof._run.loop import LoopReport, run_async, run_on_current_loop
-from sagaproof._run.real_crash import Apart, RealCrash
-from sagaproof._run.response_delay import ResponseDelay
-from sagaproof._run.standstill import Standstill
 from sagaproof._run.steps import finish_sync
-from sagaproof._run.surroundings import Limits, Surroundings
-from sagaproof._taps.gate import Gate
-from sagaproof._taps.handle import WorldHandle
-from sagaproof._taps.stopped import SagaStopped
-from sagaproof._taps.whole import Whole
+from sagaproof._sandbox.background_tasks import BackgroundTasks
+from sagaproof._sandbox.greenlet_bridge import is_bridged
+from sagaproof._sandbox.interrupts import SagaStopped
+from sagaproof._sandbox.loop import LoopReport, run_async, run_on_current_loop
+from sagaproof._sandbox.response_delay import ResponseDelay
 from sagaproof.errors import NotInjected, SagaproofError, UsageError, suggest
 
 __all__ = ["Limits", "Runner"]

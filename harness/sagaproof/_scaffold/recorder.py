@@ -12,15 +12,15 @@ from typing import Any, Final, NamedTuple
 import pytest
 from _pytest.runner import runtestprotocol
 
+from sagaproof._api.pytest_items import copy_of
 from sagaproof._drivers.entry_point import EntryPoint
 from sagaproof._intercept.audit_targets import is_loopback
-from sagaproof._intercept.bridge import bridged
 from sagaproof._intercept.forwarding import forward
 from sagaproof._intercept.interceptors import Result, intercepting
 from sagaproof._intercept.leaks import LeakGuard
-from sagaproof._plugin.items import copy_of
 from sagaproof._plugin.write_watcher import WriteWatcher, safe_route
-from sagaproof._run.virtual_time import VirtualTime
+from sagaproof._sandbox.greenlet_bridge import bridged
+from sagaproof._sandbox.virtual_time import VirtualTime
 from sagaproof._scaffold.saga_choice import Saga, choose_saga
 from sagaproof._wire.dialect import json_response
 from sagaproof._wire.messages import Failure, Request, Response, Target

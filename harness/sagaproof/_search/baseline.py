@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from sagaproof._model.claim import Claim
 from sagaproof._model.history import History
-from sagaproof._model.steady import alike
+from sagaproof._model.stable_values import alike
 from sagaproof.errors import NotDeterministic
 
 __all__ = ["not_green", "raised", "require_same"]

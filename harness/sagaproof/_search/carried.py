@@ -19,8 +19,8 @@ from functools import cache, partial
 from itertools import count
 from typing import Final, NamedTuple
 
-from sagaproof._checks.full_picture import FullPicture
-from sagaproof._checks.original_error_kept import OriginalErrorKept
+from sagaproof._checks.builtin.full_picture import FullPicture
+from sagaproof._checks.builtin.original_error_kept import OriginalErrorKept
 from sagaproof._model.certainty import says_not_applied
 from sagaproof._model.fault import Harm, Learnt
 from sagaproof._model.faults import FAULTS

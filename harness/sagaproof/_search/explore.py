@@ -16,11 +16,12 @@ from functools import cache, partial
 from itertools import takewhile
 from typing import Final
 
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import Script
 from sagaproof._run.runner import Runner
-from sagaproof._run.unsteady import Unsteady
+from sagaproof._sandbox.nondeterminism import Unsteady
 from sagaproof._search.audit import Audit
 from sagaproof._search.baseline import not_green, raised, require_same
 from sagaproof._search.book import Book
@@ -39,7 +40,6 @@ from sagaproof._search.sweep import Progress, Sweep
 from sagaproof._search.task import Lot
 from sagaproof._search.watch import Watch
 from sagaproof._search.workers import hands_for
-from sagaproof._taps.handle import WorldHandle
 from sagaproof.errors import SagaproofError
 
 __all__ = ["Explorer", "explore", "replay"]

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache
 
+from sagaproof._checks.analysis.storage_damage import is_excused
 from sagaproof._checks.campaign_check import Check
-from sagaproof._checks.damage import is_excused
 from sagaproof._checks.protocol import NOT_REACHED, Facts, RunCheck, RunName, State, Verdict, verdict_of
 from sagaproof._model.finding import Finding, FindingKey
 from sagaproof._model.history import History

@@ -7,7 +7,7 @@ from typing import Final
 
 from sagaproof._model.finding import Finding
 from sagaproof._model.history import History
-from sagaproof._run.active_run import SECONDS_MAX
+from sagaproof._sandbox.active_run import SECONDS_MAX
 from sagaproof._search.campaign import Campaign
 from sagaproof.errors import NotInjected
 

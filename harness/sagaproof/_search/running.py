@@ -6,10 +6,10 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 
 from sagaproof._coverage.found import CodeFound
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof._run.runner import Runner
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
-from sagaproof._taps.handle import WorldHandle
 
 __all__ = ["code_of", "runner_of"]
 

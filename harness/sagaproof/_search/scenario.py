@@ -10,10 +10,10 @@ from typing import Any
 
 from sagaproof._checks.campaign_check import Check
 from sagaproof._drivers.fed import FedSaga
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.script import OPAQUE, Script
 from sagaproof._search.settings import Settings
 from sagaproof._sometimes.sometimes import Sometimes
-from sagaproof._taps.handle import WorldHandle
 
 __all__ = ["Scenario"]
 

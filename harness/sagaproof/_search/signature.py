@@ -6,9 +6,9 @@ from collections.abc import Hashable, Mapping
 from itertools import dropwhile, pairwise
 from typing import Any
 
-from sagaproof._checks.account import failed_before
-from sagaproof._checks.answers import POOR
-from sagaproof._checks.doubt import pivot_calls
+from sagaproof._checks.analysis.failure_account import failed_before
+from sagaproof._checks.analysis.responses import POOR
+from sagaproof._checks.analysis.uncertainty import pivot_calls
 from sagaproof._model.certainty import SILENT_FAULTS, says_not_applied
 from sagaproof._model.event import (
     Answered,

@@ -9,9 +9,9 @@ from typing import Any
 from sagaproof._checks.campaign_check import Check
 from sagaproof._drivers.hosted import HostedTest
 from sagaproof._drivers.protocol import Driver
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.script import OPAQUE, Script
 from sagaproof._sometimes.sometimes import Sometimes
-from sagaproof._taps.handle import WorldHandle
 from sagaproof._world.system import System
 
 __all__ = ["Subject"]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from sagaproof._checks.crash import CRASHES
+from sagaproof._checks.analysis.crash import CRASHES
 from sagaproof._checks.protocol import Facts
 from sagaproof._model.event import Answered, Asked, Restarted
 from sagaproof._model.history import History

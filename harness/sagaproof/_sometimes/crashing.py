@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from sagaproof._checks.crash import CRASHES, deaths
+from sagaproof._checks.analysis.crash import CRASHES, deaths
 from sagaproof._checks.protocol import Facts
 from sagaproof._model.event import Applied, Asked, Died, Noted, Restarted
 from sagaproof._model.history import History

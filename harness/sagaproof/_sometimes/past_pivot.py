@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from sagaproof._checks.doubt import pivot_calls
+from sagaproof._checks.analysis.uncertainty import pivot_calls
 from sagaproof._checks.protocol import Facts
 from sagaproof._model.history import Call, History
 from sagaproof._model.point import Phase

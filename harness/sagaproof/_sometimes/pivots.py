@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from sagaproof._checks.doubt import in_doubt, is_found, pivot_calls
+from sagaproof._checks.analysis.uncertainty import in_doubt, is_found, pivot_calls
 from sagaproof._checks.protocol import Facts
 from sagaproof._model.certainty import SILENT_FAULTS, is_definite, is_silence
 from sagaproof._model.history import Call, History

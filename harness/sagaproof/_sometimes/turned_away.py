@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import pairwise
 
+from sagaproof._checks.analysis.rate_limit import due
 from sagaproof._checks.protocol import Facts
-from sagaproof._checks.rate_limit import due
 from sagaproof._model.history import Arrival, History
 from sagaproof._sometimes.kinds import AUTH, RATE_LIMITS, has_met
 from sagaproof._sometimes.sometimes import Sometimes

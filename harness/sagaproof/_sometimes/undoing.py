@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from sagaproof._checks.answers import is_nothing_to_undo
+from sagaproof._checks.analysis.responses import is_nothing_to_undo
 from sagaproof._checks.protocol import Facts
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._sometimes.sometimes import Sometimes

@@ -8,9 +8,9 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final, Protocol
 
+from sagaproof._inject.reply import Reply
 from sagaproof._model.claim import CALL_HEADER
 from sagaproof._model.fault import Learnt
-from sagaproof._taps.reply import Reply
 from sagaproof._wire.arguments import Misfit
 from sagaproof._wire.messages import Failure, Headers, Outcome, Request, Response, Truncated
 from sagaproof._world.delivery import Delivery

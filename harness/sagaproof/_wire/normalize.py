@@ -13,7 +13,7 @@ from collections.abc import Iterator, Mapping
 from enum import Enum
 from typing import Any, Final, TypeAlias
 
-from sagaproof._model.steady import steady
+from sagaproof._model.stable_values import steady
 from sagaproof.saga.redaction import REDACTED, is_secret
 
 __all__ = ["Normalizer", "is_masked", "leaves", "plain", "prints_itself"]

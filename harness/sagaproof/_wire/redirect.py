@@ -8,9 +8,9 @@ from __future__ import annotations
 import re
 from typing import Final
 
+from sagaproof._inject.reply import Reply
 from sagaproof._model.claim import CALL_HEADER
 from sagaproof._model.fault import Learnt
-from sagaproof._taps.reply import Reply
 from sagaproof._wire.dialect import json_response
 from sagaproof._wire.messages import Failure, Outcome, Response, Target
 

@@ -11,7 +11,7 @@ from functools import lru_cache
 from typing import Any, Final, NamedTuple
 from urllib.parse import unquote
 
-from sagaproof._taps.reply import Reply
+from sagaproof._inject.reply import Reply
 from sagaproof._wire.arguments import Misfit, Types, arguments, headers_that_count, typed
 from sagaproof._wire.dialect import json_response
 from sagaproof._wire.messages import Request, Response

@@ -10,7 +10,7 @@ from types import UnionType
 from typing import Any, ParamSpec, TypeVar, Union, get_args, get_origin, get_type_hints
 
 from sagaproof._model.operation import EffectClass, Operation
-from sagaproof._world.soundness import Types, check_sound
+from sagaproof._world.validation import Types, check_sound
 
 __all__ = ["Declared", "Refusal", "declared", "invariant", "operation", "undo_of"]
 

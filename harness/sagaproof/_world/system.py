@@ -20,8 +20,8 @@ from sagaproof._world.clock import Clock, Ids
 from sagaproof._world.delivery import Delivery, Emission, Handled, from_memory, refused
 from sagaproof._world.keys import LIFETIME_S, KeyMemory, Remembered, key_flaw
 from sagaproof._world.operation import Declared, Refusal, declared, undo_of
-from sagaproof._world.put_back import next_version, put_back
 from sagaproof._world.references import reference_of
+from sagaproof._world.rollback import next_version, put_back
 from sagaproof._world.table import Rows, Table
 from sagaproof.errors import UsageError, suggest
 

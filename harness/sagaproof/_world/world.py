@@ -13,10 +13,10 @@ from sagaproof._model.effect import Binding, Change, Effect
 from sagaproof._model.event import Applied, Broke, Event, Rejected, Wrote
 from sagaproof._model.fault import FORWARDED
 from sagaproof._model.operation import Operation, TableInfo, event_source
+from sagaproof._world.active_effects import Standing
 from sagaproof._world.clock import Clock, Ids
 from sagaproof._world.delivery import Delivery, Emission, Handled
 from sagaproof._world.references import amount_of, reference_of, unread_declaration
-from sagaproof._world.standing import Standing
 from sagaproof._world.system import System
 from sagaproof.errors import HostClash, SagaproofError, UsageError
 

@@ -10,7 +10,7 @@ from typing import Any
 from sagaproof._model.diff import Difference, differences
 from sagaproof._model.effect import Binding
 from sagaproof._model.operation import EffectClass, Operation
-from sagaproof._model.taken_back import TakenBack
+from sagaproof._model.reversal import TakenBack
 from sagaproof._world.delivery import Delivery, Handled
 from sagaproof._world.system import System
 from sagaproof._world.world import World

@@ -7,8 +7,8 @@ from collections.abc import Iterable
 from importlib.metadata import entry_points
 from typing import Final
 
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.operation import EffectClass, Operation
-from sagaproof._taps.handle import WorldHandle
 from sagaproof._wire.routes import Routes
 from sagaproof._world.operation import Declared, undo_of
 from sagaproof._world.system import System

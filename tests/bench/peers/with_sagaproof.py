@@ -9,14 +9,14 @@ from typing import Any, Final
 from tests.bench.peers.found import Found, tell
 from tests.bench.peers.toy import BUGS, Saga, drive
 
+from sagaproof._api.registry import systems
 from sagaproof._checks.catalogue import checks
-from sagaproof._doors.registry import systems
 from sagaproof._drivers.callable import CallableDriver
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.explore import explore
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
-from sagaproof._taps.handle import WorldHandle
 
 __all__ = ["explored"]
 

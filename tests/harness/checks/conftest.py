@@ -12,11 +12,11 @@ from sagaproof._checks.protocol import RunCheck, Verdict
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._drivers.fed import FedDriver
 from sagaproof._drivers.protocol import Driver
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import OPAQUE, Script
 from sagaproof._run.runner import Runner
-from sagaproof._taps.handle import WorldHandle
 from sagaproof._world.operation import Refusal, invariant, operation
 from sagaproof._world.system import System
 from sagaproof._world.table import Table

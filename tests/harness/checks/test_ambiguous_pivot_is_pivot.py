@@ -8,15 +8,15 @@ from typing import Any
 
 import pytest
 
-from sagaproof._checks.ambiguous_pivot_is_pivot import AmbiguousPivotIsPivot
+from sagaproof._checks.builtin.ambiguous_pivot_is_pivot import AmbiguousPivotIsPivot
 from sagaproof._checks.protocol import Facts, State
 from sagaproof._drivers.callable import CallableDriver
+from sagaproof._intercept.direct import ToolError
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE
 from sagaproof._run.runner import Runner
-from sagaproof._taps.direct import ToolError
-from sagaproof._taps.handle import WorldHandle
 
 Run = Callable[..., History]
 Systems = Callable[[], dict[str, Any]]

@@ -11,7 +11,7 @@ import pytest
 from tests.intercept.support import explored, findings
 
 from sagaproof import observed, write
-from sagaproof._checks.applied_once import AppliedOnce
+from sagaproof._checks.builtin.applied_once import AppliedOnce
 from sagaproof._checks.protocol import State, Verdict
 from sagaproof._model.history import History
 from sagaproof._model.script import IfFailed, Script, ToolCall

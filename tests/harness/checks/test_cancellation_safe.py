@@ -9,10 +9,10 @@ from typing import Any
 
 import pytest
 
-from sagaproof._checks.cancellation_safe import CancellationSafe
+from sagaproof._checks.builtin.cancellation_safe import CancellationSafe
 from sagaproof._checks.protocol import Facts, State, Verdict
+from sagaproof._intercept.direct import ToolError
 from sagaproof._model.faults import FAULTS
-from sagaproof._taps.direct import ToolError
 
 Judged = Callable[..., dict[str, Verdict]]
 SLUG = "cancellation-safe"

@@ -12,11 +12,11 @@ import pytest
 
 from sagaproof._checks.catalogue import ALL, checks
 from sagaproof._drivers.callable import CallableDriver
+from sagaproof._intercept.direct import ToolError
 from sagaproof._search.campaign import Status
 from sagaproof._search.explore import explore
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
-from sagaproof._taps.direct import ToolError
 
 Violations = Callable[..., dict[str, str]]
 Systems = Callable[[], dict[str, Any]]

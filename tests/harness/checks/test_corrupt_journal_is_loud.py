@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 
+from sagaproof._checks.analysis.storage_damage import is_excused
+from sagaproof._checks.builtin.corrupt_journal_is_loud import CorruptJournalIsLoud
 from sagaproof._checks.catalogue import checks
-from sagaproof._checks.corrupt_journal_is_loud import CorruptJournalIsLoud
-from sagaproof._checks.damage import is_excused
 from sagaproof._checks.protocol import RunCheck, State
+from sagaproof._intercept.direct import ToolError
 from sagaproof._model.history import History
-from sagaproof._taps.direct import ToolError
 from sagaproof.stores import Store
 
 Restarted = Callable[..., History]

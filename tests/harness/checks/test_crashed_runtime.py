@@ -10,13 +10,13 @@ import pytest
 
 from sagaproof._checks.catalogue import checks
 from sagaproof._drivers.fed import FedDriver
+from sagaproof._intercept.direct import ToolError
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.script import AfterRestart, Script, ToolCall
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.explore import explore
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
-from sagaproof._taps.direct import ToolError
-from sagaproof._taps.handle import WorldHandle
 from sagaproof.saga import (
     ABSENT,
     IN_FLIGHT,

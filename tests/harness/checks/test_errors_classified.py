@@ -11,14 +11,14 @@ from typing import Any
 import httpx
 import pytest
 
-from sagaproof._checks.errors_classified import ErrorsClassified
+from sagaproof._checks.builtin.errors_classified import ErrorsClassified
 from sagaproof._checks.protocol import State, Verdict
 from sagaproof._drivers.callable import CallableDriver
+from sagaproof._intercept.direct import ToolError
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import OPAQUE
 from sagaproof._run.runner import Runner
-from sagaproof._taps.direct import ToolError
-from sagaproof._taps.handle import WorldHandle
 from sagaproof_fakes.billing import Billing
 
 Judged = Callable[..., dict[str, Verdict]]

@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from sagaproof._checks.forward_after_pivot import ForwardAfterPivot
+from sagaproof._checks.builtin.forward_after_pivot import ForwardAfterPivot
 from sagaproof._checks.protocol import State
+from sagaproof._intercept.direct import ToolError
 from sagaproof._model.history import History
-from sagaproof._taps.direct import ToolError
 
 Run = Callable[..., History]
 CHECK = ForwardAfterPivot()

@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from sagaproof._checks.ambiguous_pivot_is_pivot import AmbiguousPivotIsPivot
-from sagaproof._checks.no_silent_residue import NoSilentResidue
-from sagaproof._checks.no_undo_skipped import NoUndoSkipped
+from sagaproof._checks.builtin.ambiguous_pivot_is_pivot import AmbiguousPivotIsPivot
+from sagaproof._checks.builtin.no_silent_residue import NoSilentResidue
+from sagaproof._checks.builtin.no_undo_skipped import NoUndoSkipped
 from sagaproof._checks.protocol import State
 from sagaproof._model.history import History
 

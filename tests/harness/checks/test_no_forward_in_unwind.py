@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from sagaproof._checks.no_forward_in_unwind import NoForwardInUnwind
+from sagaproof._checks.builtin.no_forward_in_unwind import NoForwardInUnwind
 from sagaproof._checks.protocol import State, Verdict
-from sagaproof._taps.direct import ToolError
+from sagaproof._intercept.direct import ToolError
 
 Judged = Callable[..., dict[str, Verdict]]
 SLUG = "no-forward-in-unwind"

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from sagaproof._checks.protocol import State, Verdict
-from sagaproof._taps.direct import ToolError
+from sagaproof._intercept.direct import ToolError
 
 Judged = Callable[..., dict[str, Verdict]]
 SLUG = "no-silent-residue"

@@ -10,12 +10,12 @@ from typing import Any
 
 import pytest
 
-from sagaproof._checks.nothing_forgotten import NothingForgotten
+from sagaproof._checks.builtin.nothing_forgotten import NothingForgotten
 from sagaproof._checks.protocol import State
+from sagaproof._intercept.direct import ToolError
 from sagaproof._model.event import Noted
 from sagaproof._model.history import History
 from sagaproof._model.script import Script, ToolCall
-from sagaproof._taps.direct import ToolError
 
 Restarted = Callable[..., History]
 CHECK = NothingForgotten()

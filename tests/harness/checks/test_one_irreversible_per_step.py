@@ -7,16 +7,16 @@ from typing import Any
 
 import pytest
 
-from sagaproof._checks.one_irreversible_per_step import OneIrreversiblePerStep
+from sagaproof._checks.builtin.one_irreversible_per_step import OneIrreversiblePerStep
 from sagaproof._checks.protocol import State
 from sagaproof._drivers.fed import FedDriver
+from sagaproof._intercept.direct import ToolError
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import Script, ToolCall
 from sagaproof._run.runner import Runner
 from sagaproof._search.facts import FactBook
-from sagaproof._taps.direct import ToolError
-from sagaproof._taps.handle import WorldHandle
 
 Run = Callable[..., History]
 Systems = Callable[[], dict[str, Any]]

@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import Any
 
 from sagaproof._checks.protocol import State, Verdict
-from sagaproof._taps.direct import ToolError
+from sagaproof._intercept.direct import ToolError
 
 Judged = Callable[..., dict[str, Verdict]]
 SLUG = "one-key-per-intent"

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from contextvars import ContextVar
 from typing import Any
 
-from sagaproof._checks.one_runner import OneRunner
+from sagaproof._checks.builtin.one_runner import OneRunner
 from sagaproof._checks.protocol import State
 from sagaproof._model.event import Called, Ended, Paused, Restarted, Woke
 from sagaproof._model.history import History

@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
+from sagaproof._checks.builtin.recovery_idempotent import RecoveryIdempotent
 from sagaproof._checks.protocol import State
-from sagaproof._checks.recovery_idempotent import RecoveryIdempotent
+from sagaproof._intercept.direct import ToolError
 from sagaproof._model.history import History
-from sagaproof._taps.direct import ToolError
 
 Restarted = Callable[..., History]
 CHECK = RecoveryIdempotent()

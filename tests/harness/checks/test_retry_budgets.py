@@ -12,19 +12,19 @@ import pytest
 
 from sagaproof import Scenario
 from sagaproof import explore as explored
+from sagaproof._api.failure import CampaignFailed
+from sagaproof._api.subjects import subject_of_scenario
+from sagaproof._checks.builtin.retry_budgets import RetryBudgets
 from sagaproof._checks.protocol import State, Verdict
-from sagaproof._checks.retry_budgets import RetryBudgets
-from sagaproof._doors.failure import CampaignFailed
-from sagaproof._doors.subjects import subject_of_scenario
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._drivers.fed import FedDriver
+from sagaproof._intercept.direct import ToolError
 from sagaproof._model.history import History
 from sagaproof._model.script import IfFailed, Script, ToolCall
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.explore import explore
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
-from sagaproof._taps.direct import ToolError
 from sagaproof.errors import UsageError
 
 Judged = Callable[..., dict[str, Verdict]]

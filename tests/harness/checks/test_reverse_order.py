@@ -12,10 +12,10 @@ from typing import Any
 import pytest
 
 from sagaproof import Script, ToolCall
+from sagaproof._checks.builtin.reverse_order import ReverseOrder
 from sagaproof._checks.protocol import State, Verdict
-from sagaproof._checks.reverse_order import ReverseOrder
+from sagaproof._intercept.direct import ToolError
 from sagaproof._model.history import History
-from sagaproof._taps.direct import ToolError
 from sagaproof._world.delivery import Delivery
 
 Judged = Callable[..., dict[str, Verdict]]

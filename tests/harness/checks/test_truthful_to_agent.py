@@ -10,11 +10,11 @@ from typing import Any
 
 import pytest
 
+from sagaproof._checks.builtin.truthful_to_agent import TruthfulToAgent
 from sagaproof._checks.protocol import State
-from sagaproof._checks.truthful_to_agent import TruthfulToAgent
+from sagaproof._intercept.direct import ToolError
 from sagaproof._model.history import History
 from sagaproof._model.script import Script, ToolCall
-from sagaproof._taps.direct import ToolError
 
 Fed = Callable[..., History]
 CHECK = TruthfulToAgent()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from sagaproof._checks.undo_commutes import UndoCommutes
+from sagaproof._checks.builtin.undo_commutes import UndoCommutes
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._search.campaign import Campaign, Status
 from sagaproof._search.explore import explore

@@ -8,16 +8,16 @@ from typing import Any
 
 import pytest
 
-from sagaproof._checks.undo_tries_as_hard import UndoTriesAsHard
+from sagaproof._checks.builtin.undo_tries_as_hard import UndoTriesAsHard
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._drivers.fed import FedDriver
 from sagaproof._drivers.protocol import Driver
+from sagaproof._intercept.direct import ToolError
 from sagaproof._model.script import OPAQUE, Script, ToolCall
 from sagaproof._search.campaign import Campaign, Status
 from sagaproof._search.explore import explore, replay
 from sagaproof._search.settings import Exclusion, Settings
 from sagaproof._search.subject import Subject
-from sagaproof._taps.direct import ToolError
 
 Systems = Callable[[], dict[str, Any]]
 SLUG = "undo-tries-as-hard"

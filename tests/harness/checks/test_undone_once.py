@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 from sagaproof._checks.protocol import State, Verdict
-from sagaproof._taps.direct import ToolError
+from sagaproof._intercept.direct import ToolError
 
 Judged = Callable[..., dict[str, Verdict]]
 SLUG = "undone-once"

@@ -10,11 +10,11 @@ from typing import Any
 
 import pytest
 
+from sagaproof._checks.builtin.written_ahead import WrittenAhead
 from sagaproof._checks.protocol import Facts, State
-from sagaproof._checks.written_ahead import WrittenAhead
+from sagaproof._intercept.direct import ToolError
 from sagaproof._model.history import History
 from sagaproof._model.script import AfterRestart, Script, ToolCall
-from sagaproof._taps.direct import ToolError
 
 Restarted = Callable[..., History]
 CHECK = WrittenAhead()

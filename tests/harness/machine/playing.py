@@ -10,13 +10,13 @@ from unittest.mock import patch
 from hypothesis import HealthCheck, Phase, seed, settings
 
 from sagaproof import AgentMachine
-from sagaproof._doors.machine_results import RESULTS, MachineResult
+from sagaproof._api.machine_results import RESULTS, MachineResult
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof._machine.found import Found
 from sagaproof._machine.rule import Rule
 from sagaproof._search.scenario import Scenario
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
-from sagaproof._taps.handle import WorldHandle
 
 __all__ = ["STEPS", "Play", "play", "with_all_rules"]
 

@@ -8,7 +8,7 @@ import pytest
 from tests.harness.machine.till import Till
 
 from sagaproof import Script, ToolCall, World, explore
-from sagaproof._doors.failure import CampaignFailed
+from sagaproof._api.failure import CampaignFailed
 from sagaproof.machine import around, recorded
 
 RUN = recorded(

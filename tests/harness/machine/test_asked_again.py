@@ -9,8 +9,8 @@ from dataclasses import replace
 import pytest
 
 from sagaproof import AgentMachine, Script, ToolCall
-from sagaproof._doors.registry import scenario
-from sagaproof._doors.subjects import subject_of_scenario
+from sagaproof._api.registry import scenario
+from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._machine.trials import Trial, Trials
 from sagaproof._model.plan import Plan
 from sagaproof._search.explore import explore

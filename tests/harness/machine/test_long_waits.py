@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from sagaproof import AgentMachine, Script, ToolCall
-from sagaproof._doors.registry import scenario
+from sagaproof._api.registry import scenario
 from sagaproof._model.event import Landed
 from sagaproof._model.plan import Plan
 from sagaproof.machine import Wait

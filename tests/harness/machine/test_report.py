@@ -10,8 +10,8 @@ import pytest
 from hypothesis import HealthCheck, Phase, seed, settings
 
 from sagaproof import AgentMachine, Answer, Script, ToolCall
-from sagaproof._doors.machine_results import RESULTS, VacuousMachine
-from sagaproof._doors.registry import scenario
+from sagaproof._api.machine_results import RESULTS, VacuousMachine
+from sagaproof._api.registry import scenario
 from sagaproof._machine.found import Found, Kind
 from sagaproof._machine.program import as_test, imports_of, source_of
 from sagaproof._model.plan import Plan

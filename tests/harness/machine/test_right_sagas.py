@@ -7,7 +7,7 @@ from typing import Any, Final
 import pytest
 
 from sagaproof import AfterRestart, AgentMachine, Script, ToolCall
-from sagaproof._doors.registry import planted, scenario
+from sagaproof._api.registry import planted, scenario
 from sagaproof._model.plan import Plan
 from sagaproof.machine import IfFailed, Wait
 

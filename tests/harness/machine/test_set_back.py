@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from sagaproof import AgentMachine, Script, ToolCall
-from sagaproof._doors.registry import scenario
+from sagaproof._api.registry import scenario
 from sagaproof._model.plan import Plan
 
 ORDER = ToolCall("read_order", {"order": "4921"}, "c0")

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import Phase, seed, settings
 
 from sagaproof import AgentMachine
-from sagaproof._doors.machine_results import RESULTS
-from sagaproof._doors.registry import scenario
+from sagaproof._api.machine_results import RESULTS
+from sagaproof._api.registry import scenario
 from sagaproof._machine.draft import Draft
 from sagaproof._machine.session import Session
 

@@ -9,9 +9,10 @@ from typing import Any, Final, Protocol
 import pytest
 
 from sagaproof import Claim, History, System, Table, ToolError, Verdict, World, operation
-from sagaproof._checks.compensated_is_clean import CompensatedIsClean
+from sagaproof._checks.builtin.compensated_is_clean import CompensatedIsClean
 from sagaproof._checks.protocol import HELD, Facts, RunCheck, violated
 from sagaproof._drivers.callable import CallableDriver
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import OPAQUE
 from sagaproof._report.build import build
@@ -22,7 +23,6 @@ from sagaproof._search.expected import Outcome
 from sagaproof._search.explore import explore
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
-from sagaproof._taps.handle import WorldHandle
 
 Body = Callable[[World], object]
 SETTINGS: Final = Settings(families=("outage", "lost answer"))

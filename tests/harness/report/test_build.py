@@ -7,7 +7,7 @@ from collections.abc import Callable
 import pytest
 
 from sagaproof import Claim, History, Verdict, World
-from sagaproof._checks.compensated_is_clean import CompensatedIsClean
+from sagaproof._checks.builtin.compensated_is_clean import CompensatedIsClean
 from sagaproof._checks.protocol import HELD, Facts, violated
 from sagaproof._report.build import build
 from sagaproof._report.schema import Report, ScenarioPart

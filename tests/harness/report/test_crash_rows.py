@@ -11,6 +11,7 @@ from sagaproof import AfterRestart, History, Script, ToolCall, ToolError, World
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._drivers.fed import FedDriver
 from sagaproof._drivers.protocol import Driver
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import OPAQUE
 from sagaproof._report.card import calls, card
@@ -20,7 +21,6 @@ from sagaproof._report.schema import FindingPart, ReplayPart, Report, Step
 from sagaproof._report.sites import Sites
 from sagaproof._report.timeline import timeline
 from sagaproof._run.runner import Runner
-from sagaproof._taps.handle import WorldHandle
 from sagaproof._world.system import System
 
 Killed = Callable[..., History]

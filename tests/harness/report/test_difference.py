@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from sagaproof import World
-from sagaproof._checks.compensated_is_clean import CompensatedIsClean
+from sagaproof._checks.builtin.compensated_is_clean import CompensatedIsClean
 from sagaproof._report.build import build
 from sagaproof._report.diff import difference
 from sagaproof._report.diff_schema import Diff

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from sagaproof import Claim, History, System, ToolError, Verdict, World
-from sagaproof._checks.compensated_is_clean import CompensatedIsClean
+from sagaproof._checks.builtin.compensated_is_clean import CompensatedIsClean
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, violated
 from sagaproof._drivers.fed import FedDriver
 from sagaproof._model.script import Script, ToolCall

@@ -14,8 +14,8 @@ from typing import Final
 
 import pytest
 
-from sagaproof._doors.registry import scenario
-from sagaproof._doors.subjects import subject_of_scenario
+from sagaproof._api.registry import scenario
+from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._report.build import build
 from sagaproof._report.json_file import from_json
 from sagaproof._report.whole import write_reports

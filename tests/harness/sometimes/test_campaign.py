@@ -9,9 +9,10 @@ import pytest
 
 from sagaproof import Facts, History
 from sagaproof import explore as explored
+from sagaproof._api.failure import CampaignFailed
 from sagaproof._checks.protocol import RunCheck
-from sagaproof._doors.failure import CampaignFailed
 from sagaproof._drivers.callable import CallableDriver
+from sagaproof._intercept.direct import ToolError
 from sagaproof._model.plan import Plan
 from sagaproof._report.build import build_scenario
 from sagaproof._report.console import sometimes_lines
@@ -23,7 +24,6 @@ from sagaproof._search.expected import Outcome
 from sagaproof._search.explore import explore, replay
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
-from sagaproof._taps.direct import ToolError
 from sagaproof._world.operation import operation
 from sagaproof._world.system import System
 from sagaproof._world.table import Table

@@ -8,8 +8,9 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from sagaproof._doors.registry import scenarios
+from sagaproof._api.registry import scenarios
 from sagaproof._drivers.callable import CallableDriver
+from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import OPAQUE
@@ -17,7 +18,6 @@ from sagaproof._run.runner import Runner
 from sagaproof._search.subject import Subject
 from sagaproof._sometimes.catalogue import sometimes
 from sagaproof._sometimes.sometimes import Sometimes
-from sagaproof._taps.handle import WorldHandle
 from sagaproof._world.operation import operation
 from sagaproof._world.system import System
 from sagaproof._world.table import Table

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from sagaproof import Scenario
-from sagaproof._doors import cli
-from sagaproof._doors.options import required_as_text, required_sometimes
+from sagaproof._api.options import required_as_text, required_sometimes
+from sagaproof._cli import main as cli
 from sagaproof._search.settings import Settings
 from sagaproof.sometimes import Sometimes
 

@@ -1,0 +1,1 @@
+"""The Python entry points (`@explore`, `replay`, `AgentMachine`), their options and the registry."""

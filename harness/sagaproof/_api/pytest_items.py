@@ -1,0 +1,213 @@
+"""Rebuild the function-scoped fixtures of a test by running a fresh copy of its pytest item.
+
+pytest has no public API for this, so the private names that it takes are all in this module.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import shutil
+import unittest
+import warnings
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager
+from functools import partial
+from typing import Any, Final
+
+import pytest
+
+from sagaproof._drivers.hosted import TestCall
+from sagaproof._sandbox.patching import require
+from sagaproof.errors import UsageError
+
+__all__ = ["ItemRuns", "copy_of", "current_call", "is_copy", "per_test_fixtures", "uses_our_world"]
+
+_OUTPUT_FIXTURES: Final = frozenset({"capsys", "capsysbinary", "capteesys", "capfd", "capfdbinary", "caplog"})
+_COPY: Final = pytest.StashKey[bool]()
+
+_calls: Final[dict[object, TestCall]] = {}
+
+
+def current_call(body: object) -> TestCall | None:
+    """Return what to call in place of a test body while a copy of its item runs."""
+    return _calls.get(body)
+
+
+def copy_of(item: pytest.Function) -> Any:
+    """Return a new item for the same test, with a new class instance and no fixtures set up."""
+    copy = type(item).from_parent(
+        item.parent,
+        name=item.name,
+        callspec=getattr(item, "callspec", None),
+        fixtureinfo=require(item, "_fixtureinfo"),
+        keywords=dict(item.keywords),
+        originalname=item.originalname,
+    )
+    copy.own_markers = list(item.own_markers)
+    return copy
+
+
+def is_copy(item: pytest.Item) -> bool:
+    """Whether an item is the copy for one run."""
+    return _COPY in item.stash
+
+
+def per_test_fixtures(item: pytest.Function) -> list[str]:
+    """Return the function-scoped fixtures of a test, without its parameters and sagaproof's `world`."""
+    return [
+        name
+        for name, definition in _definitions(item).items()
+        if definition.scope == "function"
+        and definition.func.__module__ not in {"_pytest.python", "_sagaproof_pytest"}
+    ]
+
+
+def uses_our_world(item: pytest.Function) -> bool:
+    """Whether the `world` of a test is sagaproof's fixture, and not one of the project."""
+    definition = _definitions(item).get("world")
+    return definition is not None and definition.func.__module__ == "_sagaproof_pytest"
+
+
+def _definitions(item: pytest.Function) -> dict[str, Any]:
+    by_name = require(item, "_fixtureinfo").name2fixturedefs
+    return {name: by_name[name][-1] for name in item.fixturenames if by_name.get(name)}
+
+
+class ItemRuns:
+    """Runs copies of an item. The item itself only holds the fixtures that all runs share."""
+
+    def __init__(self, item: pytest.Function, body: object, shared: Collection[str]) -> None:
+        self.reads_output = not _OUTPUT_FIXTURES.isdisjoint(item.fixturenames)
+        self._item = item
+        self._body = body
+        self._shared = shared
+        self._copy: Any = None
+        self._sections: list[Any] = []
+
+    def take_over(self, explore: Callable[[], None]) -> None:
+        """Make the item set up its shared fixtures only, and call `explore` as its test."""
+        item = self._item
+
+        def set_up() -> None:
+            # pytest skips the fixtures that have a value already.
+            rebuilt = {name for name, one in _definitions(item).items() if one.scope == "function"}
+            rebuilt.difference_update(self._shared)
+            item.funcargs.update(dict.fromkeys(rebuilt))
+            try:
+                type(item).setup(item)
+            finally:
+                item.funcargs = {name: one for name, one in item.funcargs.items() if name not in rebuilt}
+
+        def run() -> None:
+            __tracebackhide__ = True
+            with self._item_suspended():
+                explore()
+
+        vars(item).update(setup=set_up, runtest=run)
+
+    @contextmanager
+    def _item_suspended(self) -> Iterator[None]:
+        """Take the item off pytest's stack of set-up nodes, which has room for one test."""
+        stack = require(require(self._item.session, "_setupstate"), "stack")
+        entry = stack.pop(self._item)
+        try:
+            yield
+        finally:
+            stack[self._item] = entry
+
+    def run(self, call: TestCall) -> None:
+        """Set up a copy, `call` with its arguments, and tear it down. Raises the first error."""
+        __tracebackhide__ = True
+        errors: list[BaseException] = []
+
+        def guarded(args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
+            __tracebackhide__ = True
+            try:
+                call(args, kwargs)
+            except BaseException as error:  # noqa: BLE001  # unittest would format it, which is slow
+                errors.append(error)
+
+        copy = self._copy = self._copied()
+        _calls[self._body] = guarded
+        try:
+            self._phase("setup", errors)
+            if not errors:
+                self._phase("call", errors)
+        finally:
+            del _calls[self._body]
+            self._phase("teardown", errors, nextitem=copy.parent)
+            self._release()
+        if errors:
+            raise errors[0]
+
+    def _copied(self) -> Any:
+        item: Any = self._item
+        copy = copy_of(item)
+        copy.stash[_COPY] = True
+        require(copy._request, "_fixture_defs").update(require(item._request, "_fixture_defs"))  # noqa: SLF001
+        if not issubclass(item.cls or object, unittest.TestCase):
+            # Async plugins would warn that the function is not async; it runs its body itself.
+            names = item._fixtureinfo.argnames  # noqa: SLF001
+            copy.runtest = lambda: copy.obj(**{name: copy.funcargs[name] for name in names})
+        return copy
+
+    def _phase(self, when: Any, errors: list[BaseException], **arguments: Any) -> None:
+        """Run one phase. Plugins get a report of it, without the error, which would be slow to format."""
+        __tracebackhide__ = True
+        copy = self._copy
+        info = pytest.CallInfo.from_call(
+            partial(getattr(copy.ihook, f"pytest_runtest_{when}"), item=copy, **arguments), when
+        )
+        if info.excinfo is not None:
+            errors.append(info.excinfo.value)
+            info.excinfo = None
+        copy.ihook.pytest_runtest_makereport(item=copy, call=info)
+        if info.excinfo is not None:  # what unittest caught in setUp or tearDown
+            errors.append(info.excinfo.value)
+
+    def _release(self) -> None:
+        """Drop what a run leaves behind, so that memory and disk use stay flat."""
+        copy, self._copy = self._copy, None
+        if "tmp_path" in copy.funcargs and "tmp_path" not in self._item.funcargs:
+            shutil.rmtree(copy.funcargs["tmp_path"], ignore_errors=True)
+        for definition in copy._request._fixture_defs.values():  # noqa: SLF001
+            finalizers = require(definition, "_finalizers")
+            finalizers[:] = [one for one in finalizers if not _belongs_to(one, copy)]
+        self._sections = copy._report_sections  # noqa: SLF001
+        vars(copy).clear()
+
+    def show_output(self) -> None:
+        """Add what the last run printed and logged to the report of the item."""
+        self._item._report_sections += self._sections  # noqa: SLF001
+
+    def fixture(self, name: str) -> Any:
+        """Return the value of a fixture in the current run; `name` may go on with attributes."""
+        first, *attributes = name.split(".")
+        try:
+            value = self._copy._request.getfixturevalue(first)  # noqa: SLF001
+            for attribute in attributes:
+                value = getattr(value, attribute)
+        except (pytest.FixtureLookupError, AttributeError) as error:
+            raise UsageError(
+                f"observed() names the fixture {name!r}, which this test does not have",
+                where=self._item.nodeid,
+                advice=f"Its fixtures are {', '.join(n for n in self._item.fixturenames if n[0] != '_')}.",
+            ) from error
+        return value
+
+    def loop(self) -> asyncio.AbstractEventLoop | None:
+        """Return the loop that pytest-asyncio, anyio or unittest has set up for the async fixtures."""
+        functions = [inspect.unwrap(one.func) for one in _definitions(self._item).values()]
+        is_async = any(inspect.iscoroutinefunction(f) or inspect.isasyncgenfunction(f) for f in functions)
+        if not is_async and not issubclass(self._item.cls or object, unittest.IsolatedAsyncioTestCase):
+            return None
+        with warnings.catch_warnings():
+            warnings.simplefilter("ignore", DeprecationWarning)
+            return asyncio.get_event_loop()
+
+
+def _belongs_to(finalizer: object, item: object) -> bool:
+    """Whether a finalizer ends a function-scoped fixture of an item that has been torn down."""
+    request = finalizer.keywords.get("request") if isinstance(finalizer, partial) else None
+    return request is not None and request.scope == "function" and request.node is item

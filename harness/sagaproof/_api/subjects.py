@@ -1,0 +1,220 @@
+"""What is explored, made from an explored test or from a scenario."""
+
+from __future__ import annotations
+
+import functools
+import inspect
+from collections.abc import Callable, Mapping, Sequence
+from fnmatch import fnmatchcase
+from types import MappingProxyType
+from typing import Any
+
+from sagaproof._api.explored_test import Exploration
+from sagaproof._api.options import FileOptions, hosts_for
+from sagaproof._api.registry import systems
+from sagaproof._api.user_checks import of_user
+from sagaproof._checks import catalogue
+from sagaproof._checks.campaign_check import Check
+from sagaproof._drivers.callable import CallableDriver
+from sagaproof._drivers.fed import FedDriver
+from sagaproof._drivers.hosted import HostedBody, HostedSaga, HostedTest, TestRuns
+from sagaproof._drivers.protocol import Driver
+from sagaproof._intercept.handle import WorldHandle
+from sagaproof._model.script import OPAQUE, Script
+from sagaproof._search.scenario import Scenario
+from sagaproof._search.subject import Subject
+from sagaproof._sometimes import catalogue as states
+from sagaproof._sometimes.sometimes import Sometimes
+from sagaproof._world.system import System
+from sagaproof.errors import UsageError, suggest
+
+__all__ = ["subject_of_scenario", "subject_of_test", "systems_of_test"]
+
+
+def systems_of_test(exploration: Exploration | None, options: FileOptions) -> dict[str, System]:
+    """The systems of a test: its own, else those of the project, else all that are registered."""
+    specs = None if exploration is None else exploration.systems
+    return systems(options.systems if specs is None else specs)
+
+
+def subject_of_test(
+    exploration: Exploration,
+    name: str,
+    arguments: Mapping[str, Any],
+    world: WorldHandle,
+    options: FileOptions,
+    *,
+    body: Callable[..., Any] | None = None,
+    runs: TestRuns | None = None,
+) -> Subject:
+    """The subject of an explored test. `arguments` are the other fixtures; `body` is a bound one.
+
+    With `runs`, the test is set up anew for each run and gets its arguments from there.
+    """
+    body = exploration.body if body is None else body
+    host: HostedTest | None = None
+    claim = exploration.claim
+    saga: Any = exploration.saga
+    driver: Driver
+    if runs is None:
+        driver = _driver(exploration, _body(body, arguments))
+    elif saga is None:
+        host = hosted = HostedBody(body, runs)
+        driver = _driver(exploration, functools.wraps(body)(lambda _: hosted.call_body()))
+    else:
+        host = HostedSaga(body, runs, saga, claim, _recovery(exploration))
+        driver, claim = host.driver, host.claim
+    known = world.state.systems
+    _check_hosts(exploration, known)
+    _check_patterns(exploration, world)
+    return Subject(
+        name,
+        driver,
+        {system: known[system] for system in known if system != "tools"},
+        _checks(exploration),
+        scripts=exploration.scripts or (OPAQUE,),
+        claim=claim,
+        invariants=exploration.invariants,
+        hosts=hosts_for(known, options.hosts, exploration.hosts) or None,
+        allow_hosts=(*options.allow_hosts, *exploration.allow_hosts),
+        sometimes=_sometimes(exploration.sometimes, exploration.scripts),
+        host=host,
+    )
+
+
+def subject_of_scenario(scenario: Scenario, skip_checks: Mapping[str, str] = MappingProxyType({})) -> Subject:
+    """The subject of a scenario, without the built-in checks named in `skip_checks`, each with its reason."""
+    if (scenario.body is None) == (scenario.agent is None):
+        raise UsageError(
+            f"scenario {scenario.name!r} needs a body or an agent", advice="Give one of the two."
+        )
+    if scenario.missing:
+        raise UsageError(
+            f"scenario {scenario.name!r} needs {scenario.needs}, which is not installed",
+            advice=f"Install it: pip install {scenario.needs}",
+        )
+    driver = _driver_of_scenario(scenario)
+    usual = catalogue.checks(
+        invariants=len(scenario.invariants), independent=scenario.independent, attempts=scenario.attempts
+    )
+    return Subject(
+        scenario.name,
+        driver,
+        systems(scenario.systems),
+        (*_but(skip_checks, usual), *map(of_user, scenario.checks)),
+        scripts=scenario.scripts,
+        claim=scenario.claim,
+        invariants=scenario.invariants,
+        sometimes=_sometimes(scenario.sometimes, scenario.scripts),
+    )
+
+
+def _driver_of_scenario(scenario: Scenario) -> Driver:
+    if scenario.agent is not None:
+        return FedDriver(scenario.agent, scenario.recover)
+    assert scenario.body is not None
+    return CallableDriver(scenario.body, scenario.recover)
+
+
+def _check_hosts(exploration: Exploration, known: Mapping[str, System]) -> None:
+    for name in exploration.hosts:
+        if name not in known:
+            raise UsageError(
+                f"hosts= names {name!r}, which is no system of this test",
+                where=exploration.name,
+                advice=suggest(name, known),
+            )
+
+
+def _check_patterns(exploration: Exploration, world: WorldHandle) -> None:
+    """A pattern that fits nothing is a slip: what it should leave out, or bound, would not be."""
+    known = world.state.operations
+    patterns_of = {
+        "exclude": [cell.partition("=")[0] or "*" for cell in exploration.options.exclude],
+        "when": [cell.partition("=")[0] or "*" for cell in exploration.when],
+        "attempts": list(exploration.attempts),
+    }
+    for option, patterns in patterns_of.items():
+        for pattern in patterns:
+            fits = pattern == "*" or any(fnmatchcase(name, pattern) for name in known)
+            if not fits and not pattern.startswith("tools."):
+                raise UsageError(
+                    f"{option}= names {pattern!r}, which is no operation of this test",
+                    where=exploration.name,
+                    advice=suggest(pattern, known),
+                )
+
+
+def _body(body: Callable[..., Any], arguments: Mapping[str, Any]) -> Callable[[WorldHandle], Any]:
+    takes_world = "world" in inspect.signature(body).parameters
+
+    @functools.wraps(body)
+    def run(world: WorldHandle) -> Any:
+        return body(**arguments, **({"world": world} if takes_world else {}))
+
+    return run
+
+
+def _driver(exploration: Exploration, body: Callable[[WorldHandle], Any]) -> Driver:
+    agent = exploration.agent
+    if agent is None:
+        return CallableDriver(body, _recovery(exploration))
+    takes_world = bool(inspect.signature(agent).parameters)
+
+    def make(world: WorldHandle) -> Any:
+        if body(world) is not None:
+            raise UsageError(
+                "the body returned something, but with agent= it is only the set-up of each run",
+                where=exploration.name,
+                advice="Return nothing; agent= makes the dispatcher.",
+            )
+        return agent(world) if takes_world else agent()
+
+    # What the agent is decides whether the runs need an event loop.
+    made = agent if inspect.isclass(agent) else inspect.get_annotations(agent, eval_str=True).get("return")
+    make.__annotations__ = {} if made is None else {"return": made}
+    return FedDriver(make, _recovery(exploration))
+
+
+def _recovery(exploration: Exploration) -> Callable[[WorldHandle], Any] | None:
+    recover = exploration.recover
+    if recover is None or inspect.signature(recover).parameters:
+        return recover
+    return lambda _: recover()
+
+
+def _checks(exploration: Exploration) -> tuple[Check, ...]:
+    usual = catalogue.checks(
+        invariants=len(exploration.invariants),
+        independent=exploration.independent,
+        attempts=exploration.attempts,
+    )
+    judging = _but(exploration.skip_checks, usual)
+    built_in = {check.slug for check in usual}
+    for check in exploration.checks:
+        if check.slug in built_in:
+            raise UsageError(f"there is a built-in check {check.slug!r}", advice="Give yours another slug.")
+    return (*judging, *map(of_user, exploration.checks))
+
+
+def _but(skipped: Mapping[str, str], usual: Sequence[Check]) -> tuple[Check, ...]:
+    """The built-in checks without those that are to be left out, each for a reason."""
+    built_in = {check.slug: check for check in usual}
+    for slug, reason in skipped.items():
+        if slug not in built_in:
+            raise UsageError(f"skip_checks names {slug!r}, which is no check", advice=suggest(slug, built_in))
+        if not reason.strip():
+            raise UsageError(f"check {slug!r} is skipped without a reason", advice="Say why, as its value.")
+    return tuple(check for slug, check in built_in.items() if slug not in skipped)
+
+
+def _sometimes(own: Sequence[Sometimes], scripts: Sequence[Script]) -> tuple[Sometimes, ...]:
+    """The built-in sometimes properties, then those of the user."""
+    known = {one.slug: one for one in states.sometimes(scripts)}
+    for one in own:
+        if one.slug in known:
+            raise UsageError(
+                f"there is a sometimes property {one.slug!r} already", advice="Give yours another slug."
+            )
+        known[one.slug] = one
+    return tuple(known.values())

@@ -1,0 +1,1 @@
+"""Queries over a history that several checks share."""

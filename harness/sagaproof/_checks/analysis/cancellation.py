@@ -1,0 +1,48 @@
+"""A cancellation that comes when all is done and the result is not lost with it."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from sagaproof._checks.analysis.crash import last_note
+from sagaproof._checks.analysis.uncertainty import found_at
+from sagaproof._model.claim import Claim
+from sagaproof._model.event import Answered
+from sagaproof._model.fault import Learnt
+from sagaproof._model.history import History
+
+__all__ = ["ERROR", "is_cancelled_when_done"]
+
+ERROR: Final = "CancelledError"
+
+
+def is_cancelled_when_done(history: History) -> bool:
+    """Whether the saga raised its cancellation with all done, and its caller can still get the result.
+
+    All is done if what stands is what the fault-free run leaves.
+    What an agent wanted that decided otherwise after a restart is not known: there it is taken for that.
+    """
+    errors = history.ending.errors if history.claim is Claim.RAISED else ()
+    if not errors or errors[0].type != ERROR:
+        return False
+    twin = history.twin or history
+    is_done = history.decided_otherwise or (twin.claim is Claim.COMPLETED and history.net == twin.net)
+    return is_done and (_was_answered(history) or _is_on_record(history))
+
+
+def _was_answered(history: History) -> bool:
+    """Whether an agent was told *ok* of the last thing that it asked for."""
+    answers = list(history.of(Answered))
+    return bool(answers) and answers[-1].outcome == "ok"
+
+
+def _is_on_record(history: History) -> bool:
+    """Whether the saga wrote to a durable store after its last write, knowing that this was applied."""
+    if not history.residue:
+        return True
+    last = history.calls[history.residue[-1].call]
+    told = last.last_told
+    learnt = max(last.answered, found_at(history, last))
+    if learnt < 0 and told is not None and told.learnt == Learnt.CANCELLED:
+        return False
+    return last_note(history, history.ended_at) > max(learnt, last.started)

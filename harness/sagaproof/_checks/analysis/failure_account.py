@@ -1,0 +1,86 @@
+"""Whether the cases at the desk give an account of a failure that started it all."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from sagaproof._checks.analysis.agent_after_failure import got_over
+from sagaproof._checks.analysis.crash import deaths, last_note
+from sagaproof._checks.analysis.responses import error_code, is_poor
+from sagaproof._checks.analysis.uncertainty import is_found
+from sagaproof._model.event import Told
+from sagaproof._model.fault import Learnt
+from sagaproof._model.history import Call, History
+from sagaproof._model.mentions import words_of
+from sagaproof._model.operation import EffectClass
+from sagaproof._model.point import Phase
+
+__all__ = ["failed_before", "is_spoken_of"]
+
+_UNREADABLE: Final = ("unreadable", "json", "decode", "html", "expecting value")
+"""The last is all that the `JSONDecodeError` of the standard library says of it."""
+
+_NAMES_OF: Final[dict[str, tuple[str, ...]]] = {
+    Learnt.TIMEOUT: ("timeout", "timed out", "time-out", "no answer"),
+    Learnt.RESET: ("reset", "connection", "disconnect"),
+    Learnt.REFUSED: ("refused", "connect"),
+    Learnt.TORN: ("torn", "incomplete", "reset", "json", "protocol"),
+    Learnt.CANCELLED: ("cancel",),
+    Learnt.GARBAGE: _UNREADABLE,
+    Learnt.EMPTY: _UNREADABLE,
+    Learnt.ACCEPTED: ("accepted",),
+    Learnt.REDIRECT_DOWN: ("redirect", "refused", "connect", *_UNREADABLE),
+    Learnt.REDIRECT_FORBIDDEN: ("redirect", "403", "forbidden", *_UNREADABLE),
+}
+
+
+def failed_before(history: History, began: int) -> Iterator[Call]:
+    """The calls that had failed when the unwind began, in order of their last answer.
+
+    One whose answer was lost, and of which a look then showed that it was applied, has not failed; nor has
+    one whose answer only lacked something. What an agent went on after is not why anything began, and of a
+    read that failed nobody knows if its process died before it wrote another word.
+    """
+    over = got_over(history)
+    failed = [
+        (arrival.told_position, call.index)
+        for call in history.calls
+        if call.phase is Phase.FORWARD
+        and not 0 <= call.answered < began
+        and not is_found(history, call, began)
+        and not any(one.told is not None and is_poor(one.told) for one in call.arrivals)
+        for arrival in call.arrivals
+        if arrival.told is not None and arrival.told_position < began and arrival.told_position not in over
+        if call.operation.cls is not EffectClass.READ or not _died_with(history, arrival.told_position, began)
+    ]
+    return (history.calls[index] for _, index in sorted(failed))
+
+
+def _died_with(history: History, at: int, before: int) -> bool:
+    """Whether a process died after this position, and before the other one, without a note in between."""
+    if not history.restarted:
+        return False
+    death = next((death for death in deaths(history) if at < death < before), None)
+    return death is not None and last_note(history, death) < at
+
+
+def is_spoken_of(history: History, failed: Sequence[Call]) -> bool:
+    """Whether a case speaks of the failure of one of these calls.
+
+    Of an error that only a dead process knew nobody can: there it is enough to name the call.
+    """
+    text = " ".join(word.lower() for case in history.cases for word in words_of(case.args))
+    return any(
+        name and name.lower() in text
+        for call in failed
+        for arrival in call.arrivals
+        if arrival.told is not None
+        for name in (*_names(call, arrival.told), *(call.keys if history.restarted else ()))
+    )
+
+
+def _names(call: Call, told: Told) -> tuple[str, ...]:
+    """What any account of this failure would hold: operation, status, code, or the kind of silence."""
+    status = "" if told.status is None else str(told.status)
+    return (call.operation.name, status, error_code(told), *_NAMES_OF.get(told.learnt, ()))

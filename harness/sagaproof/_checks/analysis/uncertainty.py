@@ -1,0 +1,119 @@
+"""Whether a saga can know what became of a call: silence about it, and what ends the doubt."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from sagaproof._checks.analysis.responses import error_code
+from sagaproof._model.certainty import is_silence
+from sagaproof._model.event import Told
+from sagaproof._model.fault import Applied
+from sagaproof._model.faults import FAULTS
+from sagaproof._model.history import Arrival, Call, History
+from sagaproof._model.operation import EffectClass
+from sagaproof._model.point import Phase
+
+__all__ = ["came_through", "found_at", "in_doubt", "is_found", "pivot_calls"]
+
+_GONE: Final = frozenset({404, 410})
+_FINAL: Final = frozenset(
+    {"applied", "fenced", "failed", "rejected", "declined", "refused", "cancelled", "canceled", "void"}
+)
+"""States of which no later read shows another. `absent` is none: the call may still be on its way."""
+
+
+def pivot_calls(history: History) -> Iterator[Call]:
+    """The calls on the way there that are irreversible if they take effect."""
+    return (
+        call
+        for call in history.calls
+        if call.operation.cls is EffectClass.IRREVERSIBLE and call.phase is Phase.FORWARD
+    )
+
+
+def came_through(call: Call, at: int) -> bool:
+    """Whether the service had seen the call by then, although its caller may not know."""
+    faults = [FAULTS.get(one.called.fault or "") for one in call.arrivals if one.position < at]
+    return any(fault is not None and fault.applied is Applied.YES for fault in faults)
+
+
+def in_doubt(history: History, call: Call, at: int) -> Arrival | None:
+    """The attempt of a call that was still in doubt at a position of the history; None if there was none.
+
+    A success ends the doubt, and so does a fence, an undo or cancellation of the call that was answered, and
+    a read that shows a state which lasts. A refusal of a later attempt does not: the first may still land.
+    """
+    doubtful = []
+    for arrival in call.arrivals:
+        told = arrival.told
+        if arrival.position >= at or arrival.told_position >= at:
+            continue
+        if told is not None and (told.ok or _says_where_it_stands(told)):
+            return None
+        if told is None or is_silence(told):
+            doubtful.append(arrival)
+    return next((one for one in doubtful if not _is_resolved(history, call, one, at)), None)
+
+
+def _says_where_it_stands(told: Told) -> bool:
+    """Whether a conflict is about the call itself: fenced off for good, or done already."""
+    code = error_code(told)
+    return code == "fenced" or code.startswith("already_")
+
+
+def _is_resolved(history: History, call: Call, doubtful: Arrival, at: int) -> bool:
+    since = max(doubtful.position, doubtful.told_position)
+    key = doubtful.called.key
+    return any(
+        arrival.told is not None and since < arrival.told_position < at and _ends_doubt(other, arrival.told)
+        for other in history.calls
+        if _asks_about(other, call, key)
+        for arrival in other.arrivals
+    )
+
+
+def is_found(history: History, call: Call, at: int) -> bool:
+    """Whether another call under the key of this one has shown, before that position, that it was applied."""
+    return 0 <= found_at(history, call) < at
+
+
+def found_at(history: History, call: Call) -> int:
+    """The position of the first answer about the key of a call that shows it applied; else -1."""
+    shown = (
+        arrival.told_position
+        for other in history.calls
+        if any(_asks_about(other, call, key) for key in call.keys)
+        for arrival in other.arrivals
+        if arrival.told is not None and call.started < arrival.told_position
+        if _shows_applied(other, arrival.told)
+    )
+    return min(shown, default=-1) if call.effects else -1
+
+
+def _shows_applied(asking: Call, told: Told) -> bool:
+    """A read says so, and so does a fence that comes too late."""
+    if asking.operation.cls is not EffectClass.READ:
+        return error_code(told) == "irreversible"
+    return told.ok and isinstance(told.body, Mapping) and told.body.get("state") == "applied"
+
+
+def _asks_about(other: Call, call: Call, key: str | None) -> bool:
+    """Whether a call takes this one back, or reads what there is under its key."""
+    operation, args = other.operation, other.first.args
+    if operation.system != call.operation.system or other is call:
+        return False
+    if call.operation.name in operation.undoes:
+        mine = other.undoes is None or other.undoes.call in {None, call.index}
+        return mine and args.get("by_key", key) == key
+    return operation.cls is EffectClass.READ and key is not None and key in args.values()
+
+
+def _ends_doubt(other: Call, told: Told) -> bool:
+    if other.operation.cls is EffectClass.READ:
+        body = told.body if told.ok and isinstance(told.body, Mapping) else {}
+        return str(body.get("state") or body.get("status")) in _FINAL
+    code = error_code(told)
+    if told.ok or code == "irreversible" or code.startswith("already_"):
+        return True
+    return told.status in _GONE

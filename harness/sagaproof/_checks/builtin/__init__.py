@@ -1,0 +1,1 @@
+"""The built-in checks, one module for each. `catalogue.py` lists them."""

@@ -1,0 +1,164 @@
+"""`truthful-to-agent`: what the agent is told of each of its calls is so."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from sagaproof._checks.analysis.agent_steps import Step, Telling, steps_of
+from sagaproof._checks.analysis.crash import has_died
+from sagaproof._checks.analysis.never_sent import never_sent
+from sagaproof._checks.analysis.responses import told_text
+from sagaproof._checks.analysis.uncertainty import came_through
+from sagaproof._checks.analysis.wording import asked_for, effect_text
+from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
+from sagaproof._model.effect import Effect
+from sagaproof._model.event import Applied
+from sagaproof._model.history import Call, History
+from sagaproof._model.operation import EffectClass
+from sagaproof._model.reversal import amount_left
+
+__all__ = ["TruthfulToAgent"]
+
+
+class TruthfulToAgent:
+    """Truthful status (O5), call by call.
+
+    Who tells the agent *ok* for a step that writes has had a success from the service, or has had the effect
+    come about. Who tells it *failed* has no effect of class 3 to 5 of that step standing, and none lands
+    later and stays. *Unknown* may always be told. After a restart the calls that an earlier process made for
+    the step belong to it. Calls of steps that overlap are told apart by the call id in their key, else left
+    out. Of two deliveries of one call id, one may be refused if it applies nothing more. *Ok* is also wrong
+    for a step that is known to write and whose write is never sent. Reached when an agent was told *ok* or
+    *failed* of a step that writes.
+    """
+
+    slug = "truthful-to-agent"
+
+    def applies(self, facts: Facts) -> bool:
+        """Applies if an agent feeds the saga, and the saga writes what has to be taken back."""
+        return facts.steps and any(c >= EffectClass.REVERSIBLE for c in facts.classes)
+
+    def judge(self, history: History) -> Verdict:
+        """Judge each answer to the agent."""
+        if history.script.opaque:
+            return NOT_REACHED
+        reached = False
+        steps = steps_of(history)
+        for step in steps:
+            for told in step.tellings:
+                calls = [call for call in step.calls if call.started < told.until]
+                unsent = never_sent(history, steps, step, told) if told.outcome == "ok" and not calls else ""
+                if unsent:
+                    return violated(
+                        f"told the agent 'ok' of {step.name}, but its write was never sent", because=unsent
+                    )
+                if not calls or told.outcome not in {"ok", "failed"}:
+                    continue
+                reached = True
+                verdict = _judge(history, step, told, calls)
+                if verdict is not None:
+                    return verdict
+        return HELD if reached else NOT_REACHED
+
+
+def _judge(history: History, step: Step, told: Telling, calls: list[Call]) -> Verdict | None:
+    if told.outcome == "ok":
+        return None if _is_done(history, calls, told.until) else _not_done(step, calls)
+    effects = list(_effects(history, step, calls))
+    if _is_second_delivery(history, step, told):
+        effects = [e for n, e in enumerate(effects) if _repeats(history, e, effects[:n])]
+    for effect in effects:
+        if history.applied_at[effect.id] < told.until:
+            if not _is_undone_by(history, effect, told.until):
+                return _done_after_all(history, step, effect, "stood")
+        elif _lands_later(history, effect, step, told):
+            return _done_after_all(history, step, effect, "came about later")
+    return None
+
+
+# Told 'ok' --------------------------------------------------------------------------------------------------
+
+
+def _is_done(history: History, calls: list[Call], at: int) -> bool:
+    """Whether any of these writes had come about: acknowledged, applied, or done before in other words.
+
+    One that sets a state, and that a fault let through, may have found all as it was to be.
+    """
+    for call in calls:
+        if 0 <= call.answered < at or any(history.applied_at[effect.id] < at for effect in call.effects):
+            return True
+        sets = call.operation.cls is EffectClass.CONVERGENT or call.operation.restores is not None
+        if sets and not call.effects and not call.rejections and came_through(call, at):
+            return True
+    before = (effect for effect in history.effects if history.applied_at[effect.id] < at)
+    return any(_has_done(history, effect, call) for effect in before for call in calls)
+
+
+def _has_done(history: History, effect: Effect, call: Call) -> bool:
+    """Whether an effect is all that a call asks for, and not only a part of it."""
+    source = history.calls[effect.call]
+    return history.same_request(source, call) and any(effect.args == a.called.args for a in source.arrivals)
+
+
+def _not_done(step: Step, calls: list[Call]) -> Verdict:
+    call = calls[-1]
+    return violated(
+        f"told the agent 'ok' of {step.name}, but nothing of that had been done",
+        because=f"{asked_for(call)} was told '{told_text(call.last_told)}' and had not been applied",
+        calls=[call.index],
+    )
+
+
+# Told 'failed' ----------------------------------------------------------------------------------------------
+
+
+def _effects(history: History, step: Step, calls: list[Call]) -> Iterator[Effect]:
+    for call in calls:
+        if call.index in step.shared or call.operation.cls < EffectClass.REVERSIBLE:
+            continue
+        yield from (e for e in call.effects if not e.environment and not history.is_hollow(e))
+
+
+def _is_second_delivery(history: History, step: Step, told: Telling) -> bool:
+    """Whether another delivery of the same call id answers for its effects, so that this one may be refused.
+
+    It does if it was told *ok* before, or ran at the same time and was not told *failed* as well. After a
+    restart the agent no longer has the earlier answer.
+    """
+    for other in step.tellings:
+        overlaps = other.since < told.until and told.since < other.until
+        if overlaps and other.outcome != "failed":
+            return True
+        if (
+            other.outcome == "ok"
+            and other.until < told.since
+            and not has_died(history, other.until, told.since)
+        ):
+            return True
+    return False
+
+
+def _repeats(history: History, effect: Effect, earlier: list[Effect]) -> bool:
+    return any(history.same_request(history.calls[effect.call], history.calls[one.call]) for one in earlier)
+
+
+def _is_undone_by(history: History, effect: Effect, at: int) -> bool:
+    """Whether an effect had been taken back at a position of the history, in full where amounts are known."""
+    undos = [u for u in history.undone_by.get(effect.id, ()) if history.applied_at[u.id] < at]
+    return bool(undos) and (amount_left(effect, undos) or 0) <= 0
+
+
+def _lands_later(history: History, effect: Effect, step: Step, told: Telling) -> bool:
+    """Whether it lands by itself and stays; a step that was asked for again may have been done since."""
+    if any(again.since > told.until for again in step.tellings) or effect not in history.residue:
+        return False
+    return any(event.late and event.effect.id == effect.id for event in history.of(Applied))
+
+
+def _done_after_all(history: History, step: Step, effect: Effect, how: str) -> Verdict:
+    call = history.calls[effect.call]
+    return violated(
+        f"told the agent 'failed' of {step.name}, but {effect_text(effect)} {how}",
+        because=f"{asked_for(call)} was told '{told_text(call.last_told)}', and was applied all the same",
+        calls=[call.index],
+    )

@@ -1,0 +1,1 @@
+"""The `sagaproof` command, with one module for each subcommand."""

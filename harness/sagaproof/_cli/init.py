@@ -1,0 +1,122 @@
+"""The `sagaproof init` command."""
+
+from __future__ import annotations
+
+import os
+import shlex
+from collections.abc import Iterator
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Final
+
+import typer
+
+from sagaproof._cli.exit import Finished
+from sagaproof._cli.output import echo
+
+if TYPE_CHECKING:
+    from sagaproof._scaffold.project import Scaffold
+
+__all__ = ["INIT_EPILOG", "init_command"]
+
+_WRONG_USE: Final = 3
+INIT_EPILOG: Final = (
+    "Exit codes: 0 done, or nothing to do. 3 nothing was written: the folder is missing or read-only, "
+    "there is no such saga, or the test cannot be explored."
+)
+
+
+def init_command(
+    folder: Annotated[Path, typer.Argument(metavar="DIR", help="The repository.")] = Path(),
+    *,
+    from_test: Annotated[
+        str | None,
+        typer.Option(
+            metavar="NODEID",
+            help="Record this test and write an explored one. Find one with pytest --saga-scan.",
+            show_default=False,
+        ),
+    ] = None,
+    saga: Annotated[
+        str,
+        typer.Option(metavar="NAME", help="This function, such as shop.orders.checkout.", show_default=False),
+    ] = "",
+    force: Annotated[bool, typer.Option("--force", help="Replace the test if it is there.")] = False,
+    dry_run: Annotated[
+        bool, typer.Option("--dry-run", help="Print what would be written; write nothing.")
+    ] = False,
+) -> None:
+    """Write a first explored test: from a test that you have, or an example with skeletons."""
+    from sagaproof.errors import SagaproofError, UsageError  # noqa: PLC0415  # loaded when it is asked for
+
+    try:
+        if not folder.is_dir():
+            raise UsageError(f"there is no folder {folder}", advice="Make it, or name another one.")
+        if from_test is None:
+            _init(folder, saga, force=force, dry_run=dry_run)
+        elif saga:
+            raise UsageError("--from-test and --saga cannot be combined", advice="Remove one of them.")
+        else:
+            _init_from_test(folder, from_test, force=force, dry_run=dry_run)
+    except SagaproofError as error:
+        echo(f"error: {error}", err=True)
+        raise Finished(_WRONG_USE) from error
+
+
+def _init_from_test(folder: Path, nodeid: str, *, force: bool, dry_run: bool) -> None:
+    from sagaproof._report.whole import write_whole  # noqa: PLC0415
+    from sagaproof._scaffold.from_test import record_test, verify_test  # noqa: PLC0415
+
+    root = folder.resolve()
+    test = record_test(root, nodeid, force=force)
+    file = Path(os.path.relpath(test.path, root)).as_posix()
+    if test.source is None:
+        echo(f"kept     {file} (--force replaces it)")
+        return
+    for line in test.found:
+        echo(f"found    {line}")
+    echo(f"explored {verify_test(root, test.path, test.source)}")
+    if dry_run:
+        echo(f"would be {file}\n\n--- {file}\n{test.source}", nl=False)
+        return
+    write_whole({test.path: test.source}, "Make its folder writable.")
+    echo(f"wrote    {file}\n\nnext")
+    if root != Path.cwd():
+        echo(f"  cd {shlex.quote(typer.format_filename(folder))}")
+    echo(f"  Check the lines marked as guesses in {file}")
+    echo(f"  Run it: pytest {shlex.quote(file)}")
+
+
+def _init(folder: Path, saga: str, *, force: bool, dry_run: bool) -> None:
+    from sagaproof._report.whole import write_whole  # noqa: PLC0415
+    from sagaproof._scaffold.project import scaffold_project  # noqa: PLC0415
+
+    root = folder.resolve()
+    scaffold = scaffold_project(root, saga=saga, force=force)
+    if not dry_run:
+        write_whole(scaffold.files, "Make its folder writable, or name another one: sagaproof init DIR.")
+    for line in scaffold.found:
+        echo(f"found    {line}")
+    for path in scaffold.files:
+        echo(f"{'would be' if dry_run else 'wrote   '} {path.relative_to(root).as_posix()}")
+    for line in scaffold.kept:
+        echo(f"kept     {line}")
+    if dry_run:
+        for path, text in scaffold.files.items():
+            echo(f"\n--- {path.relative_to(root).as_posix()}\n{text}", nl=False)
+    echo("\nnext")
+    for line in _next_steps(folder, scaffold, has_example=not saga):
+        echo(f"  {line}")
+
+
+def _next_steps(folder: Path, scaffold: Scaffold, *, has_example: bool) -> Iterator[str]:
+    file = scaffold.test_file.relative_to(folder.resolve()).as_posix()
+    if folder.resolve() != Path.cwd():
+        yield f"cd {shlex.quote(typer.format_filename(folder))}"
+    if has_example:
+        yield f"Run the example, which fails with findings: pytest {file}"
+        yield "Read about a finding: sagaproof explain SLUG"
+    if scaffold.has_skeletons:
+        yield f"Test your own code: complete a commented skeleton in {file}"
+    if scaffold.has_tests:
+        yield "List tests that make several external writes: pytest --saga-scan"
+        yield "Explore one: sagaproof init --from-test NODEID"

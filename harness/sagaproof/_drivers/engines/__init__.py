@@ -1,0 +1,1 @@
+"""Drivers for workflow engines, one package for each."""

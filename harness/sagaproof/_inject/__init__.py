@@ -1,0 +1,1 @@
+"""Fault injection: the gate applies a plan to calls, events and writes. No client library is used here."""

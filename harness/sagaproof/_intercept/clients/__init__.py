@@ -1,0 +1,1 @@
+"""One interceptor for each HTTP client library."""

@@ -1,0 +1,267 @@
+"""Intercept httpx and httpx2 at the innermost transport of a client.
+
+That is below transports that retry, and above respx, pytest-httpx and the network. Requests of httpx are
+answered through a respx router; respx does not support httpx2.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import importlib
+import sys
+import time
+from collections.abc import AsyncIterator, Callable, Generator, Iterator
+from contextlib import AsyncExitStack, ExitStack, contextmanager, suppress
+from functools import cache, partial
+from types import ModuleType
+from typing import Any, Final
+
+import httpx
+import respx
+from respx.models import ResolvedRoute, SideEffectError
+
+from sagaproof._intercept.forwarding import Send, is_forwarding
+from sagaproof._intercept.httpx_kept import Kept
+from sagaproof._intercept.interceptors import PATCHES, Handler, Result, handler_for, is_active, tagged
+from sagaproof._intercept.ssl_cache import SslCache
+from sagaproof._sandbox.greenlet_bridge import wait
+from sagaproof._sandbox.patching import require
+from sagaproof._wire.messages import Failure, Request, Response, Target, Truncated
+
+__all__ = ["install"]
+
+_ERRORS: Final = {
+    Failure.REFUSED: ("ConnectError", "[Errno 111] Connection refused"),
+    Failure.TIMEOUT: ("ReadTimeout", "The read operation timed out"),
+    Failure.RESET: ("ReadError", "[Errno 104] Connection reset by peer"),
+}
+_BACKOFF_S: Final = 0.5
+_SERVE: Final = "sagaproof_serve"
+
+
+def install(library: ModuleType, stack: ExitStack) -> None:
+    """Intercept the clients of httpx or httpx2."""
+    transports = importlib.import_module(f"{library.__name__}._transports.default")
+    require(library.Client, "_transport_for_url")
+    require(transports, "create_ssl_context")
+    stack.enter_context(SslCache(transports))
+    if library is httpx:
+        stack.enter_context(Kept())
+    PATCHES.wrap(library.Client, "send", _send)
+    PATCHES.wrap(library.AsyncClient, "send", _send_async)
+
+
+def _send(send: Callable[..., Any], client: Any, request: Any, **options: Any) -> Any:
+    _wrap_transports(client, request, "handle_request", _handle)
+    return send(client, request, **options)
+
+
+async def _send_async(send: Callable[..., Any], client: Any, request: Any, **options: Any) -> Any:
+    _wrap_transports(client, request, "handle_async_request", _handle_async)
+    return await send(client, request, **options)
+
+
+def _wrap_transports(client: Any, request: Any, method: str, around: Callable[..., Any]) -> None:
+    """Wrap the transports that a request may end at; for each request, because mocks patch them too."""
+    if not is_active():
+        return
+    library = _library(request)
+    PATCHES.wrap(library.HTTPTransport if around is _handle else library.AsyncHTTPTransport, method, around)
+    pending, seen = [client._transport_for_url(request.url)], set()  # noqa: SLF001
+    while pending:
+        transport = pending.pop()
+        seen.add(id(transport))
+        inner = [
+            value
+            for value in getattr(transport, "__dict__", {}).values()
+            if isinstance(value, library.BaseTransport | library.AsyncBaseTransport) and id(value) not in seen
+        ]
+        pending += inner
+        is_network = isinstance(transport, library.HTTPTransport | library.AsyncHTTPTransport)
+        if not inner and not is_network and hasattr(type(transport), method):
+            PATCHES.wrap(type(transport), method, around)
+
+
+def _handle(original: Callable[..., Any], transport: Any, native: Any) -> Any:
+    target = _target(native)
+    handler = handler_for(target)
+    if handler is None:
+        return _deliver(original, transport, native) if is_forwarding() else original(transport, native)
+    native.read()
+    request = _request(target, native, lambda _: _received(_deliver(original, transport, _copy(native))))
+    for delay in _connect_delays(transport):
+        with suppress(_library(native).ConnectError):
+            return _respond(handler, request, native)
+        time.sleep(delay)
+    return _respond(handler, request, native)
+
+
+async def _handle_async(original: Callable[..., Any], transport: Any, native: Any) -> Any:
+    target = _target(native)
+    handler = handler_for(target)
+    if handler is None:
+        deliver = partial(_deliver_async, original) if is_forwarding() else original
+        return await deliver(transport, native)
+    await native.aread()
+    request = _request(
+        target, native, lambda _: _received(wait(_deliver_async(original, transport, _copy(native))))
+    )
+    for delay in _connect_delays(transport):
+        with suppress(_library(native).ConnectError):
+            return await _respond_async(handler, request, native)
+        await asyncio.sleep(delay)
+    return await _respond_async(handler, request, native)
+
+
+def _connect_delays(transport: Any) -> list[float]:
+    """Return the waits of `HTTPTransport(retries=...)`, which retries refused connections further down."""
+    pool = getattr(transport, "_pool", None)
+    retries = require(pool, "_retries") if type(pool).__module__.startswith("httpcore") else 0
+    return [attempt and _BACKOFF_S * 2 ** (attempt - 1) for attempt in range(retries)]
+
+
+# Requests -----------------------------------------------------------------------------------------------
+
+
+def _library(native: Any) -> Any:
+    return httpx if isinstance(native, httpx.Request) else sys.modules["httpx2"]
+
+
+def _target(native: Any) -> Target:
+    url = native.url
+    path = url.raw_path.decode("ascii").partition("?")[0]
+    return Target.http(native.method, url.scheme, url.host, url.port, path)
+
+
+def _request(target: Target, native: Any, send: Send) -> Request:
+    timeout_s = native.extensions.get("timeout", {}).get("read")
+    query = native.url.query.decode("ascii")
+    return Request(target, send, query, native.headers.multi_items(), native.content, timeout_s)
+
+
+def _copy(native: Any) -> Any:
+    """Copy a request for the backend, without its timeouts: a busy machine must not add faults."""
+    headers = [pair for pair in native.headers.raw if pair[0].lower() != b"transfer-encoding"]
+    extensions = {**native.extensions, "timeout": dict.fromkeys(("connect", "read", "write", "pool"))}
+    return type(native)(
+        native.method, native.url, headers=headers, content=native.content, extensions=extensions
+    )
+
+
+def _deliver(original: Callable[..., Any], transport: Any, native: Any) -> Any:
+    """Forward a request. A new network transport has no proxy and no open connection to a real host."""
+    library = _library(native)
+    with ExitStack() as stack:
+        if isinstance(transport, library.HTTPTransport):
+            transport = stack.enter_context(library.HTTPTransport(verify=False))
+        response = original(transport, native)
+        response.read()
+        return response
+
+
+async def _deliver_async(original: Callable[..., Any], transport: Any, native: Any) -> Any:
+    library = _library(native)
+    async with AsyncExitStack() as stack:
+        if isinstance(transport, library.AsyncHTTPTransport):
+            transport = await stack.enter_async_context(library.AsyncHTTPTransport(verify=False))
+        response = await original(transport, native)
+        await response.aread()
+        return response
+
+
+def _received(native: Any) -> Response:
+    return Response.of_backend(native.status_code, native.headers.multi_items(), native.content)
+
+
+# Responses ----------------------------------------------------------------------------------------------
+
+
+class _Router(respx.Router):
+    """A router whose only route calls the function that the request carries."""
+
+    def __init__(self) -> None:
+        super().__init__(assert_all_called=False)
+        self.route().mock(side_effect=lambda request: request.extensions.pop(_SERVE)())
+
+    @contextmanager
+    def resolver(self, request: httpx.Request) -> Generator[ResolvedRoute, None, None]:  # noqa: ARG002
+        """Record no calls, which the history has, and leave the exception chain of a fault untouched."""
+        yield ResolvedRoute()  # type: ignore[no-untyped-call]
+
+
+_ROUTER: Final = _Router()
+
+
+def _respond(handler: Handler, request: Request, native: Any) -> Any:
+    def serve() -> Any:
+        return _native_response(handler.handle(request), native)
+
+    if _library(native) is not httpx:
+        return serve()
+    native.extensions[_SERVE] = serve
+    try:
+        return _ROUTER.handler(native)
+    except SideEffectError as wrapper:
+        error = wrapper.origin
+    raise error
+
+
+async def _respond_async(handler: Handler, request: Request, native: Any) -> Any:
+    async def serve() -> Any:
+        return _native_response(await handler.handle_async(request), native)
+
+    if _library(native) is not httpx:
+        return await serve()
+    native.extensions[_SERVE] = serve
+    try:
+        return await _ROUTER.async_handler(native)
+    except SideEffectError as wrapper:
+        error = wrapper.origin
+    raise error
+
+
+def _native_response(result: Result, native: Any) -> Any:
+    """Return the library's response, or raise its exception."""
+    library = _library(native)
+    outcome, call = result
+    if isinstance(outcome, Failure):
+        name, message = _ERRORS[outcome]
+        raise tagged(getattr(library, name)(message, request=native), call)
+    if isinstance(outcome, Truncated):
+        response, received = outcome.response, outcome.received
+        message = (
+            "peer closed connection without sending complete message body "
+            f"(received {len(received)} bytes, expected {len(response.body)})"
+        )
+        stream = _stream_class(library)(received, tagged(library.RemoteProtocolError(message), call))
+    else:
+        response, stream = outcome, _stream_class(library)(outcome.body, None)
+    return library.Response(
+        response.status,
+        headers=[*response.headers, ("content-length", str(len(response.body)))],
+        stream=stream,
+        request=native,
+        extensions={"sagaproof_call": call, "http_version": b"HTTP/1.1"},
+    )
+
+
+class _Body:
+    """The bytes that arrive, and the error that follows them if the body is cut short."""
+
+    def __init__(self, data: bytes, error: Exception | None) -> None:
+        self._data = data
+        self._error = error
+
+    def __iter__(self) -> Iterator[bytes]:
+        yield self._data
+        if self._error is not None:
+            raise self._error
+
+    async def __aiter__(self) -> AsyncIterator[bytes]:
+        for chunk in self:
+            yield chunk
+
+
+@cache
+def _stream_class(library: Any) -> Any:
+    return type("Body", (_Body, library.SyncByteStream, library.AsyncByteStream), {})

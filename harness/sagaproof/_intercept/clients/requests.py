@@ -1,0 +1,102 @@
+"""Keep the retries of requests working under mocks.
+
+Requests are intercepted in urllib3. responses and requests-mock replace the adapter above it, which would
+skip both the interceptor and `Retry`. This module runs the session's real adapter instead, and makes the mock
+the backend that the request is forwarded to.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable
+from contextlib import ExitStack
+from contextvars import ContextVar
+from functools import partial
+from types import ModuleType
+from typing import Any
+from urllib.parse import urlsplit
+
+import requests
+from requests.adapters import HTTPAdapter
+
+from sagaproof._intercept.clients.urllib3 import BACKEND
+from sagaproof._intercept.forwarding import send_over_socket
+from sagaproof._intercept.interceptors import PATCHES, handler_for, is_active
+from sagaproof._sandbox.patching import require, unpatched
+from sagaproof._wire.messages import Failure, Request, Response, Target
+
+__all__ = ["install"]
+
+_session: ContextVar[requests.Session | None] = ContextVar("sagaproof_session", default=None)
+
+
+def install(_library: ModuleType, _stack: ExitStack) -> None:
+    """Watch every session."""
+    PATCHES.wrap(requests.Session, "prepare_request", _prepare)
+    PATCHES.wrap(requests.Session, "send", _send)
+
+
+def _prepare(original: Callable[..., Any], session: requests.Session, request: Any) -> Any:
+    if is_active():
+        PATCHES.wrap(requests.Session, "send", _send)  # requests-mock may have replaced it
+    return original(session, request)
+
+
+def _send(original: Callable[..., Any], session: requests.Session, request: Any, **options: Any) -> Any:
+    if is_active():
+        adapters = {type(one) for one in session.adapters.values() if not isinstance(one, HTTPAdapter)}
+        if "requests_mock" in sys.modules:
+            adapters.add(sys.modules["requests_mock"].Adapter)
+        for adapter in (HTTPAdapter, *adapters):
+            PATCHES.wrap(adapter, "send", _send_by_adapter)
+    token = _session.set(session)
+    try:
+        return original(session, request, **options)
+    finally:
+        _session.reset(token)
+
+
+def _send_by_adapter(
+    original: Callable[..., Any], adapter: Any, request: Any, *args: Any, **options: Any
+) -> Any:
+    url = urlsplit(request.url)
+    is_mock = unpatched(original) is not _real_send() and BACKEND.get() is send_over_socket
+    target = Target.http(request.method, url.scheme, url.hostname or "", url.port, url.path)
+    if not is_mock or url.scheme not in {"http", "https"} or handler_for(target) is None:
+        return original(adapter, request, *args, **options)
+    is_real = isinstance(adapter, HTTPAdapter)
+    # responses applies the retries of the adapter that it is given, so it gets one without any.
+    mock = partial(original, HTTPAdapter() if is_real else adapter)
+    token = BACKEND.set(partial(_forward, mock, request, args, options))
+    try:
+        if is_real:
+            return _real_send()(adapter, request, *args, **options)
+        return _mounted_adapter(request.url).send(request, *args, **options)
+    finally:
+        BACKEND.reset(token)
+
+
+def _real_send() -> Any:
+    """Return `HTTPAdapter.send` as it is without responses."""
+    responses = sys.modules.get("responses")
+    is_library = hasattr(responses, "RequestsMock")
+    return unpatched(require(responses, "_real_send") if is_library else HTTPAdapter.send)
+
+
+def _mounted_adapter(url: str) -> HTTPAdapter:
+    """Return the adapter that the session would use without a mock."""
+    session = _session.get()
+    for prefix, adapter in () if session is None else session.adapters.items():
+        if isinstance(adapter, HTTPAdapter) and url.lower().startswith(prefix.lower()):
+            return adapter
+    return HTTPAdapter()
+
+
+def _forward(
+    mock: Callable[..., Any], prepared: Any, args: Any, options: dict[str, Any], request: Request
+) -> Response | Failure:
+    copy = prepared.copy()
+    if not isinstance(copy.body, str | None):
+        copy.body = request.body  # a stream has been read by now
+    response = mock(copy, *args, **options)
+    return Response.of_backend(response.status_code, response.raw.headers.items(), response.content)

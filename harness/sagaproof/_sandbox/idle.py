@@ -1,0 +1,71 @@
+"""Tell from its stack whether a thread is working, blocked, or an idle worker of a pool."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Set as AbstractSet
+from types import FrameType
+from typing import Final
+
+from sagaproof._sandbox.where import frames_of, stacks
+
+__all__ = ["busy_threads", "is_blocked", "is_idle", "loop_thread_of"]
+
+_WAITING: Final = ("/threading.py", "/queue.py")
+_CONDITION_WAIT: Final = threading.Condition.wait.__code__
+_JOIN: Final = frozenset({"Thread.join", "Thread._wait_for_tstate_lock"})
+
+_SHORT_WAIT_S: Final = 1.0
+"""A wait with a timeout up to this long counts as work: the thread is about to continue by itself."""
+
+
+def busy_threads(besides: AbstractSet[int] = frozenset()) -> frozenset[int]:
+    """The idents of all threads except idle workers and `besides`. The calling thread counts as busy."""
+    return frozenset(
+        ident for ident, frame in stacks().items() if ident not in besides and not is_idle(frame)
+    )
+
+
+def is_idle(frame: FrameType) -> bool:
+    """Whether the thread with this innermost frame is a worker that has no work.
+
+    Workers of concurrent.futures (and so of asyncio), anyio and aiosqlite are recognised. An aiosqlite
+    worker inside a query looks the same as an idle one; `LoopWaiter` tracks its queries instead.
+    """
+    queued = False
+    for inner in frames_of(frame):
+        code = inner.f_code
+        if not code.co_filename.endswith(_WAITING):
+            if code.co_name == "_worker":
+                return code.co_filename.endswith("concurrent/futures/thread.py")
+            if code.co_filename.endswith("aiosqlite/core.py"):
+                return True
+            is_anyio = code.co_name == "run" and code.co_filename.endswith("anyio/_backends/_asyncio.py")
+            return queued and is_anyio and is_blocked(frame)
+        queued = queued or code.co_filename.endswith("/queue.py")
+    return False
+
+
+def is_blocked(frame: FrameType, *, indefinitely: bool = False) -> bool:
+    """Whether the thread with this innermost frame waits for another thread and has not been woken yet.
+
+    This covers `Thread.join` and everything built on `threading.Condition`: events, queues and futures.
+    With `indefinitely`, a wait that has a timeout does not count.
+    """
+    code = frame.f_code
+    if code is not _CONDITION_WAIT and code.co_qualname not in _JOIN:
+        return False
+    names = frame.f_locals
+    timeout = names.get("timeout")
+    if timeout is not None and timeout >= 0 and (indefinitely or timeout <= _SHORT_WAIT_S):
+        return False
+    if code is _CONDITION_WAIT:
+        return names.get("waiter") in getattr(names.get("self"), "_waiters", ())
+    return getattr(names.get("self"), "ident", None) in stacks()
+
+
+def loop_thread_of(thread: threading.Thread) -> int | None:
+    """For an anyio worker, the ident of the thread that runs its event loop."""
+    if not type(thread).__module__.startswith("anyio."):
+        return None
+    return getattr(getattr(thread, "loop", None), "_thread_id", None)

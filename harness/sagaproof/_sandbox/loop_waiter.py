@@ -1,0 +1,221 @@
+"""How an idle event loop waits in virtual time: it jumps to its next timer once nothing else can happen."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import selectors
+import sys
+import threading
+from abc import ABC, abstractmethod
+from threading import get_ident
+from typing import Any, Final
+
+from sagaproof._sandbox.active_run import ActiveRun
+from sagaproof._sandbox.idle import is_blocked, is_idle
+from sagaproof._sandbox.interrupts import SagaStopped
+from sagaproof._sandbox.polling import is_polling
+from sagaproof._sandbox.pool_work import current_job, jobs_about_to_start, pending_jobs
+from sagaproof._sandbox.processor import Patience
+from sagaproof._sandbox.where import frames_of, is_of_user, stacks, tasks_of_user
+from sagaproof._world.clock import Clock
+
+__all__ = ["GRACE_S", "Events", "LoopWaiter", "next_timer", "too_long"]
+
+Events = list[tuple[selectors.SelectorKey, int]]
+
+GRACE_S: Final = 0.25
+"""The real time for which open sockets and busy threads delay a jump."""
+
+_SLICE_S: Final = 0.05
+"""The longest single real wait: a thread other than the main one is not interrupted while it is blocked."""
+
+_HANDOVER_S: Final = 0.001
+"""The real time that a thread which looks idle gets to pick up work it may just have been given."""
+
+_waiting: Final[dict[int, tuple[LoopWaiter, Clock, float]]] = {}
+"""The loops that are waiting now, by thread, each with its clock and the elapsed time of its next timer."""
+
+_jumping: Final = threading.Lock()
+
+
+class LoopWaiter(ABC):
+    """Takes over the blocking `select` calls of one selector event loop.
+
+    Time does not jump while the loop awaits executor work, or while a loop in another thread has an earlier
+    timer. Open sockets, busy threads and aiosqlite queries delay each jump by up to `grace_s` real seconds.
+    """
+
+    def __init__(self, loop: Any, grace_s: float = GRACE_S) -> None:
+        self._loop = loop
+        self._grace_s = grace_s
+        self._leads = True
+        """Whether the run is waiting for this loop, so that its timers are a reason to advance the clock."""
+        self._queries: set[asyncio.Future[Any]] = set()
+        self._poll = loop._selector.select  # noqa: SLF001
+        self._new_future = loop.create_future
+        loop._selector.select = self._select  # noqa: SLF001
+        loop.create_future = self._create_future
+
+    @abstractmethod
+    def _clock(self) -> Clock | None:
+        """The clock that the loop follows now; None while it is in real time."""
+
+    @abstractmethod
+    def _unrelated_threads(self) -> frozenset[int]:
+        """The threads that never delay a jump."""
+
+    @abstractmethod
+    def _awaits_executor(self) -> bool:
+        """Whether work from `run_in_executor` is pending."""
+
+    @abstractmethod
+    def _advance(self, clock: Clock, seconds: float) -> float:
+        """Advance the clock to the next timer, and return by how much."""
+
+    @abstractmethod
+    def _after_jump(self, seconds: float) -> None:
+        """Report a jump. Raises `SagaStopped` if the run has used up its virtual time."""
+
+    @abstractmethod
+    def _without_timer(self) -> Events:
+        """Handle a wait that no timer, socket or thread of the run can end."""
+
+    def _may_jump(self) -> bool:
+        """Whether the loop may advance the clock now. If not, `_hold` decides when its next timer is due."""
+        return True
+
+    def _hold(self, timeout: float) -> float:
+        """How much longer to wait in real time for a timer that may not advance the clock."""
+        return timeout
+
+    def _create_future(self) -> asyncio.Future[Any]:
+        future: asyncio.Future[Any] = self._new_future()
+        # aiosqlite creates one future for each call that it passes to the thread of a connection.
+        if sys._getframe(1).f_globals.get("__name__") == "aiosqlite.core":  # noqa: SLF001
+            self._queries.add(future)
+            future.add_done_callback(self._queries.discard)
+        return future
+
+    def _select(self, timeout: float | None = None) -> Events:
+        clock = self._clock()
+        if clock is None or (timeout is not None and timeout <= 0):
+            return list(self._poll(timeout))
+        if job := current_job():
+            job.leave_turn()
+        _waiting[get_ident()] = (self, clock, math.inf if timeout is None else clock.elapsed + timeout)
+        try:
+            return self._wait(clock, timeout)
+        finally:
+            _waiting.pop(get_ident(), None)
+
+    def _wait(self, clock: Clock, timeout: float | None) -> Events:
+        patience, elapsed = Patience(), clock.elapsed
+        events: Events = self._poll(0)
+        step = _HANDOVER_S
+        while not events and self._clock() is clock and clock.elapsed == elapsed:
+            if timeout is None or self._may_jump():
+                left = self._patience(clock, timeout)
+                if 0 < left < math.inf:
+                    left -= patience.elapsed()
+            else:
+                left, patience = self._hold(timeout), Patience()
+                if left <= 0:
+                    break
+            if self._has_callbacks():
+                break
+            if left <= 0:
+                return self._without_timer() if timeout is None else self._jump(clock, elapsed, timeout)
+            # A thread that becomes idle does not wake the loop, so look again soon at first.
+            events = self._poll(min(left, step))
+            step = min(step * 2, _SLICE_S)
+        return events
+
+    def _jump(self, clock: Clock, elapsed: float, timeout: float) -> Events:
+        with _jumping:
+            if clock.elapsed != elapsed or self._clock() is not clock:
+                return []
+            _waiting.pop(get_ident(), None)
+            seconds = self._advance(clock, timeout)
+        if seconds:
+            self._after_jump(seconds)
+        return []
+
+    def _has_callbacks(self) -> bool:
+        return bool(self._loop._ready)  # noqa: SLF001
+
+    def _has_io(self) -> bool:
+        files = self._loop._selector.get_map()  # noqa: SLF001
+        return bool(self._queries) or len(files) > 1  # one is the loop's own wake-up socket
+
+    def _follows_another_loop(self) -> bool:
+        """Whether another loop is about to advance the clock, which must pass earlier timers first."""
+        return any(
+            waiter is not self
+            and clock is self._clock()
+            and due < math.inf
+            and waiter._leads  # noqa: SLF001
+            and not waiter._awaits_executor()  # noqa: SLF001
+            for waiter, clock, due in _waiting.copy().values()
+        )
+
+    def _is_awaited(self, run: ActiveRun) -> bool:
+        """Whether the run is waiting for this loop, which is in a background thread.
+
+        It is if nothing else can wake any of its threads. It is also if the loop has tasks of the user's and
+        the user's code waits in all other threads, whatever the threads of libraries are doing.
+        """
+        if jobs_about_to_start(run):
+            return False
+        frames, waiting = stacks(), _waiting.copy()
+        workers = {job.thread.ident for job in pending_jobs(run) if job.thread}
+        stalled = not self._has_io()
+        for ident in frames.keys() - {get_ident()} - self._unrelated_threads():
+            frame = frames[ident]
+            if ident in waiting:
+                other = waiting[ident][0]
+                stalled = stalled and not (other._has_io() or other._has_callbacks())  # noqa: SLF001
+            elif not (is_idle(frame) or is_blocked(frame, indefinitely=True)):
+                stalled = False
+                is_waiting = is_blocked(frame) or is_polling(ident)
+                is_saga = ident == run.owner or ident in workers or any(map(is_of_user, frames_of(frame)))
+                if is_saga and not is_waiting:
+                    return False
+        return stalled or bool(tasks_of_user(self._loop))
+
+    def _patience(self, clock: Clock, timeout: float | None) -> float:
+        """How long to wait in real time, because something else may still wake the loop."""
+        if self._awaits_executor():
+            return math.inf
+        frames = stacks()
+        others = frames.keys() - {get_ident()}
+        if others:
+            others -= self._unrelated_threads()
+        busy = self._has_io() or (bool(others) and jobs_about_to_start(ActiveRun.current))
+        for ident in others:
+            waiter, its_clock, due = _waiting.get(ident, (None, None, math.inf))
+            if timeout is None:
+                busy = busy or not is_idle(frames[ident])
+            elif waiter is None or its_clock is not clock:
+                busy = busy or not (is_idle(frames[ident]) or is_blocked(frames[ident]))
+            elif due < clock.elapsed + timeout and not waiter._awaits_executor():  # noqa: SLF001
+                return math.inf
+            else:
+                busy = busy or waiter._has_callbacks() or waiter._has_io()  # noqa: SLF001
+        if busy:
+            return math.inf if timeout is None else min(timeout, self._grace_s)
+        return _HANDOVER_S if others else 0.0
+
+
+def next_timer(loop: Any) -> float:
+    """Return when the next timer of a loop is due, in the loop's time; infinity if it has none."""
+    timers = loop._scheduled  # noqa: SLF001
+    return min((timer.when() for timer in timers if not timer.cancelled()), default=math.inf)
+
+
+def too_long(seconds_max: float, waiting_at: str) -> SagaStopped:
+    """The stop for a loop that has used up the virtual time of its run."""
+    return SagaStopped(
+        f"took more than {seconds_max / 86400:g} days of virtual time, "
+        f"a backoff without an end? It waits at {waiting_at}"
+    )

@@ -1,0 +1,189 @@
+"""Work that a run submits to a `ThreadPoolExecutor` belongs to the run, whenever the pool was started.
+
+The jobs of one pool take turns in the order of submission, so that they make their calls in the same order in
+every run. A job passes its turn on when it ends, sleeps, blocks or takes long, so jobs can still wait for
+each other.
+"""
+
+from __future__ import annotations
+
+import itertools
+import sys
+import threading
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future
+from concurrent.futures.thread import ThreadPoolExecutor
+from contextlib import contextmanager
+from functools import wraps
+from typing import Any, Final
+
+from sagaproof._sandbox import real_time
+from sagaproof._sandbox.active_run import ActiveRun, run_of_thread
+from sagaproof._sandbox.idle import is_blocked
+from sagaproof._sandbox.processor import share_of
+from sagaproof._sandbox.where import stacks
+
+__all__ = ["Job", "current_job", "jobs_about_to_start", "pending_jobs", "pools_follow_runs", "used_workers"]
+
+_STALLED_S: Final = 0.1
+"""A job that hardly uses a processor for this long loses its turn: it is waiting on a lock or a socket."""
+
+_STALLED_SHARE: Final = 0.2
+
+_TURN_S: Final = 2.0
+"""The real time after which any job loses its turn: it may be spinning until another one acts."""
+
+_LOOK_S: Final = 0.001
+
+used_workers: Final[set[threading.Thread]] = set()
+"""The workers that have run a job. `ThreadsOfRun` clears it for each run."""
+
+_pending: Final[list[Job]] = []
+"""The jobs that are queued or running, in the order of their turns."""
+
+_changed: Final = threading.Condition()
+_numbers: Final = itertools.count()
+_local: Final = threading.local()
+
+
+class Job:
+    """One submitted call. `loop` is the event loop that awaits it, `thread` the worker once it started."""
+
+    def __init__(self, run: ActiveRun, pool: ThreadPoolExecutor, loop: object) -> None:
+        self.run = run
+        self.pool = pool
+        self.loop = loop
+        self.thread: threading.Thread | None = None
+        self._number = next(_numbers)
+        self._takes_turns = True
+        self._turn_began: float | None = None
+        self._last_look = (0.0, 0.0)
+
+    def call(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+        """Call the function in its turn, with the worker thread as part of the run."""
+        self.thread = threading.current_thread()
+        used_workers.add(self.thread)
+        adopted = self.run.adopt()
+        _local.job = self
+        try:
+            self._wait_for_turn()
+            return function(*args, **kwargs)
+        finally:
+            _local.job = None
+            if adopted:
+                self.run.release()
+
+    def give_way(self) -> None:
+        """Let the other jobs of the pool have a turn, then continue."""
+        with _changed:
+            if self in _pending:
+                _pending.remove(self)
+                _pending.append(self)
+            self._takes_turns, self._turn_began = True, None
+            _changed.notify_all()
+        self._wait_for_turn()
+
+    def leave_turn(self) -> None:
+        """Let the other jobs of the pool run alongside this one."""
+        with _changed:
+            self._takes_turns = False
+            _changed.notify_all()
+
+    def end(self, _: object = None) -> None:
+        """Forget a job that is done or cancelled."""
+        with _changed:
+            if self in _pending:
+                _pending.remove(self)
+            _changed.notify_all()
+
+    def _wait_for_turn(self) -> None:
+        ahead, since = self, 0.0
+        with _changed:
+            while (first := self._first_in_line()) is not self:
+                if first is not ahead:
+                    ahead, since = first, real_time.monotonic()
+                if first._is_stuck() or real_time.monotonic() - since > _TURN_S:  # noqa: SLF001
+                    first.leave_turn()
+                else:
+                    _changed.wait(_LOOK_S)
+            self._turn_began = real_time.monotonic()
+            self._last_look = (self._turn_began, 0.0)
+
+    def _first_in_line(self) -> Job:
+        if not self._takes_turns or self not in _pending:
+            return self
+        jobs = [job for job in pending_jobs(self.run) if job.pool is self.pool]
+        can_start = _has_free_worker(self.pool)
+        # The queue is first in, first out: a job that was submitted before this one has a worker already.
+        ready = (job for job in jobs if job.thread or can_start or job._number < self._number)  # noqa: SLF001
+        return next(job for job in ready if job._takes_turns)  # noqa: SLF001
+
+    def _is_stuck(self) -> bool:
+        """Whether this job has its turn and may be waiting for one of the jobs behind it."""
+        ident = self.thread and self.thread.ident
+        if not ident or self._turn_began is None:
+            return False
+        now, frame = real_time.monotonic(), stacks().get(ident)
+        if frame is None or is_blocked(frame):
+            return True
+        then, used_then = self._last_look
+        if now - then < _STALLED_S / 2:
+            return False
+        used = sum(share_of(ident))
+        self._last_look = (now, used)
+        return then > self._turn_began and used - used_then < _STALLED_SHARE * (now - then)
+
+
+def current_job() -> Job | None:
+    """The job that the calling thread is running, if any."""
+    return getattr(_local, "job", None)
+
+
+def pending_jobs(run: ActiveRun | None = None) -> list[Job]:
+    """The jobs of a run, or of all runs, that are queued or running."""
+    return [job for job in _pending.copy() if run is None or job.run is run]
+
+
+def jobs_about_to_start(run: ActiveRun | None) -> bool:
+    """Whether a queued job has a free worker that has not picked it up yet."""
+    jobs = pending_jobs(run)
+    return any(_has_free_worker(pool) for pool in {job.pool for job in jobs if job.thread is None})
+
+
+def _has_free_worker(pool: ThreadPoolExecutor) -> bool:
+    """A pool may leave work queued although it has fewer than `max_workers` threads, so count the threads."""
+    running = sum(job.pool is pool and job.thread is not None for job in pending_jobs())
+    return running < len(pool._threads)  # noqa: SLF001
+
+
+@contextmanager
+def pools_follow_runs() -> Iterator[None]:
+    """Patch `ThreadPoolExecutor.submit`. Work submitted from outside a run is left alone."""
+    original: Callable[..., Future[Any]] = ThreadPoolExecutor.submit
+
+    @wraps(original)
+    def submit(pool: ThreadPoolExecutor, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
+        run = run_of_thread()
+        if run is None or type(pool).__name__ == "InterpreterPoolExecutor":  # that one pickles its work
+            return original(pool, fn, *args, **kwargs)
+        caller = sys._getframe(1)  # noqa: SLF001
+        is_awaited = caller.f_code.co_name == "run_in_executor" and "self" in caller.f_locals
+        job = Job(run, pool, caller.f_locals["self"] if is_awaited else None)
+        with _changed:
+            _pending.append(job)
+        try:
+            future = original(pool, job.call, fn, *args, **kwargs)
+        except BaseException:
+            job.end()
+            raise
+        future.add_done_callback(job.end)
+        return future
+
+    ThreadPoolExecutor.submit = submit  # type: ignore[method-assign,assignment]
+    try:
+        yield
+    finally:
+        ThreadPoolExecutor.submit = original  # type: ignore[method-assign]
+        with _changed:
+            _pending.clear()
+        used_workers.clear()

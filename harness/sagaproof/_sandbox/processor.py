@@ -1,0 +1,69 @@
+"""For how long a thread had a processor, and for how long it stood in line for one, by the kernel."""
+
+from __future__ import annotations
+
+import sys
+import threading
+import time
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from sagaproof._sandbox import real_time
+
+__all__ = ["Patience", "Share", "share_of"]
+
+_THREAD_CPU_CLOCK: Final = 6
+"""The low bits of the id of a thread's CPU clock on Linux: `CPUCLOCK_PERTHREAD_MASK | CPUCLOCK_SCHED`."""
+
+
+class Share(NamedTuple):
+    """Seconds since a thread began. What is not told is 0."""
+
+    had: float = 0.0
+    waited_for: float = 0.0
+
+
+class Patience:
+    """A stopwatch that leaves out the time for which other processes kept a thread from the processor.
+
+    A limit that is measured with it lets threads do as much on a busy machine as on an idle one.
+    """
+
+    def __init__(self) -> None:
+        self._begun = real_time.monotonic()
+        self._waits: dict[int, float] = {}
+        self._kept_off = 0.0
+
+    def elapsed(self) -> float:
+        """Return the seconds since it was made, less the longest wait of a thread since the first reading."""
+        kept_off = 0.0
+        for ident in filter(None, (thread.ident for thread in threading.enumerate())):
+            waited = share_of(ident).waited_for
+            kept_off = max(kept_off, waited - self._waits.setdefault(ident, waited))
+        self._kept_off = max(self._kept_off, kept_off)
+        return real_time.monotonic() - self._begun - self._kept_off
+
+
+def share_of(thread: int) -> Share:
+    """What a thread, by its `ident`, had of the processors so far. All zero if the thread has ended."""
+    native = threading.get_native_id()
+    if thread != threading.get_ident():
+        native = next((one.native_id or 0 for one in threading.enumerate() if one.ident == thread), 0)
+    if not native:
+        return Share()
+    try:
+        had, waited_for, _ = Path(f"/proc/self/task/{native}/schedstat").read_bytes().split()
+        return Share(int(had) / 1e9, int(waited_for) / 1e9)
+    except (OSError, ValueError):  # the kernel has no such statistics, or the thread has just ended
+        return Share(_processor_time(thread, native))
+
+
+def _processor_time(thread: int, native: int) -> float:
+    """The CPU time of a thread that may end at any moment."""
+    try:
+        if sys.platform == "linux":
+            # Not `pthread_getcpuclockid`: for a thread that has ended, it reads freed memory there.
+            return time.clock_gettime(~native << 3 | _THREAD_CPU_CLOCK)
+        return time.clock_gettime(time.pthread_getcpuclockid(thread))
+    except (AttributeError, OSError):
+        return 0.0

@@ -1,0 +1,82 @@
+"""Let other tasks, threads and timers run while a caller waits for a slow or missing response."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from contextlib import suppress
+from typing import Any, Final
+
+from sagaproof._sandbox.loop_waiter import next_timer
+from sagaproof._sandbox.pool_work import current_job
+from sagaproof._sandbox.processor import Patience
+from sagaproof._sandbox.user_loops import follows_run
+from sagaproof._sandbox.virtual_loop import VirtualLoop
+from sagaproof._sandbox.where import tasks_of_user
+from sagaproof._world.clock import Clock
+
+__all__ = ["ResponseDelay"]
+
+_TOLERANCE_S: Final = 1e-5
+_LOOP_TURNS: Final = 4
+"""How many turns a loop needs to fire a timer and pass the cancellation on to the task that waits."""
+
+_BLOCKED_LOOP_S: Final = 0.25
+
+
+class ResponseDelay:
+    """The waits for responses in one run."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._due: list[float] = []
+
+    def is_due(self) -> bool:
+        """Whether the clock has just reached the end of a wait. Such a jump is not a sleep of the saga."""
+        return any(abs(due - self._clock.elapsed) < _TOLERANCE_S for due in self._due)
+
+    async def wait(self, seconds: float) -> None:
+        """Wait in the running loop."""
+        loop = asyncio.get_running_loop()
+        if not ((isinstance(loop, VirtualLoop) or follows_run(loop)) and _has_other_work(loop, seconds)):
+            self._clock.advance(seconds)
+            await asyncio.sleep(0)
+            return
+        self._clock.timed = True  # the search must not take this wait for one without consequences
+        due = self._clock.elapsed + seconds
+        self._due.append(due)
+        try:
+            await asyncio.sleep(seconds)
+        finally:
+            self._due.remove(due)
+
+    def give_way(self) -> None:
+        """After a wait that blocked a pool's worker, let the pool's other jobs and due timers go first."""
+        job: Any = current_job()
+        if job is None:
+            return
+        job.give_way()
+        if job.loop is not None:
+            _wait_for_turns(job.loop)
+
+
+def _has_other_work(loop: asyncio.AbstractEventLoop, seconds: float) -> bool:
+    """Whether anything could happen meanwhile. A jump of the loop costs real time if it has sockets."""
+    current = asyncio.current_task()
+    return next_timer(loop) <= loop.time() + seconds or any(t is not current for t in tasks_of_user(loop))
+
+
+def _wait_for_turns(loop: asyncio.AbstractEventLoop) -> None:
+    done = threading.Event()
+
+    def turn(left: int) -> None:
+        if left:
+            loop.call_soon(turn, left - 1)
+        else:
+            done.set()
+
+    with suppress(RuntimeError):  # the loop is closed
+        loop.call_soon_threadsafe(turn, _LOOP_TURNS)
+        patience = Patience()
+        while not done.wait(0.01) and patience.elapsed() < _BLOCKED_LOOP_S:
+            pass

@@ -1,0 +1,220 @@
+"""Virtual time for the threads of a run: sleeps, clocks, event loops and thread pools.
+
+Waits other than `time.sleep` and those of an event loop (`Event.wait(timeout)`, sockets, subprocesses) stay
+real; the watchdog reports them.
+"""
+
+from __future__ import annotations
+
+import math
+import operator
+import threading
+import time
+from collections.abc import Mapping
+from contextlib import ExitStack
+from threading import get_ident
+from types import ModuleType
+from typing import Final, Self, SupportsIndex
+
+from sagaproof._sandbox import real_time
+from sagaproof._sandbox.active_run import MONOTONIC_START, SECONDS_MAX, ActiveRun, OnSleep, run_of_thread
+from sagaproof._sandbox.call_site import caller_site
+from sagaproof._sandbox.frozen_time import is_frozen, patch_freezegun, unfrozen
+from sagaproof._sandbox.interrupts import SagaStopped
+from sagaproof._sandbox.pool_work import current_job, pending_jobs, pools_follow_runs
+from sagaproof._sandbox.rebind import Rebinding
+from sagaproof._sandbox.user_loops import loops_follow_runs, switch_loops
+from sagaproof._sandbox.wall_clock import wall_clock
+from sagaproof._world.clock import START, Clock
+from sagaproof.errors import UsageError
+
+__all__ = ["MONOTONIC_START", "SECONDS_MAX", "OnSleep", "VirtualTime"]
+
+_GIVEN_WAY_S: Final = 0.001
+_TOO_LONG_S: Final = 9_223_372_036
+_NS: Final = 1_000_000_000
+
+
+class VirtualTime:
+    """Puts virtual time in place for a whole campaign; real outside of runs, and for all other threads.
+
+    While a run is active, its thread and the threads started since `begin` see the run's clock, and
+    `time.sleep` moves it instead of waiting. Threads that were alive at `begin` keep real time. Names that
+    user modules imported early are bound too, see `Rebinding`, and all is put back at the end.
+    """
+
+    _installed: VirtualTime | None = None
+
+    def __init__(self, *, seconds_max: float = SECONDS_MAX) -> None:
+        self._seconds_max = seconds_max
+        self._setup: tuple[Clock, set[int]] | None = None
+        self._patches = ExitStack()
+        self._freezegun_patched = False
+        self._rebinding: Rebinding | None = None
+
+    def __enter__(self) -> Self:
+        if VirtualTime._installed is not None:
+            raise UsageError(
+                "virtual time is already in place",
+                advice="One exploration at a time: do not explore from inside of a test that explores.",
+            )
+        with ExitStack() as patches:
+            patches.enter_context(wall_clock(self._wall_ns))
+            patches.enter_context(loops_follow_runs())
+            patches.enter_context(pools_follow_runs())
+            self._replace_functions(patches)
+            self._patches = patches.pop_all()
+        VirtualTime._installed = self
+        self._freezegun_patched = patch_freezegun(self._patches, self._wall_ns)
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.pause()
+        VirtualTime._installed = None
+        self._patches.close()
+
+    def _replace_functions(self, patches: ExitStack) -> None:
+        before = {name: unfrozen(name, getattr(time, name)) for name in real_time.NAMES}
+        stand_ins = {name: getattr(_FUNCTIONS, name) for name in real_time.NAMES}
+        real = ModuleType("time", time.__doc__)
+        vars(real).update(vars(time), **before)
+        self._rebinding = Rebinding({before[name]: stand_ins[name] for name in before}, real)
+        patches.callback(self._rebinding.restore)
+        patches.callback(_set_in_time, before)
+        _set_in_time(stand_ins)
+        self._rebinding.scan()
+
+    def look(self) -> None:
+        """Bind the names in modules that were imported since the last look."""
+        if self._rebinding is not None:
+            self._rebinding.scan()
+        if VirtualTime._installed is self and not self._freezegun_patched:
+            self._freezegun_patched = patch_freezegun(self._patches, self._wall_ns)
+
+    def prepare(self, clock: Clock) -> None:
+        """Start a set-up phase, which lasts until `begin` or `pause`. A run in progress ends.
+
+        Wall-clock reads in the calling thread give the time of `clock` without setting `clock.asked`.
+        Sleeps, monotonic clocks and event loops stay real.
+        """
+        self.pause()
+        self._setup = (clock, {get_ident()})
+
+    def begin(self, clock: Clock, on_sleep: OnSleep) -> None:
+        """Start a run in the calling thread, which may be any thread and may be running an event loop."""
+        self.look()
+        self._setup = None
+        ActiveRun.current = ActiveRun(clock, on_sleep, self._seconds_max)
+        switch_loops()
+
+    def adopt(self) -> None:
+        """Add the calling thread to the current run or set-up phase, until that ends."""
+        run, setup = ActiveRun.current, self._setup
+        if run is not None:
+            run.adopt()
+            run.foreground.add(get_ident())
+            switch_loops()
+        elif setup is not None:
+            setup[1].add(get_ident())
+
+    def pause(self) -> None:
+        """End the run or set-up phase: all threads have real time again."""
+        self._setup = ActiveRun.current = None
+        switch_loops()
+
+    def _wall_ns(self) -> int | None:
+        """The virtual wall clock of the calling thread, if it has one."""
+        run, setup = run_of_thread(), self._setup
+        if run is not None:
+            clock = run.clock
+            clock.asked = True
+        elif setup is not None and get_ident() in setup[1]:
+            clock = setup[0]
+        else:
+            return None
+        return int(START) * _NS + round((clock.elapsed + clock.skew) * _NS)
+
+
+def _set_in_time(functions: Mapping[str, object]) -> None:
+    """Set attributes of `time`, except those that freezegun holds now: it restores them itself."""
+    for name, function in functions.items():
+        if not is_frozen(getattr(time, name)):
+            setattr(time, name, function)
+
+
+class _Functions:
+    """The stand-ins, as bound methods: unlike functions they stay what they are in the body of a class."""
+
+    def _of_run(self) -> Clock | None:
+        run = run_of_thread()
+        return None if run is None else run.clock
+
+    def _timed(self) -> Clock | None:
+        """The same, for who may have a deadline. `perf_counter` is no sign of one: httpx reads it always."""
+        clock = self._of_run()
+        if clock is not None:
+            clock.timed = True
+        return clock
+
+    def sleep(self, seconds: SupportsIndex | float, /) -> None:
+        """Move virtual time on by `seconds`. Raises `SagaStopped` past the budget of the run."""
+        length = _length(seconds)
+        run = run_of_thread()
+        if run is None:
+            real_time.sleep(length)
+            return
+        clock = run.clock
+        if threading.active_count() > run.thread_count or run.has_adopted or pending_jobs(run):
+            # Somebody may be waiting for another thread of the run: let it have its turn.
+            real_time.sleep(min(length, _GIVEN_WAY_S))
+        if job := current_job():
+            job.give_way()
+        clock.advance(length)
+        run.on_sleep(length)
+        if clock.elapsed > run.seconds_max:
+            raise SagaStopped(
+                f"took more than {run.seconds_max / 86400:g} days of virtual time, "
+                f"a backoff without an end? It last slept {length:g} s at {caller_site()}"
+            )
+
+    def monotonic(self) -> float:
+        """Seconds of a clock that never goes back."""
+        clock = self._timed()
+        return MONOTONIC_START + clock.elapsed if clock is not None else real_time.monotonic()
+
+    def monotonic_ns(self) -> int:
+        """Nanoseconds of the same clock."""
+        clock = self._timed()
+        return _ns(clock) if clock is not None else real_time.monotonic_ns()
+
+    def perf_counter(self) -> float:
+        """Seconds of a clock for measuring; in virtual time the same as `monotonic`."""
+        clock = self._of_run()
+        return MONOTONIC_START + clock.elapsed if clock is not None else real_time.perf_counter()
+
+    def perf_counter_ns(self) -> int:
+        """Nanoseconds of the same clock."""
+        clock = self._of_run()
+        return _ns(clock) if clock is not None else real_time.perf_counter_ns()
+
+
+_FUNCTIONS: Final = _Functions()
+
+
+def _ns(clock: Clock) -> int:
+    return round((MONOTONIC_START + clock.elapsed) * _NS)
+
+
+def _length(seconds: SupportsIndex | float) -> float:
+    """What `time.sleep` would make of its argument, with its errors."""
+    length = seconds if isinstance(seconds, float) else operator.index(seconds)
+    if math.isnan(length):
+        msg = "Invalid value NaN (not a number)"
+        raise ValueError(msg)
+    if length < 0:
+        msg = "sleep length must be non-negative"
+        raise ValueError(msg)
+    if length > _TOO_LONG_S:
+        msg = "timestamp too large to convert to C _PyTime_t"
+        raise OverflowError(msg)
+    return float(length)

@@ -1,0 +1,1 @@
+"""Test the checks against planted bugs and correct sagas, and compare with simpler strategies."""
