@@ -90,7 +90,7 @@ def _left_open(sagas: int) -> Iterator[SqliteJournal]:
 
 
 def _insert(saga: str, number: int, record: Record) -> tuple[str, tuple[Any, ...]]:
-    from sagaproof.saga.sqlite_journal import _APPEND, _row  # noqa: PLC0415 - its own rows, in one transaction
+    from sagaproof.saga._journal.sqlite import _APPEND, _row  # noqa: PLC0415 - its own rows, in one transaction
 
     return _APPEND, _row(saga, number, record)
 

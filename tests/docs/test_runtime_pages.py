@@ -16,7 +16,7 @@ import pytest
 from sagaproof import saga
 from sagaproof._checks import catalogue
 from sagaproof.saga.advice import NO_LAST_WORD, NOTHING_WRITTEN, ONE_SYSTEM, ONLY_CONVERGENT
-from sagaproof.saga.record import KINDS
+from sagaproof.saga.journal import KINDS
 
 LATER = {"corrupt-journal-is-loud", "one-runner"}
 """Checks that rules name and that are not there yet; the page says so."""

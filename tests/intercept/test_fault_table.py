@@ -32,7 +32,7 @@ from sagaproof._model.event import Called, Told
 from sagaproof._model.plan import EMPTY
 from sagaproof._world.world import World
 from sagaproof.errors import InternalError, UsageError
-from sagaproof.saga.classify import classify
+from sagaproof.saga._tools.classify import classify
 
 BODY = b'{"amount": 300}'
 HEADERS = {"content-type": "application/json"}

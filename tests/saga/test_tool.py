@@ -21,7 +21,7 @@ from sagaproof.saga import (
     ToolMistake,
     tool,
 )
-from sagaproof.saga.schema import BadArguments
+from sagaproof.saga._tools.schema import BadArguments
 
 
 def undo(step: object) -> None: ...

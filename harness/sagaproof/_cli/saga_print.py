@@ -2,22 +2,22 @@
 
 from __future__ import annotations
 
-from sagaproof.saga.line import on_one_line
-from sagaproof.saga.survey import Standing
+from sagaproof.saga._overview import SagaOverview
+from sagaproof.saga._text import on_one_line
 
 __all__ = ["in_full", "one_line"]
 
 _UNITS = (("d", 86400), ("h", 3600), ("min", 60))
 
 
-def one_line(one: Standing) -> str:
+def one_line(one: SagaOverview) -> str:
     """A saga on one line, and what is due below it."""
     pivot = f", past {one.pivot}" if one.pivot else ""
     head = f"{one.saga}  {one.state}, {_age(one.age_s)} old{pivot}"
     return "\n".join(map(on_one_line, [head, *(f"    {line}" for line in one.due)]))
 
 
-def in_full(one: Standing) -> str:
+def in_full(one: SagaOverview) -> str:
     """All that the journal has of a saga, and its case."""
     parts = [one_line(one) if one.case is None else one_line(one).partition("\n")[0]]
     parts.append("\n".join(["Records", *map(on_one_line, one.lines)]))

@@ -23,8 +23,8 @@ from sagaproof.saga import (
     SqliteJournal,
     Status,
 )
-from sagaproof.saga.journal_reader import JournalReader
-from sagaproof.saga.survey import Standing, standing_of, standings
+from sagaproof.saga._journal.sqlite import JournalReader
+from sagaproof.saga._overview import SagaOverview, overview_of, unsettled_overviews
 
 __all__ = ["MISTAKES", "REFUSED", "listed", "resolved", "retried", "retrying", "settling", "shown"]
 
@@ -40,16 +40,16 @@ class _NoDesk:
         raise ConnectionRefusedError(f"no desk here for {key} of {case.saga}: it is sent by the runtime")
 
 
-def listed(path: Path) -> list[Standing]:
+def listed(path: Path) -> list[SagaOverview]:
     """The sagas that are not settled."""
     with JournalReader(path) as journal:
-        return list(standings(journal, time.time()))
+        return list(unsettled_overviews(journal, time.time()))
 
 
-def shown(path: Path, saga: str) -> Standing:
+def shown(path: Path, saga: str) -> SagaOverview:
     """One saga. Raises `UsageError` if there is none."""
     with JournalReader(path) as journal:
-        found = standing_of(journal, saga, time.time(), journal.reasons())
+        found = overview_of(journal, saga, time.time(), journal.reasons())
     if found is None:
         raise UsageError(f"there is no saga {saga!r} in {path}", advice=f"See sagaproof saga list {path}.")
     return found

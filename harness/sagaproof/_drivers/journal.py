@@ -12,10 +12,10 @@ from sagaproof._drivers.journal_store import journal_store
 from sagaproof._intercept.handle import WorldHandle
 
 if TYPE_CHECKING:
-    from sagaproof.saga.decision_state import Decided
-    from sagaproof.saga.lease import Lease, ParkedSaga
-    from sagaproof.saga.record import Record
-    from sagaproof.saga.sqlite_journal import SqliteJournal
+    from sagaproof.saga._journal.leases import Lease, ParkedSaga
+    from sagaproof.saga._journal.sqlite import SqliteJournal
+    from sagaproof.saga._journal.state import Decided
+    from sagaproof.saga.journal import Record
 
 __all__ = ["Journals", "WorldJournal"]
 
@@ -180,7 +180,7 @@ class Journals:
 
 def _opened(path: Path | str) -> SqliteJournal:
     """A journal whose errors name it alike wherever it is kept: histories hold their words."""
-    from sagaproof.saga.sqlite_journal import SqliteJournal  # noqa: PLC0415  # most sagas have none
+    from sagaproof.saga._journal.sqlite import SqliteJournal  # noqa: PLC0415  # most sagas have none
 
     journal = SqliteJournal(path)
     journal.path = "world.journal"

@@ -34,7 +34,7 @@ def journal_store(journal: Journal) -> Store:
 
     def outdate(old: tuple[Any, int]) -> None:
         """A whole record, of a kind that this release does not know."""
-        from sagaproof.saga import sqlite_journal  # noqa: PLC0415  # most sagas have none
+        from sagaproof.saga._journal import sqlite as sqlite_journal  # noqa: PLC0415  # most sagas have none
 
         rows = ask(f"SELECT id, saga, number, body FROM record {_NEW}", (old[1],)).fetchall()  # noqa: S608
         for row, saga, number, body in rows:

@@ -2,30 +2,33 @@
 
 from __future__ import annotations
 
-from sagaproof.saga.admission import Call
+from typing import TYPE_CHECKING
+
+from sagaproof.saga import _aliases
+from sagaproof.saga._cases.case import CallableDesk, Case, CaseStep, Desk, LogDesk
+from sagaproof.saga._engine.admission import Call
+from sagaproof.saga._engine.ending import Ending, Status
+from sagaproof.saga._engine.pivot import PivotView
+from sagaproof.saga._journal.leases import Lease, LeasedJournal, ParkedSaga
+from sagaproof.saga._journal.sqlite import SqliteJournal
+from sagaproof.saga._journal.state import Decided
+from sagaproof.saga._tools.classify import Verdict
+from sagaproof.saga._tools.result import Outcome, Result
 from sagaproof.saga.advice import advice
 from sagaproof.saga.aio import AsyncRuntime, AsyncSaga
-from sagaproof.saga.case import Case, CaseStep
-from sagaproof.saga.classify import Verdict
-from sagaproof.saga.decision import Decision, DecisionRefused
-from sagaproof.saga.decision_choice import Choice
-from sagaproof.saga.decision_state import Decided
-from sagaproof.saga.desk import CallableDesk, Desk, LogDesk
-from sagaproof.saga.effect import EffectClass
+from sagaproof.saga.decision import Choice, Decision, DecisionRefused
 from sagaproof.saga.errors import NotApplied, NothingToUndo, PartialEffect, SagaError, SagaMisuse, ToolMistake
-from sagaproof.saga.final import Ending, Status
-from sagaproof.saga.journal import Journal, JournalError, Leased, Parked, Superseded, UnreadableJournal
-from sagaproof.saga.lease import Lease, LeasedJournal, ParkedSaga
-from sagaproof.saga.pivot import PivotView
-from sagaproof.saga.record import Record
-from sagaproof.saga.result import Outcome, Result
-from sagaproof.saga.retry import Retry
-from sagaproof.saga.runtime import Runtime
-from sagaproof.saga.saga import Saga
-from sagaproof.saga.sighting import ABSENT, IN_FLIGHT, Found, Unseen
-from sagaproof.saga.sqlite_journal import SqliteJournal
-from sagaproof.saga.step import Step
-from sagaproof.saga.tool import Tool, tool
+from sagaproof.saga.journal import (
+    Journal,
+    JournalError,
+    Leased,
+    Parked,
+    Record,
+    Superseded,
+    UnreadableJournal,
+)
+from sagaproof.saga.runtime import Runtime, Saga
+from sagaproof.saga.tool import ABSENT, IN_FLIGHT, EffectClass, Found, Retry, Step, Tool, Unseen, tool
 
 __all__ = [
     "ABSENT",
@@ -76,3 +79,8 @@ __all__ = [
     "advice",
     "tool",
 ]
+
+_aliases.install()
+
+if not TYPE_CHECKING:  # a visible `__getattr__` would make type checkers accept any name
+    __getattr__ = _aliases.import_alias

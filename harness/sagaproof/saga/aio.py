@@ -6,20 +6,20 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from types import TracebackType
 from typing import Any, Self
 
-from sagaproof.saga import ending, turn
-from sagaproof.saga.admission import Call
-from sagaproof.saga.core import Core
+from sagaproof.saga._cases.case import Desk
+from sagaproof.saga._engine import calls as engine
+from sagaproof.saga._engine import ending
+from sagaproof.saga._engine.admission import Call
+from sagaproof.saga._engine.coordinator import DESK_RETRY, Coordinator, build_config
+from sagaproof.saga._engine.core import Core
+from sagaproof.saga._engine.ending import Ending, ending_of, require_ending, should_give_up
+from sagaproof.saga._engine.pivot import PivotView
+from sagaproof.saga._engine.ports import LoopPort, shielded
+from sagaproof.saga._journal.leases import ATTEMPTS_MAX, LEASE_S, ParkedSaga
+from sagaproof.saga._tools.result import Result
 from sagaproof.saga.decision import Decision
-from sagaproof.saga.desk import Desk
-from sagaproof.saga.final import Ending, concluded, ending_of, gives_up
 from sagaproof.saga.journal import Journal
-from sagaproof.saga.lease import ATTEMPTS_MAX, LEASE_S, ParkedSaga
-from sagaproof.saga.loop_port import LoopPort, shielded
-from sagaproof.saga.office import DESK_RETRY, Office, setup_of
-from sagaproof.saga.pivot import PivotView
-from sagaproof.saga.result import Result
-from sagaproof.saga.retry import Retry
-from sagaproof.saga.tool import Tool
+from sagaproof.saga.tool import Retry, Tool
 
 __all__ = ["AsyncRuntime", "AsyncSaga"]
 
@@ -42,7 +42,7 @@ class AsyncSaga:
     @property
     def tools(self) -> tuple[Tool, ...]:
         """The tools that it can be asked for."""
-        return tuple(self._core.setup.tools.values())
+        return tuple(self._core.config.tools.values())
 
     @property
     def ending(self) -> Ending | None:
@@ -53,21 +53,21 @@ class AsyncSaga:
         self, tool: str, args: Mapping[str, Any] | None = None, call_id: str | None = None
     ) -> Result:
         """Make one call of the agent; see `Saga.call`. If it is cancelled, its outcome is unknown."""
-        return await turn.call(self._core, Call(tool, args or {}, call_id))
+        return await engine.call(self._core, Call(tool, args or {}, call_id))
 
     async def call_all(self, calls: Sequence[Call]) -> list[Result]:
         """Make the calls of one turn at the same time; results in the order of the calls."""
-        return await turn.call_all(self._core, calls)
+        return await engine.call_all(self._core, calls)
 
     async def give_up(self, cause: BaseException | str | None = None) -> Ending:
         """Undo what was done, newest first, or escalate; see `Saga.give_up`."""
         await shielded(ending.give_up(self._core, cause))
-        return concluded(self._core)
+        return require_ending(self._core)
 
     async def finish(self) -> Ending:
         """End well, or escalate what is unknown; see `Saga.finish`."""
         await shielded(ending.finish(self._core))
-        return concluded(self._core)
+        return require_ending(self._core)
 
     async def __aenter__(self) -> Self:
         return self
@@ -77,7 +77,7 @@ class AsyncSaga:
     ) -> None:
         if error is None:
             await self.finish()
-        elif gives_up(error, trace):
+        elif should_give_up(error, trace):
             await self.give_up(error)
 
     def __repr__(self) -> str:
@@ -104,8 +104,8 @@ class AsyncRuntime:
         redact: Iterable[str] = (),
     ) -> None:
         port = LoopPort()
-        self._office = Office(
-            setup_of(
+        self._coordinator = Coordinator(
+            build_config(
                 tools,
                 journal,
                 port,
@@ -124,23 +124,23 @@ class AsyncRuntime:
     @property
     def tools(self) -> tuple[Tool, ...]:
         """The tools, for handing them to a model."""
-        return tuple(self._office.setup.tools.values())
+        return tuple(self._coordinator.config.tools.values())
 
     def start(self, saga: str, *, goal: str | None = None) -> AsyncSaga:
         """Begin a saga; see `Runtime.start`."""
-        return AsyncSaga(self._office.start(saga, goal))
+        return AsyncSaga(self._coordinator.start(saga, goal))
 
     def saga(self, saga: str) -> AsyncSaga:
         """A saga as it stands; see `Runtime.saga`."""
-        return AsyncSaga(self._office.find(saga))
+        return AsyncSaga(self._coordinator.find(saga))
 
     async def resume(self, saga: str, *, goal: str | None = None) -> AsyncSaga:
         """A saga taken up where its journal ends, or a new one; see `Runtime.resume`."""
-        return AsyncSaga(await self._office.resume(saga, goal))
+        return AsyncSaga(await self._coordinator.resume(saga, goal))
 
     async def recover(self) -> list[AsyncSaga]:
         """Take up what an earlier process left; see `Runtime.recover`."""
-        cores = await self._office.recover()
+        cores = await self._coordinator.recover()
         return [AsyncSaga(core) for core in cores if core.state.status is None]
 
     async def decide(
@@ -153,20 +153,20 @@ class AsyncRuntime:
         case: int | None = None,
     ) -> AsyncSaga:
         """Carry out what a person decided; see `Runtime.decide`. A cancellation is raised when it is done."""
-        return AsyncSaga(await shielded(self._office.decide(saga, decision, by, id, case)))
+        return AsyncSaga(await shielded(self._coordinator.decide(saga, decision, by, id, case)))
 
     def parked(self) -> list[ParkedSaga]:
         """The sagas that are left alone; see `Runtime.parked`."""
-        return self._office.parked()
+        return self._coordinator.parked()
 
     async def retry(self, saga: str) -> AsyncSaga:
         """Take up a saga that is parked; see `Runtime.retry`."""
-        return AsyncSaga(await self._office.retry(saga))
+        return AsyncSaga(await self._coordinator.retry(saga))
 
     def close(self) -> None:
         """Give its sagas back; see `Runtime.close`."""
-        self._office.close()
+        self._coordinator.close()
 
     async def send_cases(self) -> int:
         """Send the cases that the desk has not taken so far; how many are still waiting."""
-        return await self._office.send_cases()
+        return await self._coordinator.send_cases()

@@ -4,18 +4,121 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
+from enum import Enum, IntEnum
 from typing import Any, Final, Literal, TypeAlias
 
 from pydantic import BaseModel
 
-from sagaproof.saga.classify import Verdict
-from sagaproof.saga.effect import EffectClass
+from sagaproof.saga._tools.classify import Verdict
+from sagaproof.saga._tools.schema import KEY, Schema, takes_key
+from sagaproof.saga._tools.serialization import unjournalled_field
 from sagaproof.saga.errors import ToolMistake
-from sagaproof.saga.retry import Retry
-from sagaproof.saga.round_trip import unjournalled_field
-from sagaproof.saga.schema import KEY, Schema, takes_key
 
-__all__ = ["Hook", "Tool", "tool"]
+__all__ = [
+    "ABSENT",
+    "IN_FLIGHT",
+    "UNDO_ATTEMPTS_MIN",
+    "EffectClass",
+    "Found",
+    "Hook",
+    "Retry",
+    "Step",
+    "Tool",
+    "Unseen",
+    "tool",
+]
+
+
+class EffectClass(IntEnum):
+    """How much a call of a tool matters. `effect="compensable"` and `cls=4` are the same."""
+
+    READ = 1
+    """Changes nothing: repeated at will, not journalled."""
+    CONVERGENT = 2
+    """Sets a desired state: repeated until it holds, never undone."""
+    REVERSIBLE = 3
+    """Can be put back as it was."""
+    COMPENSABLE = 4
+    """Is made good by a visible counter-entry: a refund, a reversal."""
+    IRREVERSIBLE = 5
+    """Cannot be taken back, as a mail that went out. The first one that happens is the pivot."""
+
+    @property
+    def is_undone(self) -> bool:
+        """Whether an unwind has to undo calls of this class."""
+        return self in {EffectClass.REVERSIBLE, EffectClass.COMPENSABLE}
+
+
+@dataclass(frozen=True, slots=True)
+class Found:
+    """The call was applied, and this is the answer that it gave or would have given."""
+
+    answer: Any = None
+
+
+class Unseen(Enum):
+    """Two ways of not seeing an effect. Neither says that it will not come."""
+
+    ABSENT = "absent"
+    IN_FLIGHT = "in-flight"
+
+
+ABSENT: Final[Literal[Unseen.ABSENT]] = Unseen.ABSENT
+"""Nothing is known under this key so far. The call may still arrive, unless it is fenced off."""
+
+IN_FLIGHT: Final[Literal[Unseen.IN_FLIGHT]] = Unseen.IN_FLIGHT
+"""The call has arrived and is not done yet."""
+
+
+@dataclass(frozen=True, slots=True)
+class Step:
+    """One call of a tool in one saga, as the journal has it: plain JSON, the same before and after a crash.
+
+    `ref` is the reference that the forward call returned, None if it is not known; `key` the key under which
+    the call was sent, `undo_key` the one for its undo; `before` what the tool's `before` has read.
+    """
+
+    saga: str
+    call_id: str
+    tool: str
+    args: dict[str, Any]
+    key: str
+    undo_key: str
+    before: Any = None
+    answer: Any = None
+    ref: Any = None
+
+
+UNDO_ATTEMPTS_MIN: Final = 6
+"""What an undo gets where nothing else is said: it matters more than the call that it takes back."""
+
+
+@dataclass(frozen=True, slots=True)
+class Retry:
+    """Attempts in all, the first included, with waits that grow by `factor` from `wait_s` to `wait_max_s`.
+
+    A service that asks for more time with Retry-After is given it, up to `wait_max_s`; if it asks for more
+    than that, no further attempt is made. `jitter_s` is the most that is added to a wait at random, so that
+    many sagas do not come back in step. All in seconds.
+    """
+
+    attempts: int = 4
+    wait_s: float = 0.5
+    factor: float = 2.0
+    wait_max_s: float = 30.0
+    jitter_s: float = 0.0
+
+    def __post_init__(self) -> None:
+        if self.attempts < 1:
+            raise ToolMistake(f"Retry(attempts={self.attempts}): the first attempt counts, so at least 1")
+        if self.wait_s < 0 or self.factor < 1 or self.wait_max_s < 0 or self.jitter_s < 0:
+            raise ToolMistake(f"{self} has a negative wait or one that shrinks: waits >= 0, factor >= 1")
+
+    def for_undo(self) -> Retry:
+        """The policy for the undo of a call that has this one: never fewer attempts."""
+        return replace(self, attempts=max(self.attempts, UNDO_ATTEMPTS_MIN))
+
 
 DAY_S: Final = 24 * 3600.0
 """How long a key can be relied on where nothing else is said: what Stripe documents for its v1 API."""
@@ -95,7 +198,7 @@ class Tool:
         self.approval = approval
         self.errors = errors
         self.is_repeatable = self.keyed or self.cls <= EffectClass.CONVERGENT
-        _check(self)
+        _validate(self)
 
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
         """Call the bare function, outside any saga: nothing is journalled or retried."""
@@ -159,7 +262,7 @@ def _effect_class(name: str, effect: object, cls: int | None) -> EffectClass:
         ) from None
 
 
-def _takes_one(hook: Callable[..., Any]) -> bool:
+def _accepts_one_argument(hook: Callable[..., Any]) -> bool:
     """Whether a hook can be called with one value, and with a key where it names one."""
     try:
         signature = inspect.signature(hook)
@@ -172,7 +275,7 @@ def _takes_one(hook: Callable[..., Any]) -> bool:
     return True
 
 
-def _check(made: Tool) -> None:
+def _validate(made: Tool) -> None:
     where = f"{made.cls.name.lower()} tool {made.name!r}"
     if made.cls.is_undone and made.undo is None:
         raise ToolMistake(
@@ -188,7 +291,7 @@ def _check(made: Tool) -> None:
     if made.cls is not EffectClass.READ and (problem := unjournalled_field(made.schema.model)):
         raise ToolMistake(f"{where}: {problem}")
     for name, hook in made.hooks().items():
-        if name != "call" and not _takes_one(hook):
+        if name != "call" and not _accepts_one_argument(hook):
             given = "the arguments" if name == "before" else "a Step"
             raise ToolMistake(f"{where}: {name} is called with {given}, which {hook} does not take")
     longest = (made.retry.attempts - 1) * (made.retry.wait_max_s + made.retry.jitter_s)

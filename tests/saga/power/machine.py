@@ -20,7 +20,7 @@ from typing import Any, Self
 import apsw
 
 from sagaproof.saga import Record, SqliteJournal
-from sagaproof.saga.journal_file import _TABLES, _refuse_foreign, _set_durable
+from sagaproof.saga._journal.database import _TABLES, _set_durable, _validate
 
 __all__ = ["Machine", "PowerLoss"]
 
@@ -243,7 +243,7 @@ class PowerJournal(SqliteJournal):
             found.execute("PRAGMA wal_checkpoint(TRUNCATE)")
             for file in vfs.disk.files.values():  # the file is moved to its place when all of it is there
                 file.sync()
-        _refuse_foreign(found, self.path)  # type: ignore[arg-type]
+        _validate(found, self.path)  # type: ignore[arg-type]
         _set_durable(found, self.path)  # type: ignore[arg-type]
         found.execute(f"PRAGMA synchronous = {synchronous}")
         self._connection = found  # type: ignore[assignment]

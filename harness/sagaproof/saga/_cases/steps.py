@@ -1,0 +1,274 @@
+"""What a person has to do next, one line for each call that is not settled."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Literal, TypeAlias
+
+from sagaproof.saga._text import on_one_line
+from sagaproof.saga.journal import to_text
+
+__all__ = [
+    "CaseStep",
+    "StepOutcome",
+    "UndoOutcome",
+    "arguments_text",
+    "numbered",
+    "pivot_line",
+    "sections",
+    "shortened",
+    "todo_lines",
+    "undo_failure_line",
+]
+
+
+StepOutcome: TypeAlias = Literal["ok", "failed, not applied", "unknown", "partial"]
+
+UndoOutcome: TypeAlias = Literal[
+    "undone",
+    "failed",  # given up: the effect stands
+    "unknown",  # it was sent, and may or may not have worked
+    "not needed",  # of class 2 or 5, or nothing was applied
+    "not tried",  # of class 3 or 4, and nobody has begun to undo it
+]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CaseStep:
+    """One call. `undo_name` and `lookup_name` are what the tool calls its undo and its lookup.
+
+    `owed` says that the saga is past its pivot, or wanted to finish, and this call still has to be made good.
+    `note` says why an undo was not tried, where it is not the pivot: "no tool". `handled` is what a person
+    has done about it by hand: then nothing is left to do.
+    """
+
+    call_id: str
+    tool: str
+    cls: int
+    args: Mapping[str, Any]
+    key: str
+    outcome: StepOutcome
+    ref: Any = None
+    before: Any = None
+    answer: Any = None
+    error: str | None = None
+    undo: UndoOutcome = "not needed"
+    undo_name: str | None = None
+    undo_key: str | None = None
+    undo_error: str | None = None
+    undo_attempts: int = 0
+    undo_how: str = ""
+    lookup_name: str | None = None
+    owed: bool = False
+    note: str = ""
+    handled: str = ""
+
+    @property
+    def call(self) -> str:
+        """The call as it would be written down: `issue_credit(customer="c_1", amount=250000)`."""
+        return f"{self.tool}({shortened(arguments_text(self.args))})"
+
+    @property
+    def effect(self) -> str:
+        """What to look for in the system: the reference, or the key where none is known."""
+        return f"key {self.key}" if self.ref is None else f"{_plain(self.ref)} (key {self.key})"
+
+    @property
+    def is_applied(self) -> bool:
+        """Whether it is known to have changed something."""
+        return self.outcome in {"ok", "partial"}
+
+    @property
+    def stands(self) -> bool:
+        """Whether its effect is known to be there still."""
+        return self.is_applied and self.undo in {"failed", "not needed", "not tried"}
+
+    @property
+    def is_unknown(self) -> bool:
+        """Whether nobody knows if its effect is there."""
+        if self.handled:
+            return False
+        return self.undo == "unknown" or (self.outcome == "unknown" and self.undo != "undone")
+
+    @property
+    def undo_order(self) -> str:
+        """How to undo it by hand, as the end of a sentence."""
+        if self.undo_name is None:
+            return f"take back {self.effect} by hand, there is no undo for it"
+        key = f", with the undo key {self.undo_key}" if self.undo_key else ""
+        before = "" if self.before is None else f"; before, it was {shortened(to_text(self.before))}"
+        return f"{self.undo_name} for {self.effect}{key}{before}"
+
+
+def arguments_text(args: Mapping[str, Any]) -> str:
+    """Arguments as they would be written down: `customer="c_1", amount=250000`."""
+    return ", ".join(f"{name}={to_text(value)}" for name, value in args.items())
+
+
+def shortened(text: str, longest: int = 200) -> str:
+    """A text on one line, cut off where it is very long; the JSON of a case has the whole of it."""
+    line = on_one_line(" ".join(text.split()))
+    return line if len(line) <= longest else line[: longest - 3] + "..."
+
+
+def _plain(ref: object) -> str:
+    return ref if isinstance(ref, str) else to_text(ref)
+
+
+def sections(steps: Sequence[CaseStep]) -> list[tuple[str, list[str]]]:
+    """Titles and lines: what happened, what stands, was undone, could not be undone, and is unknown."""
+    failed = [step for step in steps if step.undo == "failed" or (step.undo == "not tried" and step.note)]
+    return [
+        ("What happened, in order", [line for step in steps for line in _history_lines(step)]),
+        (
+            "What stands",
+            [_remaining_line(step) for step in steps if step.stands] or ["nothing that is known of"],
+        ),
+        ("What was settled by hand", [f"{step.call_id}  {step.handled}" for step in steps if step.handled]),
+        ("What was undone", [_undone_line(step) for step in steps if step.undo == "undone"] or ["nothing"]),
+        ("What could not be undone, and why", [_not_undone_line(step) for step in failed]),
+        ("What is unknown, and how to find out", [_unknown_line(step) for step in steps if step.is_unknown]),
+    ]
+
+
+def pivot_line(pivot: CaseStep | None, *, is_parked: bool) -> str:
+    """One line on the irreversible call: none, passed, or perhaps passed; a parked saga may hide one."""
+    if pivot is None:
+        if is_parked:
+            return "none that is known of"
+        return "none was reached: everything can be taken back"
+    known = "may have happened" if pivot.outcome == "unknown" else "happened"
+    return f"{pivot.call_id}, {pivot.tool}, {known}: nothing before it was undone"
+
+
+def numbered(lines: Iterable[str]) -> list[str]:
+    """The lines with their numbers from 1."""
+    return [f"{number}. {line}" for number, line in enumerate(lines, start=1)]
+
+
+def undo_failure_line(undo: str, error: str, attempts: int) -> str:
+    """An undo that was given up, with its last error."""
+    if not attempts:
+        return f"{undo} was not sent: {shortened(error)}"
+    times = "one attempt" if attempts == 1 else f"{attempts} attempts, the last"
+    return f"{undo}, {times}: {shortened(error)}"
+
+
+def _history_lines(step: CaseStep) -> list[str]:
+    line = f"{step.call_id}  {step.call}: {step.outcome}"
+    if step.outcome != "failed, not applied":
+        line += f", {step.effect}"
+    return [line, f"  {shortened(step.error)}"] if step.error else [line]
+
+
+def _remaining_line(step: CaseStep) -> str:
+    if step.handled:
+        why = f"settled by hand: {step.handled}"
+    elif step.cls == 2:
+        why = "sets a state, there is nothing to undo"
+    elif step.cls == 5:
+        why = "cannot be taken back"
+    else:
+        why = "could not be undone" if step.undo == "failed" else "nobody has tried to undo it"
+    part = " (a part of it)" if step.outcome == "partial" else ""
+    return f"{step.call_id}  {step.tool}, {step.effect}{part}: {why}"
+
+
+def _undone_line(step: CaseStep) -> str:
+    how = "" if step.undo_how in {"", "undone"} else f": {step.undo_how}"
+    return f"{step.call_id}  {step.tool}, {step.effect}, by {step.undo_name or 'its undo'}{how}"
+
+
+def _not_undone_line(step: CaseStep) -> str:
+    why = step.note
+    if step.undo == "failed":
+        why = undo_failure_line(
+            step.undo_name or "its undo", step.undo_error or "no error was told", step.undo_attempts
+        )
+    return f"{step.call_id}  {step.tool}, {step.effect}: {why}"
+
+
+def _unknown_line(step: CaseStep) -> str:
+    what = "whether its undo worked" if step.undo == "unknown" else "whether it happened"
+    how = f"ask {step.lookup_name}" if step.lookup_name else "look in the system itself"
+    error = step.undo_error if step.undo == "unknown" else step.error
+    told = f" ({shortened(error)})" if error else ""
+    return f"{step.call_id}  {step.tool}, {what}{told}: {how} for {step.effect}"
+
+
+def todo_lines(
+    steps: Sequence[CaseStep], pivot: CaseStep | None, missed: Sequence[Mapping[str, Any]], *, gave_up: bool
+) -> tuple[str, ...]:
+    """The lines in the order in which to work through them: the pivot, what is owed, then undos, last first.
+
+    What has to be undone depends on whether the pivot was passed, so an unknown pivot comes before all else.
+    """
+    lines = []
+    if pivot is not None and pivot.outcome == "unknown" and not pivot.handled:
+        lines.append(_unknown_pivot_todo(pivot, gave_up=gave_up))
+    lines += [
+        _owed_todo(step) + _superseded_warning(step, steps)
+        for step in steps
+        if step.owed and step is not pivot
+    ]
+    lines += map(_missed_todo, missed)
+    left = [step for step in reversed(steps) if _needs_attention(step, pivot)]
+    return (*lines, *(f"{step.call_id}: {_undo_todo(step, pivot, gave_up=gave_up)}" for step in left))
+
+
+def _needs_attention(step: CaseStep, pivot: CaseStep | None) -> bool:
+    """Whether there is, or may be, an effect that somebody has to decide on."""
+    if step is pivot or step.owed or step.undo == "undone" or step.handled:
+        return False
+    if step.undo == "not needed":
+        return step.cls == 5 and step.outcome == "unknown"
+    return step.outcome != "failed, not applied"
+
+
+def _unknown_pivot_todo(pivot: CaseStep, *, gave_up: bool) -> str:
+    look = f"{pivot.call_id}: {_lookup_todo(pivot)} It cannot be taken back. "
+    if gave_up:
+        return f"{look}If it happened, leave the rest as it is; if it did not, undo the rest, last first."
+    return f"{look}If it did not happen, do it, or undo the rest, last first."
+
+
+def _owed_todo(step: CaseStep) -> str:
+    if step.outcome == "unknown" and step.cls != 2:
+        return f"{step.call_id}: {_lookup_todo(step)} If it did not happen, it is still to be done."
+    return f"{step.call_id}: still to be done: {step.call} (key {step.key})."
+
+
+def _superseded_warning(step: CaseStep, steps: Sequence[CaseStep]) -> str:
+    """A warning where the agent has since done otherwise with the same tool: it may have changed its mind."""
+    later = [one for one in steps[steps.index(step) + 1 :] if one.tool == step.tool and one.outcome == "ok"]
+    return f" Unless {later[-1].call_id}, done since, has taken its place: {later[-1].call}." if later else ""
+
+
+def _missed_todo(call: Mapping[str, Any]) -> str:
+    """With all of its arguments: nothing else in the case has them, and who says 'go on' has it made."""
+    wanted = f"{call['tool']}({arguments_text(call['args'])})"
+    return f"{call['call_id']}: refused and never sent ({call['text']}). If it is wanted, once: {wanted}."
+
+
+def _undo_todo(step: CaseStep, pivot: CaseStep | None, *, gave_up: bool) -> str:
+    if step.cls == 5:
+        return f"{_lookup_todo(step)} It cannot be taken back."
+    if step.undo == "unknown":
+        return f"see whether {step.effect} still stands. If it does: {step.undo_order}."
+    if step.outcome == "unknown":
+        if_it_did = "If it did" if gave_up else "If it did, and is not wanted"
+        late = "If it did not, make sure that it cannot still arrive."
+        return f"{_lookup_todo(step)} {if_it_did}: {step.undo_order}. {late}"
+    if step.undo == "failed" or pivot is None:
+        return f"undo it by hand{f' ({step.note})' if step.note else ''}: {step.undo_order}."
+    if pivot.outcome == "unknown":
+        return f"only if {pivot.call_id} did not happen: {step.undo_order}."
+    return (
+        f"it stands, since {pivot.call_id} cannot be taken back. To undo it nevertheless: {step.undo_order}."
+    )
+
+
+def _lookup_todo(step: CaseStep) -> str:
+    means = f" with {step.lookup_name}" if step.lookup_name else ""
+    return f"find out{means} whether {step.call} happened (key {step.key})."

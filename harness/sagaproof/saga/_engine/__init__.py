@@ -1,0 +1,1 @@
+"""The saga engine, shared by the sync and async runtimes."""

@@ -1,0 +1,274 @@
+"""Before a call is sent: is it fit, is it new, is it allowed, and then its intent is written down."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Any
+
+from sagaproof.saga._engine.approval import approval_fields, require_approval
+from sagaproof.saga._engine.attempts import Attempts
+from sagaproof.saga._engine.core import Core, describe_error, json_copy
+from sagaproof.saga._engine.pivot import pivot_refusal, unsettled_reason
+from sagaproof.saga._journal.keys import UNDO_SUFFIX, id_problem, key_of, key_of_read
+from sagaproof.saga._journal.state import StepState, UndoState
+from sagaproof.saga._tools.result import Outcome, Result, refused
+from sagaproof.saga._tools.schema import BadArguments
+from sagaproof.saga._tools.serialization import holds_secret, serialize_answer
+from sagaproof.saga.journal import NotJson
+from sagaproof.saga.tool import EffectClass, Tool
+
+__all__ = [
+    "AdmittedCall",
+    "Call",
+    "admit",
+    "match_arguments",
+    "match_call_id",
+    "read_before",
+    "recorded_result",
+    "write_intent",
+]
+
+
+@dataclass(slots=True)
+class AdmittedCall:
+    """A call that may be sent. A read has no step; a resumed one may have been sent before."""
+
+    tool: Tool
+    kwargs: dict[str, Any]
+    step: StepState | None = None
+    is_resumed: bool = False
+    read_key: str = ""
+
+
+def recorded_result(step: StepState) -> Result:
+    """What the agent is told of a step: what the journal says, and nothing else."""
+    outcome = step.outcome or Outcome.UNKNOWN
+    error = step.error or (None if outcome is Outcome.OK else "nothing was heard of it")
+    return Result(outcome, step.answer, error)
+
+
+def match_call_id(
+    core: Core, call_id: str, tool: Tool, args: dict[str, Any], kwargs: dict[str, Any]
+) -> AdmittedCall | Result | None:
+    """What to do with a call id that is known: its recorded result. None: the call id is new.
+
+    A call of which nothing at all was heard, since the process died, is sent again under its key if the
+    service honours keys, else looked up.
+    """
+    with core.lock:
+        step = core.state.step(call_id)
+        if step is None:
+            return None
+        if step.tool != tool.name or not tool.schema.is_same_call(step.args, args):
+            return refused(
+                f"call id {call_id!r} was used before, for {step.tool} with {step.args}. "
+                "Give every call an id of its own"
+            )
+        if step.call_id in core.in_flight:
+            return Result(Outcome.UNKNOWN, error=f"{call_id} is in flight")
+        if step.outcome is not None or core.is_over:
+            core.unheard.discard(step.call_id)
+            return recorded_result(step)
+        core.in_flight.add(step.call_id)
+        return AdmittedCall(tool, kwargs, step, is_resumed=True)
+
+
+def match_arguments(
+    core: Core, call_id: str, tool: Tool, args: dict[str, Any], kwargs: dict[str, Any]
+) -> AdmittedCall | Result | None:
+    """Go on with a call that is asked for again under a new id. None: it is a new one.
+
+    The earlier one is of unknown outcome, or done and the agent was not told so. It is one intent, so it
+    keeps its first key: sent anew it might have a second effect. What was done in part is not sent again,
+    unless it only sets a state.
+    """
+    if not core.state.unsettled and not core.unheard:
+        return None
+    with core.lock:
+        step = next((s for s in _unconfirmed_steps(core) if _is_same_call(core, s, tool, args)), None)
+        if step is None:
+            return None
+        core.write("note", {"call_id": call_id, "same_as": step.call_id})
+        if not step.is_unsettled:
+            core.unheard.discard(step.call_id)
+            return recorded_result(step)
+        if step.partial and step.cls > EffectClass.CONVERGENT:
+            return recorded_result(step)
+        core.in_flight.add(step.call_id)
+        return AdmittedCall(tool, kwargs, step, is_resumed=True)
+
+
+def _unconfirmed_steps(core: Core) -> Iterator[StepState]:
+    """The steps of which the agent cannot know what came of them, or may not; none that was taken back."""
+    yield from core.state.unsettled.values()
+    for call_id in sorted(core.unheard):
+        step = core.state.steps[call_id]
+        if step.undo_state is UndoState.NONE and not step.handled and not step.is_replaced:
+            yield step
+
+
+def _is_same_call(core: Core, step: StepState, tool: Tool, args: dict[str, Any]) -> bool:
+    return (
+        step.tool == tool.name
+        and step.call_id not in core.in_flight
+        and tool.schema.is_same_call(step.args, args)
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class Call:
+    """A call that the agent asks for. Without a `call_id` the calls of the saga are counted."""
+
+    tool: str
+    args: Mapping[str, Any] = field(default_factory=dict)
+    call_id: str | None = None
+
+
+async def admit(core: Core, call: Call, *, alone: bool) -> AdmittedCall | Result:
+    """A flight whose intent is in the journal, or what to tell the agent instead.
+
+    `alone`: no other write was asked for in the same turn.
+    """
+    call_id = core.next_call_id() if call.call_id is None else call.call_id
+    tool = core.config.tools.get(call.tool)
+    if tool is None:
+        known = ", ".join(sorted(core.config.tools))
+        return refused(f"there is no tool {call.tool!r}. There are: {known}")
+    try:
+        kwargs, args = tool.schema.check(call.args, journalled=tool.cls is not EffectClass.READ)
+    except BadArguments as error:
+        return refused(f"{tool.name} was not called: {error}")
+    if (problem := id_problem(call_id)) is not None:
+        return refused(
+            f"{tool.name} was not called: the call id {call_id!r} cannot be written down: {problem}"
+        )
+    before = match_call_id(core, call_id, tool, args, kwargs)
+    if before is not None:
+        return before
+    if tool.cls is EffectClass.READ:
+        key = key_of_read(core.state.id, call_id, tool.name, args) if tool.takes_key else ""
+        return _refuse_if_over(core) or AdmittedCall(tool, kwargs, read_key=key)
+    reason = (
+        _refuse_if_over(core)
+        or match_arguments(core, call_id, tool, args, kwargs)
+        or _refuse_by_rules(core, tool, args, call_id)
+    )
+    permit = call_id
+    if reason is None and tool.cls is EffectClass.IRREVERSIBLE:
+        allowed = await _authorize_irreversible(core, tool, args, call_id, alone=alone)
+        permit, reason = (call_id, allowed) if isinstance(allowed, Result) else (allowed, None)
+    return reason or await _prepare(core, AdmittedCall(tool, kwargs), args, permit)
+
+
+async def _authorize_irreversible(
+    core: Core, tool: Tool, args: dict[str, Any], call_id: str, *, alone: bool
+) -> str | Result:
+    """The id under which an irreversible call may be made now; or its refusal."""
+    objection = await pivot_refusal(core, tool, args, alone=alone)
+    if objection is not None:
+        return _record_refusal(core, tool, args, call_id, objection)
+    return await require_approval(core, tool, args, call_id)
+
+
+def _refuse_if_over(core: Core) -> Result | None:
+    if not core.is_over:
+        return None
+    how = f"has ended ({core.state.status})" if core.state.status else "is ending"
+    return refused(f"the saga {core.state.id!r} {how}: it takes no more calls")
+
+
+def _refuse_by_rules(core: Core, tool: Tool, args: dict[str, Any], call_id: str) -> Result | None:
+    if over := _refuse_if_over(core):
+        return over
+    if call_id.endswith(UNDO_SUFFIX):
+        return refused(
+            f"{tool.name} was not called: {call_id!r} ends in {UNDO_SUFFIX}, as the key of an undo does"
+        )
+    passed = core.state.pivot
+    if passed is None or tool.forward_only or not tool.cls.is_undone:
+        return None
+    text = (
+        f"{tool.name} could not be undone any more: {passed.tool} ({passed.call_id}) is irreversible and "
+        "has happened, or may have"
+    )
+    return _record_refusal(core, tool, args, call_id, text)
+
+
+def _record_refusal(core: Core, tool: Tool, args: dict[str, Any], call_id: str, reason: str) -> Result:
+    passed = core.state.pivot
+    body: dict[str, Any] = {"call_id": call_id, "tool": tool.name, "args": args, "text": reason}
+    body["pivot"] = None if passed is None else passed.call_id
+    if all(note.body != body for note in core.state.notes):  # a resumed agent asks again
+        core.write("note", body)
+    return refused(reason)
+
+
+async def _prepare(
+    core: Core, flight: AdmittedCall, args: dict[str, Any], call_id: str
+) -> AdmittedCall | Result:
+    """Read what the undo will need, then write the intent: from here on a crash leaves a trace."""
+    tool = flight.tool
+    before, unread = await read_before(core, tool, args)
+    if unread is not None:
+        return unread
+    with core.lock:
+        # Another thread may have written since the rules were looked at.
+        again = match_call_id(core, call_id, tool, args, flight.kwargs) or _refuse_by_rules(
+            core, tool, args, call_id
+        )
+        if again is None and tool.cls is EffectClass.IRREVERSIBLE and (reason := unsettled_reason(core)):
+            again = _record_refusal(core, tool, args, call_id, reason)
+        return again or write_intent(
+            core, flight, args, call_id, before=before, more=approval_fields(core, call_id)
+        )
+
+
+async def read_before(core: Core, tool: Tool, args: dict[str, Any]) -> tuple[Any, Result | None]:
+    """What the undo of a call will need; or the refusal of the call, since that cannot be read."""
+    if tool.before is None:
+        return None, None
+    attempt = partial(core.config.port.call, tool.before, json_copy(args))
+    read = await core.run(
+        Attempts(attempt, tool.retry, core.classifier(tool), core.config.clock), "before", tool.name
+    )
+    if read.error is not None:
+        return None, refused(
+            f"{tool.name} was not called: what it will change cannot be read: {describe_error(read.error)}"
+        )
+    value, _, lost = serialize_answer(read.answer)
+    if lost or holds_secret(read.answer):
+        why = lost or "it holds a secret type, which would be journalled as asterisks"
+        return None, refused(f"{tool.name} was not called: what its before gave is not JSON: {why}")
+    return value, None
+
+
+def write_intent(
+    core: Core, flight: AdmittedCall, args: dict[str, Any], call_id: str, *, before: Any, more: dict[str, Any]
+) -> AdmittedCall | Result:
+    """Write the intent of a call, with what `more` there is to say, and take it for in flight."""
+    tool = flight.tool
+    key = key_of(core.state.id, call_id)
+    if "approval" in more:  # the key that the person was shown
+        key = core.state.questions[more["approval"]].package["question"]["key"]
+    body = {
+        "call_id": call_id,
+        "tool": tool.name,
+        "cls": int(tool.cls),
+        "args": args,
+        "key": key,
+        "before": before,
+        "undo": {"name": tool.named("undo"), "key": key_of(core.state.id, call_id + UNDO_SUFFIX)},
+        "at": core.config.clock(),
+        **more,
+    }
+    if core.unheard:
+        body["unheard"] = sorted(core.unheard)
+    try:
+        core.write("intent", body)
+    except NotJson as error:
+        return refused(f"{tool.name} was not called: {error}")
+    core.in_flight.add(call_id)
+    flight.step = core.state.steps[call_id]
+    return flight

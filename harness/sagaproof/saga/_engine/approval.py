@@ -1,0 +1,141 @@
+"""The gate before an irreversible call: a person lets exactly this call pass, once."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from sagaproof.saga._cases.case import Case
+from sagaproof.saga._cases.steps import shortened
+from sagaproof.saga._engine.core import Core, describe_error, json_copy
+from sagaproof.saga._engine.escalation import send_to_desk
+from sagaproof.saga._engine.pivot import pivot_view
+from sagaproof.saga._engine.summary import steps_of
+from sagaproof.saga._journal.keys import desk_key_field, join_key, key_of
+from sagaproof.saga._journal.state import Question, question_name
+from sagaproof.saga._tools.result import Outcome, Result, refused
+from sagaproof.saga.journal import to_text
+from sagaproof.saga.tool import Tool
+
+__all__ = ["approval_fields", "approval_package", "require_approval", "send_questions"]
+
+
+def approval_package(core: Core, tool: Tool, args: dict[str, Any], call_id: str) -> dict[str, Any]:
+    """The question as the package of a case: the tool, the arguments and the key to which a yes is bound."""
+    state, redactor = core.state, core.redactor
+    args = redactor.data(args)
+    key = key_of(state.id, call_id)
+    given = shortened(", ".join(f"{name}={to_text(value)}" for name, value in args.items()))
+    what = (
+        f"{call_id}: decide whether {tool.name}({given}) is to be made (key {key}). It cannot be taken back."
+    )
+    question = {"call_id": call_id, "tool": tool.name, "args": args, "key": key}
+    return Case(
+        saga=state.id,
+        goal=redactor.data(state.goal),
+        cause=None,
+        gave_up=False,
+        pivot=None if state.pivot is None else state.pivot.call_id,
+        steps=redactor.steps(steps_of(core)),
+        todo=(what,),
+        kind="approval",
+        question=question,
+    ).to_json()
+
+
+async def require_approval(core: Core, tool: Tool, args: dict[str, Any], call_id: str) -> str | Result:
+    """The id under which the call may be made; or what to tell the agent, while nobody has approved it.
+
+    A call that is repeated under another id keeps the first one, and with it the key that was approved.
+    """
+    if not await _needs_approval(core, tool, args):
+        return call_id
+    with core.lock:
+        found = _find_or_ask(core, tool, args, call_id)
+        if isinstance(found, Result):
+            return found
+        if found.is_granted(core.config.clock()):
+            if found.call_id != call_id:
+                core.write("note", {"call_id": call_id, "same_as": found.call_id})
+            return found.call_id
+        if found.answer is not None:
+            return refused(f"{tool.name} was not sent: {found.answer.line}")
+    await send_questions(core)
+    told = "a person was asked" if found.is_sent else "a person is asked as soon as the desk can be reached"
+    text = (
+        f"{tool.name} ({found.call_id}) waits for approval and was not sent: {told}. Repeat it later as it is"
+    )
+    return Result(Outcome.FAILED, error=text, waits=True)
+
+
+def approval_fields(core: Core, call_id: str) -> dict[str, Any]:
+    """What the intent of a call has to say of its approval, which is used up by it; under the lock."""
+    now = core.config.clock()
+    for index, question in enumerate(core.state.questions):
+        if question.call_id == call_id and question.is_granted(now):
+            return {"approval": index}
+    return {}
+
+
+async def send_questions(core: Core) -> bool:
+    """Give the desk what is not answered and not sent; False if it cannot be reached for now."""
+    is_sent = True
+    for index, question in enumerate(core.state.questions):
+        if question.is_open and not question.is_sent and not core.is_over:
+            is_sent = await _send_question(core, index, question) and is_sent
+    return is_sent
+
+
+async def _send_question(core: Core, index: int, question: Question) -> bool:
+    key = question.key or join_key(core.state.id, question.desk_key)
+    attempts = await send_to_desk(core, question.package, key)
+    if attempts.error is not None:
+        core.log_error(f"the question {key} could not be sent: {describe_error(attempts.error)}")
+        return False
+    with core.lock:
+        if not question.is_sent:
+            ref = None if attempts.answer is None else str(attempts.answer)
+            core.write("question-sent", {"question": index, "ref": ref})
+    return True
+
+
+async def _needs_approval(core: Core, tool: Tool, args: dict[str, Any]) -> bool:
+    if tool.approval is not None:
+        return tool.approval
+    asks = core.config.approval
+    if not callable(asks):
+        return asks
+    try:
+        return bool(await core.config.port.call(asks, pivot_view(core, tool, args)))
+    except Exception:  # noqa: BLE001 - a caller's function; one that fails has not said that nobody is needed
+        core.log_error(f"approval= failed on {tool.name}; a person is asked", trace=True)
+        return True
+
+
+def _find_or_ask(core: Core, tool: Tool, args: dict[str, Any], call_id: str) -> Question | Result:
+    """The question about just this call, asked now if need be."""
+    _read_new_decisions(core)
+    now = core.config.clock()
+    unused = [q for q in core.state.questions if not q.is_used and not q.is_over(now)]
+    for question in unused:
+        if question.tool == tool.name and question.args == args:
+            return question
+    if other := next((q for q in unused if q.call_id == call_id), None):
+        what = f"for {other.tool} with {other.args}, which was not sent"
+        return refused(f"call id {call_id!r} was used before, {what}. Give every call an id of its own")
+    number = 1 + sum(question.call_id == call_id for question in core.state.questions)
+    package = approval_package(core, tool, args, call_id)
+    body = {"call_id": call_id, "tool": tool.name, "args": json_copy(args), "number": number, "at": now}
+    body |= desk_key_field(core.state.id, question_name(call_id, number))
+    core.write("question", {**body, "package": package, "lifetime_s": core.config.approval_lifetime_s})
+    return core.state.questions[-1]
+
+
+def _read_new_decisions(core: Core) -> None:
+    """Take in what a person has answered through another process, if nothing else is new in the journal."""
+    state = core.state
+    if not any(question.is_open for question in state.questions):
+        return
+    news = core.config.journal.read(state.id)[state.number :]
+    if all(record.kind == "decision" for record in news):
+        for record in news:
+            state.apply(record)

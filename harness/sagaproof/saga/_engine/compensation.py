@@ -1,0 +1,220 @@
+"""Back to where it began: all undos, newest call first, unless something irreversible has happened."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from sagaproof.saga._engine.attempts import Attempts
+from sagaproof.saga._engine.core import Core, describe_error
+from sagaproof.saga._engine.escalation import close_saga, escalate
+from sagaproof.saga._engine.outcomes import call_hook, resolve
+from sagaproof.saga._journal.state import SagaState, StepState, UndoState
+from sagaproof.saga._tools.classify import Verdict
+from sagaproof.saga._tools.result import Outcome
+from sagaproof.saga._tools.schema import KEY
+from sagaproof.saga.errors import NothingToUndo
+from sagaproof.saga.tool import Tool
+
+__all__ = ["undo", "unwind"]
+
+
+class _EffectRemains(Exception):
+    """The undo reported success, and a look shows the effect where it was."""
+
+
+class _NotVerified(Exception):
+    """The undo reported success, and whether the effect is gone could not be read."""
+
+
+class _Contradiction(Exception):
+    """The service knows nothing of an effect that it has acknowledged: a wrong address looks the same."""
+
+
+async def undo(core: Core, step: StepState) -> None:
+    """Undo a step, or write down why it is not undone. Safe to repeat after a crash at any moment."""
+    tool = core.tool(step)
+    if tool is None or tool.undo is None:
+        return _record_undo_failure(
+            core, step, f"no tool {step.tool!r} with an undo is registered", 0, unclear=False
+        )
+    was_sent = step.undo_state is UndoState.UNDOING
+    if was_sent and not _may_be_sent_again(core, tool, step):
+        return await _verify_after_crash(core, tool, step)
+    if not was_sent:
+        if not await _needs_undo(core, tool, step):
+            return None
+        core.write("undoing", {"call_id": step.call_id, "at": core.config.clock()})
+    return await _attempt_undo(core, tool, step, was_sent=was_sent)
+
+
+def _may_be_sent_again(core: Core, tool: Tool, step: StepState) -> bool:
+    if not tool.undo_repeatable:
+        return False
+    return not tool.undo_takes_key or core.is_key_valid(tool, step.undoing_at)
+
+
+async def _needs_undo(core: Core, tool: Tool, step: StepState) -> bool:
+    """Whether there is an effect, or may be one that the undo by its key would fence off."""
+    cannot_look = tool.still_stands is None or step.is_unsettled
+    if tool.undo_by_key and not core.is_key_valid(tool, step.at) and cannot_look:
+        _record_undo_failure(
+            core, step, "the service may have forgotten its key, by which it would be undone", 0
+        )
+        return False
+    if (
+        not step.is_unsettled
+        or tool.undo_by_key
+        or (step.partial and (step.ref is not None or tool.ref is None))
+    ):
+        return True
+    await resolve(core, step, fence=True)
+    if step.is_unsettled:
+        why = step.error or "nothing was heard of it"
+        _record_undo_failure(core, step, f"whether it was applied cannot be found out ({why})", 0)
+    return step.outcome is Outcome.OK
+
+
+async def _attempt_undo(core: Core, tool: Tool, step: StepState, *, was_sent: bool) -> None:
+    usual = core.classifier(tool, undo=True)
+
+    def is_first() -> bool:
+        """Whether the effect is known to be there, and no undo can have reached it yet."""
+        return step.outcome is Outcome.OK and attempts.count == 1 and not was_sent
+
+    async def once() -> str:
+        how = "undone"
+        try:
+            await core.send(_bind_undo(core, tool, step))
+        except Exception as error:
+            if usual(error) is not Verdict.NOTHING:
+                raise
+            if is_first() and not isinstance(error, NothingToUndo) and tool.still_stands is None:
+                raise _Contradiction(
+                    f"it was applied, yet its undo found nothing ({describe_error(error)})"
+                ) from error
+            how = f"nothing to undo ({describe_error(error)})"
+        await _verify_undone(core, tool, step)
+        return how
+
+    def classifier(error: Exception) -> Verdict:
+        if isinstance(error, _NotVerified | _Contradiction):
+            return Verdict.DEFINITE
+        return Verdict.AMBIGUOUS if isinstance(error, _EffectRemains) else usual(error)
+
+    attempts = Attempts(
+        once,
+        tool.undo_retry,
+        classifier,
+        core.config.clock,
+        repeatable=tool.undo_repeatable,
+        is_key_valid=lambda: _may_be_sent_again(core, tool, step),
+    )
+    attempts.maybe_applied = was_sent
+    await core.run(attempts, "undo", step.call_id)
+    await _record_attempts(core, tool, step, attempts)
+
+
+def _bind_undo(core: Core, tool: Tool, step: StepState) -> partial[object]:
+    assert tool.undo is not None
+    view = core.step_view(step)
+    keyed = {KEY: view.undo_key} if tool.undo_takes_key else {}
+    return partial(tool.undo, view, **keyed)
+
+
+async def _verify_undone(core: Core, tool: Tool, step: StepState) -> None:
+    stands = await _effect_remains(core, tool, step)
+    if stands is True:
+        raise _EffectRemains("the undo was answered with success, but the effect still stands")
+    if stands is not False and tool.still_stands is not None:
+        raise _NotVerified(f"the undo was answered with success, but it could not be verified: {stands}")
+
+
+async def _effect_remains(core: Core, tool: Tool, step: StepState) -> bool | str | None:
+    """Whether the effect is there; None if nobody can look, text if looking failed."""
+    if tool.still_stands is None:
+        return None
+    seen = await call_hook(core, tool, tool.still_stands, step)
+    if seen.error is not None:
+        return describe_error(seen.error)
+    return seen.answer if isinstance(seen.answer, bool) else f"still_stands returned {seen.answer!r}"
+
+
+async def _record_attempts(core: Core, tool: Tool, step: StepState, attempts: Attempts) -> None:
+    error = attempts.error
+    if error is None:
+        return _record_undone(core, step, attempts.answer, attempts.count)
+    has_looked = isinstance(error, _EffectRemains | _NotVerified) or step.is_unsettled
+    if not has_looked and await _effect_remains(core, tool, step) is False:
+        return _record_undone(
+            core,
+            step,
+            f"no longer there, although the undo ended with {describe_error(error)}",
+            attempts.count,
+        )
+    unclear = isinstance(error, _NotVerified | _Contradiction) or (
+        attempts.maybe_applied and not isinstance(error, _EffectRemains)
+    )
+    return _record_undo_failure(core, step, describe_error(error), attempts.count, unclear=unclear)
+
+
+async def _verify_after_crash(core: Core, tool: Tool, step: StepState) -> None:
+    """The process died while the undo was sent, and a second one might act twice: only a look can tell."""
+    if not step.is_unsettled and await _effect_remains(core, tool, step) is False:
+        return _record_undone(core, step, "no longer there after a restart", 0)
+    why = "the process ended while it was undone; sent again it might be undone twice"
+    return _record_undo_failure(core, step, why, 0)
+
+
+def _record_undone(core: Core, step: StepState, how: str, attempts: int) -> None:
+    core.write("undone", {"call_id": step.call_id, "how": how, "attempts": attempts})
+
+
+def _record_undo_failure(
+    core: Core, step: StepState, error: str, attempts: int, *, unclear: bool = True
+) -> None:
+    core.write(
+        "undo-failed",
+        {"call_id": step.call_id, "error": error, "attempts": attempts, "unknown": unclear},
+    )
+
+
+async def unwind(core: Core) -> None:
+    """Undo what is left to undo, and end. Goes on where a crash has left it, and never tries twice.
+
+    An undo that was given up before stays so, until a person decides that it is tried again: to come back to
+    it later would undo in the wrong order.
+    """
+    state = core.state
+    anyway = state.decision is not None and state.decision.anyway
+    for step in list(state.irreversible.values()):
+        if step.is_unsettled:
+            await resolve(core, step, fence=True)
+    if state.pivot is not None and not anyway:
+        return await escalate(core)
+    for step in reversed(list(state.steps.values())):
+        if _is_undo_pending(step):
+            await undo(core, step)
+        elif step.is_unsettled and not step.cls.is_undone:
+            # Nothing undoes it, but a fence can keep it from landing after the end.
+            await resolve(core, step, fence=True)
+    if _has_failed_undo(state):
+        return await escalate(core)
+    if state.pivot is not None:
+        return close_saga(core, "escalated", "undone, but for the pivot")
+    if any(step.handled for step in state.steps.values()):
+        return close_saga(core, "escalated", "undone, in part by hand")
+    return close_saga(core, "compensated")
+
+
+def _is_undo_pending(step: StepState) -> bool:
+    return (
+        step.cls.is_undone
+        and step.outcome is not Outcome.FAILED
+        and step.undo_state in {UndoState.NONE, UndoState.UNDOING}
+        and not step.handled
+    )
+
+
+def _has_failed_undo(state: SagaState) -> bool:
+    given_up = {UndoState.FAILED, UndoState.UNKNOWN}
+    return any(s.undo_state in given_up and not s.handled for s in state.steps.values())

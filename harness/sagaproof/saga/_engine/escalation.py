@@ -1,0 +1,121 @@
+"""Sagas that are left alone: the desk is told of each once, with all of it that can be read."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from sagaproof.saga._cases.case import Case, build_case
+from sagaproof.saga._engine.attempts import Attempts
+from sagaproof.saga._engine.core import Config, Core, describe_error
+from sagaproof.saga._engine.summary import case_of
+from sagaproof.saga._journal.keys import desk_key_field, join_key
+from sagaproof.saga._journal.state import SagaState
+from sagaproof.saga._tools.classify import Verdict, classify
+from sagaproof.saga.errors import NotApplied
+
+__all__ = [
+    "classify_desk_error",
+    "close_saga",
+    "escalate",
+    "report_parked",
+    "report_unreadable_journal",
+    "send_case",
+    "send_to_desk",
+]
+
+
+async def escalate(core: Core, cause: str | None = None) -> None:
+    """End as escalated. The case is in the journal before anybody is told, and is sent again if need be.
+
+    What a person decided and could not be carried out makes a new case.
+    """
+    if core.state.case is None or core.state.decision is not None:
+        cause = cause or core.state.cause
+        key = desk_key_field(core.state.id, _case_name(core.state.case_number + 1))
+        core.write("case", {"package": case_of(core, cause).to_json(), "cause": cause, **key})
+    if core.state.status is None:
+        core.write("ended", {"status": "escalated"})
+    await send_case(core)
+
+
+async def send_case(core: Core) -> bool:
+    """Give the desk the case, under one key however often; False if the desk cannot be reached for now."""
+    state = core.state
+    assert state.case is not None
+    if not state.case_sent and not state.settled:
+        number = state.case_number
+        attempts = await send_to_desk(
+            core, state.case, state.case_key or join_key(state.id, _case_name(number))
+        )
+        if attempts.error is not None:
+            core.log_error(
+                f"the case of saga {state.id!r} could not be sent: {describe_error(attempts.error)}"
+            )
+            return False
+        with core.lock:
+            if number == state.case_number:
+                core.write("case-sent", {"ref": None if attempts.answer is None else str(attempts.answer)})
+    with core.lock:
+        # A person may have answered while the case was sent.
+        if not state.is_closed and state.decision is None:
+            core.write("closed", {})
+    return True
+
+
+async def send_to_desk(core: Core, package: dict[str, Any], key: str) -> Attempts:
+    """Redact a journalled case and send it to the desk, with retries."""
+    config = core.config
+    attempt = partial(core.send, config.desk.open, core.redactor.case(package), key)
+    classifier = core.lease.guard(classify_desk_error)
+    return await core.run(Attempts(attempt, config.desk_retry, classifier, config.clock), "desk")
+
+
+def _case_name(number: int) -> str:
+    return "case" if number == 1 else f"case-{number}"
+
+
+def classify_desk_error(error: Exception) -> Verdict:
+    """Judge an error of the desk: unless it refuses the case itself, it may take it the next time."""
+    return Verdict.TRANSIENT if isinstance(error, NotApplied) else classify(error)
+
+
+def close_saga(core: Core, status: str, settled: str = "") -> None:
+    """End without a case, or with the one that a person has settled: `settled` says how."""
+    ended = {"status": status}
+    core.write("ended", ended if core.state.decision is None else {**ended, "settled": settled or status})
+    core.write("closed", {})
+
+
+async def report_parked(config: Config, state: SagaState, reason: str, key: str) -> bool:
+    """Give the desk the case of a saga that is parked; False if it cannot be reached for now."""
+    core = Core(config, state)
+    reason = core.redactor.text(reason)
+    case = case_of(core, f"parked, nothing more is done by itself: {reason}")
+    first = f"see to what is wrong, then take the saga up again with retry({state.id!r}): {reason}"
+    return await _send_unjournalled(core, replace(case, kind="parked", todo=(first, *case.todo)), key)
+
+
+async def report_unreadable_journal(config: Config, error: Exception) -> bool:
+    """Tell the desk that no saga at all can be recovered; the journal cannot keep that it was told."""
+    case = build_case(
+        saga="(all)",
+        goal="recover the sagas that are open",
+        cause=f"the journal cannot be read: {describe_error(error)}",
+        gave_up=False,
+        steps=(),
+        pivot=None,
+        notes=["Which sagas are open is not known. Nothing goes on until the journal can be read."],
+    )
+    return await _send_unjournalled(Core(config, SagaState(case.saga)), case, "journal/unreadable")
+
+
+async def _send_unjournalled(core: Core, case: Case, key: str) -> bool:
+    config = core.config
+    attempt = partial(config.port.call, config.desk.open, case, key)
+    attempts = Attempts(attempt, config.desk_retry, classify_desk_error, config.clock)
+    await attempts.run(config.port)
+    if attempts.error is not None:
+        core.log_error(f"the case {key} could not be sent: {describe_error(attempts.error)}")
+    return attempts.error is None

@@ -1,0 +1,73 @@
+"""Track the calls of a saga that are in flight, and let threads or tasks wait for them."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterator
+
+from sagaproof.saga._engine.ports import Latch, Port
+
+__all__ = ["InFlightCalls", "Signal"]
+
+
+class Signal:
+    """A condition variable on the saga's lock that works for both threads and tasks."""
+
+    __slots__ = ("_latches", "_lock", "_port")
+
+    def __init__(self, lock: threading.RLock, port: Port) -> None:
+        self._lock = lock
+        self._port = port
+        self._latches: list[Latch] = []
+
+    def subscribe(self) -> Latch:
+        """Return a latch that the next `notify_all` opens. The caller must hold the lock."""
+        latch = self._port.latch()
+        self._latches.append(latch)
+        return latch
+
+    def notify_all(self) -> None:
+        """Wake all waiters, which then check their conditions again."""
+        with self._lock:
+            latches, self._latches = self._latches, []
+        for latch in latches:
+            latch.open()
+
+
+class InFlightCalls:
+    """The ids of the writes that this process has admitted and that have not returned yet."""
+
+    __slots__ = ("_changed", "_ids", "_lock")
+
+    def __init__(self, lock: threading.RLock, changed: Signal) -> None:
+        self._lock = lock
+        self._changed = changed
+        self._ids: set[str] = set()
+
+    def __contains__(self, call_id: str) -> bool:
+        return call_id in self._ids
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(sorted(self._ids))
+
+    def __len__(self) -> int:
+        return len(self._ids)
+
+    def add(self, call_id: str) -> None:
+        """Mark a call as in flight."""
+        self._ids.add(call_id)
+
+    def remove(self, call_id: str) -> None:
+        """Mark a call as no longer in flight, and wake the waiters."""
+        with self._lock:
+            self._ids.discard(call_id)
+        self._changed.notify_all()
+
+    async def drain(self) -> None:
+        """Wait until no call is in flight."""
+        while True:
+            with self._lock:
+                if not self._ids:
+                    return
+                latch = self._changed.subscribe()
+            await latch.wait()

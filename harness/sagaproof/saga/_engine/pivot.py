@@ -1,0 +1,106 @@
+"""The first irreversible call: let through only when all that could be undone is settled."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any
+
+from sagaproof.saga._engine.core import Core, describe_error, json_copy
+from sagaproof.saga._engine.outcomes import resolve
+from sagaproof.saga._journal.state import SagaState, StepState
+from sagaproof.saga._tools.result import Outcome
+from sagaproof.saga.tool import EffectClass, Step, Tool
+
+__all__ = [
+    "PivotView",
+    "is_successful_call",
+    "pivot_refusal",
+    "pivot_view",
+    "succeeded_later",
+    "unknown_steps",
+    "unsettled_reason",
+]
+
+
+@dataclass(frozen=True, slots=True)
+class PivotView:
+    """What `before_pivot` is shown: the irreversible call that is asked for, and what was done so far."""
+
+    saga: str
+    goal: str | None
+    tool: str
+    args: dict[str, Any]
+    done: tuple[Step, ...]
+
+
+async def pivot_refusal(core: Core, tool: Tool, args: dict[str, Any], *, alone: bool) -> str | None:
+    """Why an irreversible call is not let through now; None if it is."""
+    if not alone:
+        return f"{tool.name} is irreversible: call it alone, when the other calls of this turn have ended"
+    if core.in_flight:
+        return unsettled_reason(core)
+    open_before = unknown_steps(core.state)
+    for step in open_before:
+        await resolve(core, step, fence=True)
+    return unsettled_reason(core) or _newly_failed(open_before) or await _run_before_pivot(core, tool, args)
+
+
+def unsettled_reason(core: Core) -> str | None:
+    """What keeps an irreversible call back: calls in flight, calls of unknown outcome."""
+    if core.in_flight:
+        return f"still in flight: {', '.join(core.in_flight)}. Wait for their results"
+    names = [f"{step.tool} ({step.call_id})" for step in unknown_steps(core.state)]
+    if not names:
+        return None
+    return f"it is unknown whether these were applied: {', '.join(names)}. Nothing irreversible before that"
+
+
+def _newly_failed(steps: list[StepState]) -> str | None:
+    """What the agent has to know first: calls that it took for possible turn out not to be there."""
+    names = [f"{step.tool} ({step.call_id})" for step in steps if step.outcome is Outcome.FAILED]
+    return f"first of all: these were not applied after all: {', '.join(names)}" if names else None
+
+
+def unknown_steps(state: SagaState) -> list[StepState]:
+    """The steps of unknown outcome, but for convergent ones that were repeated with success."""
+    return [
+        step
+        for step in state.unsettled.values()
+        if step.cls is not EffectClass.CONVERGENT or not succeeded_later(state, step)
+    ]
+
+
+def succeeded_later(state: SagaState, step: StepState) -> bool:
+    """Whether the same call went well later."""
+    later = False
+    for other in state.steps.values():
+        if later and is_successful_call(other, step.tool, step.args):
+            return True
+        later = later or other is step
+    return False
+
+
+def is_successful_call(step: StepState, tool: str, args: dict[str, Any]) -> bool:
+    """Whether a step is this call and was applied."""
+    return step.tool == tool and step.outcome is Outcome.OK and step.args == args
+
+
+def pivot_view(core: Core, tool: Tool, args: dict[str, Any]) -> PivotView:
+    """What the user's checks are shown of a call that is asked for."""
+    done = tuple(core.step_view(s) for s in core.state.steps.values() if s.outcome is Outcome.OK)
+    return PivotView(core.state.id, core.state.goal, tool.name, json_copy(args), done)
+
+
+async def _run_before_pivot(core: Core, tool: Tool, args: dict[str, Any]) -> str | None:
+    """What the user's own check says."""
+    check = core.config.before_pivot
+    if check is None:
+        return None
+    view = pivot_view(core, tool, args)
+    try:
+        said = await core.config.port.call(check, view)
+    except Exception as error:  # noqa: BLE001 - a check that fails has not said yes
+        return f"{tool.name} was held back: {describe_error(error)}"
+    if said is None:
+        return None
+    return f"{tool.name} was held back: {said}"

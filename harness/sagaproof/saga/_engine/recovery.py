@@ -1,0 +1,239 @@
+"""Sagas that cannot be read: a person may settle one all the same, and it is left alone from then on."""
+
+from __future__ import annotations
+
+import gc
+import logging
+from collections.abc import MutableMapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Final, Protocol, runtime_checkable
+
+from sagaproof.saga._engine.approval import send_questions
+from sagaproof.saga._engine.core import Config, Core, describe_error
+from sagaproof.saga._engine.decisions import apply_pending_decision
+from sagaproof.saga._engine.ending import resume_ending
+from sagaproof.saga._engine.escalation import report_parked, send_case
+from sagaproof.saga._engine.outcomes import resolve
+from sagaproof.saga._journal.leases import Lease, LeasedJournal
+from sagaproof.saga._journal.state import Decided, SagaState
+from sagaproof.saga.decision import Decision, DecisionRefused
+from sagaproof.saga.journal import Journal, JournalError, Leased, Parked, UnreadableJournal
+
+__all__ = [
+    "Recovery",
+    "WriteOffs",
+    "read_partial_state",
+    "recover_saga",
+    "settled_as",
+    "write_off",
+    "written_off_state",
+]
+
+
+async def recover_saga(core: Core) -> None:
+    """Do what the journal says is left: unwind on, send the case, or look what became of open calls.
+
+    A running saga is only looked up: what is not there may still arrive, and whether to go on or to give up
+    is for the caller to say. May be repeated, and may crash anywhere.
+    """
+    state = core.state
+    if state.decision is not None:
+        await apply_pending_decision(core)
+    elif state.status is not None:
+        if state.case is not None:
+            await send_case(core)
+        elif not state.is_closed:
+            core.write("closed", {})
+    elif state.case is not None or state.is_unwinding:
+        await resume_ending(core)
+    else:
+        for step in list(state.unsettled.values()):
+            await resolve(core, step, fence=False)
+        await send_questions(core)
+
+
+_LOG: Final = logging.getLogger("sagaproof.saga")
+
+
+def read_partial_state(journal: Journal, saga: str) -> tuple[SagaState, UnreadableJournal | None]:
+    """The state after the records that can be read, and what is wrong with the next one."""
+    state = SagaState(saga)
+    try:
+        records, broken = journal.read(saga), None
+    except UnreadableJournal as error:
+        records, broken = error.readable, error
+    try:
+        for record in records:
+            state.apply(record)
+    except UnreadableJournal as error:
+        return state, error
+    if broken is None and not records:
+        broken = UnreadableJournal(f"none of the records of saga {saga!r} is left")
+    return state, broken
+
+
+@dataclass(slots=True)
+class Recovery:
+    """Takes up sagas one after the other.
+
+    Each is counted in the journal before it is tried. That the one before went well is noted with the next
+    claim, so that one which kills the process has no others counted with it, and no commit is made for it.
+    """
+
+    config: Config
+    leases: LeasedJournal
+    succeeded: list[Lease] = field(default_factory=list)
+    has_collected: bool = False
+
+    async def take(
+        self, saga: str, live: Core | None, held: MutableMapping[str, Core], *, parked: bool = False
+    ) -> Core:
+        """The saga, gone on with as far as its journal says, and put among those that are `held`.
+
+        Raises `Leased`, `Parked`, and what went wrong; with the last attempt that is a reason to park it.
+        """
+        lease = self._claim(saga, None if live is None else live.lease.current, parked=parked)
+        try:
+            core = await self._read(lease, live)
+            core.is_recovering = True
+            held[saga] = core
+            try:
+                await self._recover(core, lease)
+            finally:
+                core.is_recovering = False
+        except BaseException:
+            lease.abandon()  # nobody drives it, whatever keeps the error and with it all that it met
+            raise
+        return core
+
+    async def _read(self, lease: Lease, live: Core | None) -> Core:
+        state, broken = read_partial_state(self.config.journal, lease.saga)
+        if broken is not None:
+            raise await self._park(lease, state, str(broken))
+        if lease.attempts > self.config.attempts_max:
+            times = self.config.attempts_max
+            raise await self._park(lease, state, f"recovery failed {times} times: the process ended in it")
+        core = live if live is not None and live.state.number == state.number else Core(self.config, state)
+        core.lease.adopt(lease)
+        return core
+
+    def flush(self) -> None:
+        """Write down that the last one went well."""
+        done, self.succeeded = self.succeeded, []
+        try:
+            self.leases.settle(done)
+        except JournalError as error:  # it went well all the same, and will again
+            _LOG.warning("that a saga was taken up well was not noted: %s", error)
+
+    def _claim(self, saga: str, own: Lease | None, *, parked: bool) -> Lease:
+        ask = partial(self.leases.claim, saga, self.config.lease_s, attempt=True, parked=parked, own=own)
+        try:
+            lease = ask(settled=self.succeeded)
+        except Leased:
+            if self.has_collected:
+                raise
+            self.has_collected = True
+            gc.collect()  # perhaps nobody has it any more, and it is only not cleared away
+            lease = ask(settled=self.succeeded)
+        self.succeeded = []
+        return lease
+
+    async def _recover(self, core: Core, lease: Lease) -> None:
+        try:
+            await recover_saga(core)
+        except JournalError:
+            with suppress(JournalError):
+                self.leases.settle([lease])  # it says nothing of the saga
+            raise
+        except Exception as error:
+            if lease.attempts < self.config.attempts_max:
+                raise
+            why = f"recovery failed {lease.attempts} times: {core.redactor.text(describe_error(error))}"
+            raise await self._park(lease, core.state, why) from error
+        if core.lease.current is not None and core.state.is_closed:
+            core.lease.release()
+        elif core.lease.current is not None:
+            self.succeeded.append(core.lease.current)
+
+    async def _park(self, lease: Lease, state: SagaState, reason: str) -> Parked:
+        parked = self.leases.park(lease, reason)
+        _LOG.error("the saga %r is parked: %s", lease.saga, reason)
+        if await report_parked(self.config, state, reason, parked.key):
+            self.leases.told(parked)
+        return Parked(lease.saga, reason)
+
+
+@runtime_checkable
+class WriteOffs(Protocol):
+    """A journal that can keep what was decided about a saga which it cannot read."""
+
+    def write_off(self, saga: str, problem: str, decided: Decided) -> None:
+        """Keep it, and have the saga left alone. Raises `Leased`, or `Superseded` if something is kept."""
+
+    def written_off(self) -> dict[str, Decided]:
+        """What was decided, by saga."""
+
+
+def written_off_state(config: Config, saga: str) -> SagaState | None:
+    """The state of a saga that was settled so, as far as it can be read; None if it was not."""
+    journal = config.journal
+    decided = journal.written_off().get(saga) if isinstance(journal, WriteOffs) else None
+    if decided is None:
+        return None
+    state, _ = read_partial_state(journal, saga)
+    state.status, state.settled = "escalated", settled_as(decided)
+    state.decision, state.is_closed = None, True
+    state.decisions.append(decided)
+    return state
+
+
+def settled_as(decided: Decided) -> str:
+    """How such a saga is settled, in a word."""
+    return "accepted" if decided.choice == "accept" else "handled"
+
+
+def write_off(
+    config: Config,
+    saga: str,
+    problem: str,
+    decision: Decision,
+    *,
+    by: str,
+    name: str | None,
+    case: int | None,
+) -> None:
+    """Settle a saga that cannot be read, once. Raises `DecisionRefused` if that cannot be.
+
+    The case of one that is parked has no number, and its calls are not known for sure.
+    """
+    journal = _require_write_offs(config, problem)
+    before = journal.written_off().get(saga)
+    if before is not None:
+        return _check_repeated_write_off(saga, decision, name, before)
+    if decision.choice not in {"accept", "handled"} or decision.steps or case is not None:
+        raise DecisionRefused(
+            "impossible",
+            f"the saga {saga!r} cannot be read, so that it can only be settled as a whole: accept with a "
+            f"reason, or handled with what was done; or mend the journal, then retry it. {problem}",
+        )
+    said = {"id": name or "decision-1", "number": 1, "choice": decision.choice, "by": by}
+    try:
+        journal.write_off(saga, problem, Decided.of({**said, "why": decision.why, "at": config.clock()}))
+    except Leased as error:
+        raise DecisionRefused("contradictory", str(error)) from error
+
+
+def _require_write_offs(config: Config, problem: str) -> WriteOffs:
+    if not isinstance(config.journal, WriteOffs):
+        raise DecisionRefused("impossible", f"this journal can keep no decision about it: {problem}")
+    return config.journal
+
+
+def _check_repeated_write_off(saga: str, decision: Decision, name: str | None, before: Decided) -> None:
+    if decision.says(before):
+        return
+    if name == before.id:
+        raise DecisionRefused("double", f"the id {name!r} is that of another answer: {before.line}")
+    raise DecisionRefused("late", f"the saga {saga!r} was settled before: {before.line}")

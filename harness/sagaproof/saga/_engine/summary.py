@@ -1,0 +1,161 @@
+"""The full picture of a saga: every call and how it stands, made from the state alone."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import islice
+from typing import Any
+
+from sagaproof.saga._cases.case import Case, UndoFailure, build_case
+from sagaproof.saga._cases.steps import CaseStep, StepOutcome, UndoOutcome
+from sagaproof.saga._engine.core import Core, json_copy
+from sagaproof.saga._engine.pivot import is_successful_call, succeeded_later, unknown_steps
+from sagaproof.saga._journal.state import Note, SagaState, StepState, UndoState
+from sagaproof.saga._tools.result import Outcome
+
+__all__ = ["case_of", "completion_problems", "has_outstanding_work", "missed_calls", "owed_steps", "steps_of"]
+
+
+def case_of(core: Core, cause: str | None) -> Case:
+    """The case for the person on duty."""
+    state, redactor = core.state, core.redactor
+    case = build_case(
+        saga=state.id,
+        goal=state.goal,
+        cause=cause,
+        gave_up=state.is_unwinding,
+        steps=redactor.steps(steps_of(core)),
+        pivot=None if state.pivot is None else state.pivot.call_id,
+        undo_failures=[
+            UndoFailure(
+                call_id=step.call_id,
+                undo=step.undo or "",
+                error=step.undo_error or "",
+                attempts=step.undo_attempts,
+            )
+            for step in state.steps.values()
+            if step.undo_state in {UndoState.FAILED, UndoState.UNKNOWN} and not step.handled
+        ],
+        notes=[note.body["text"] for note in state.notes],
+        number=state.case_number + 1,
+        decisions=[decided.line for decided in state.decisions],
+        missed=[redactor.fields(note.body) for note in missed_calls(state)],
+    )
+    return redactor.case(case.to_json())
+
+
+def steps_of(core: Core) -> tuple[CaseStep, ...]:
+    """All steps in the order of their calls."""
+    debts = {step.call_id for step in owed_steps(core.state)}
+    return tuple(_case_step(core, step, step.call_id in debts) for step in core.state.steps.values())
+
+
+def owed_steps(state: SagaState) -> Iterator[StepState]:
+    """The calls to be made good.
+
+    Those that are not ok past the pivot; where nothing is undone, those that are unknown too, and those that
+    turned out not to be there when the agent could not be told any more. What a person has handled, or had
+    made anew, is owed no more.
+    """
+    pivot = state.pivot
+    is_past = False
+    unknown = {step.call_id for step in unknown_steps(state)}
+    for step in state.steps.values():
+        if step.handled or step.is_replaced:
+            pass
+        elif step.call_id in unknown:
+            if is_past or not state.is_unwinding:
+                yield step
+        elif (is_past or step.untold) and step.outcome is Outcome.FAILED and not succeeded_later(state, step):
+            yield step
+        is_past = is_past or step is pivot
+
+
+def missed_calls(state: SagaState) -> list[Note]:
+    """The calls that were refused past the pivot and never made after all.
+
+    To ask for the same again after a refusal is one wish: the first stands for it, and it is settled with any
+    of them. Once a person had it made, it is a step like any other.
+    """
+    refused = [
+        n for n in state.notes if n.body["pivot"] in state.irreversible and not _was_made_later(state, n)
+    ]
+    seen = [_requested_call(note) for note in refused if note.body["call_id"] in state.handled]
+    seen += [(step.tool, step.args) for step in state.steps.values() if step.again is not None]
+    found: dict[str, Note] = {}
+    for note in refused:
+        if _requested_call(note) not in seen:
+            found.setdefault(note.body["call_id"], note)
+            seen.append(_requested_call(note))
+    return list(found.values())
+
+
+def _requested_call(note: Note) -> tuple[str, dict[str, Any]]:
+    return note.body["tool"], note.body["args"]
+
+
+def _was_made_later(state: SagaState, note: Note) -> bool:
+    return any(
+        is_successful_call(step, *_requested_call(note))
+        for step in islice(state.steps.values(), note.after, None)
+    )
+
+
+def completion_problems(state: SagaState) -> list[str]:
+    """Why this saga cannot be called completed: what is unknown, what failed unheard or past the pivot."""
+    found = [
+        f"{step.tool} ({step.call_id}) {'is unknown' if step.is_unsettled else 'has failed'}: "
+        f"{step.error or 'nothing was heard of it'}"
+        for step in owed_steps(state)
+    ]
+    return found + [note.body["text"] for note in missed_calls(state)]
+
+
+def has_outstanding_work(core: Core) -> bool:
+    """Whether something is unknown, owed or not undone that nobody has handled."""
+    steps = [step for step in steps_of(core) if not step.handled]
+    return bool(missed_calls(core.state)) or any(s.owed or s.is_unknown or s.undo == "failed" for s in steps)
+
+
+def _case_step(core: Core, step: StepState, is_owed: bool) -> CaseStep:  # noqa: FBT001 - one caller
+    tool = core.tool(step)
+    return CaseStep(
+        call_id=step.call_id,
+        tool=step.tool,
+        cls=int(step.cls),
+        args=json_copy(step.args),
+        key=step.key,
+        outcome=_step_outcome(step),
+        ref=json_copy(step.ref),
+        before=json_copy(step.before),
+        answer=json_copy(step.answer),
+        error=step.error,
+        undo=_undo_outcome(step),
+        undo_name=step.undo,
+        undo_key=step.undo_key if step.undo else None,
+        undo_error=step.undo_error,
+        undo_attempts=step.undo_attempts,
+        undo_how=step.how,
+        lookup_name=tool.named("lookup") if tool else None,
+        owed=is_owed,
+        note="" if tool else "no tool",
+        handled=step.handled,
+    )
+
+
+def _step_outcome(step: StepState) -> StepOutcome:
+    if step.partial:
+        return "partial"
+    if step.outcome is Outcome.OK:
+        return "ok"
+    return "failed, not applied" if step.outcome is Outcome.FAILED else "unknown"
+
+
+def _undo_outcome(step: StepState) -> UndoOutcome:
+    if step.undo_state is UndoState.UNDONE:
+        return "undone"
+    if step.undo_state is UndoState.FAILED:
+        return "failed"
+    if step.undo_state is not UndoState.NONE:
+        return "unknown"
+    return "not tried" if step.cls.is_undone and step.outcome is not Outcome.FAILED else "not needed"

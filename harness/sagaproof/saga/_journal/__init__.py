@@ -1,0 +1,1 @@
+"""Journal storage: idempotency keys, saga state, leases and the SQLite implementation."""

@@ -1,0 +1,307 @@
+"""The SQLite database of a journal: made whole or not at all, and refused if it is not one of ours."""
+
+from __future__ import annotations
+
+import os
+import sqlite3
+import tempfile
+from contextlib import ExitStack, closing, suppress
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from sagaproof.saga._journal.lease_table import COUNT_TRIGGER, LEASE_TABLE
+from sagaproof.saga.journal import JournalError, UnreadableJournal
+
+__all__ = [
+    "APPLICATION_ID",
+    "VERSION",
+    "OpenedFile",
+    "WalGuard",
+    "has_wal_reset_bug",
+    "open_file",
+    "open_memory",
+    "open_read_only",
+    "open_wal_guard",
+]
+
+
+_FIXED: Final = (3, 51, 3)
+_BACKPORTS: Final = ((3, 44, 6), (3, 50, 7))
+_LOG_BYTES_MAX: Final = 1000 * 4096
+"""About the size at which SQLite would checkpoint."""
+
+
+def has_wal_reset_bug(version: tuple[int, int, int]) -> bool:
+    """Whether a version of SQLite lacks the fix."""
+    return version < _FIXED and not any(version[:2] == fix[:2] and version >= fix for fix in _BACKPORTS)
+
+
+class WalGuard:
+    """Replaces the automatic checkpoints of `writer`. `helper` is a second connection to the same file."""
+
+    def __init__(self, writer: sqlite3.Connection, helper: sqlite3.Connection) -> None:
+        self._writer, self._helper = writer, helper
+        (file,) = writer.execute(
+            "SELECT CAST(file AS BLOB) FROM pragma_database_list WHERE seq = 0"
+        ).fetchone()
+        self._log: bytes = file + b"-wal"
+        writer.execute("PRAGMA wal_autocheckpoint = 0")
+        # A reset then shrinks the file, so that its size tells every process when a checkpoint is due.
+        writer.execute(f"PRAGMA journal_size_limit = {_LOG_BYTES_MAX}")
+
+    def before_write(self) -> None:
+        """Checkpoint if the log has grown too large. Call it outside a transaction."""
+        with suppress(OSError):  # the folder may have become unreadable since the file was opened
+            if os.path.getsize(self._log) <= _LOG_BYTES_MAX:  # noqa: PTH202 - before each record
+                return
+        self._writer.execute("BEGIN IMMEDIATE")
+        try:
+            # As with an automatic checkpoint, a failure loses nothing: the log keeps its records.
+            with suppress(sqlite3.OperationalError):
+                self._helper.execute("PRAGMA wal_checkpoint(PASSIVE)").fetchall()
+        finally:
+            self._writer.rollback()
+
+    def close(self) -> None:
+        """Close the second connection. The last connection to close checkpoints under an exclusive lock."""
+        self._helper.close()
+
+
+class OpenedFile:
+    """Remembers which file stands at `path` now, whatever becomes of the working directory."""
+
+    __slots__ = ("_identity", "_path")
+
+    def __init__(self, path: str) -> None:
+        self._path = os.path.abspath(path)  # noqa: PTH100 - Path.absolute keeps "..", and is looked up each time
+        found = os.stat(self._path)  # noqa: PTH116 - before each record: a Path costs five times as much
+        self._identity = (found.st_dev, found.st_ino)
+
+    def confirm(self) -> None:
+        """Raises `UnreadableJournal` if it is gone: what is written into it nobody would ever read."""
+        identity = None
+        with suppress(FileNotFoundError):
+            try:
+                found = os.stat(self._path)  # noqa: PTH116 - as above
+            except PermissionError:
+                return  # rights were given up after it was opened
+            identity = (found.st_dev, found.st_ino)
+        if identity != self._identity:
+            raise UnreadableJournal(
+                f"the journal {self._path} was removed or replaced while it was open. Bring it back, or "
+                "settle its open sagas by hand; then open it anew"
+            )
+
+
+APPLICATION_ID: Final = 0x5361676A
+"""Marks a SQLite file as a journal of this runtime ("Sagj" in its header)."""
+
+VERSION: Final = 3
+"""Of the tables. A file of version 1 (no leases) or 2 (no numbers in them) is brought up to date; others are
+refused."""
+
+_MIGRATIONS: Final[dict[int, tuple[str, ...]]] = {
+    1: (LEASE_TABLE, COUNT_TRIGGER),
+    2: (
+        "ALTER TABLE lease ADD COLUMN number INTEGER NOT NULL DEFAULT 0",
+        "ALTER TABLE lease ADD COLUMN settled TEXT",
+        (
+            "UPDATE lease SET number = "
+            "(SELECT coalesce(max(number), 0) FROM record WHERE record.saga = lease.saga)"
+        ),
+        COUNT_TRIGGER,
+    ),
+}
+"""What each earlier version still needs."""
+
+_WAIT_FOR_LOCK_S: Final = 30.0
+
+_DECODE_TEXT: Final = partial(str, encoding="utf-8", errors="replace")
+"""Reads a text that has come to harm as well: its checksum tells, and no error in the midst of all others."""
+
+_NOT_WRITABLE: Final = frozenset({sqlite3.SQLITE_CANTOPEN, sqlite3.SQLITE_READONLY})
+"""What SQLite says, on a read-only disk and to a user without rights, of a file that it could read."""
+
+_TABLES: Final = f"""
+CREATE TABLE record (
+    id INTEGER PRIMARY KEY,
+    saga TEXT NOT NULL,
+    number INTEGER NOT NULL,
+    kind TEXT NOT NULL,
+    body TEXT NOT NULL,
+    checksum INTEGER NOT NULL,
+    UNIQUE (saga, number)
+);
+CREATE INDEX bounds ON record (kind, saga) WHERE kind = 'started' OR kind = 'closed';
+{LEASE_TABLE}
+{COUNT_TRIGGER}
+PRAGMA application_id = {APPLICATION_ID};
+PRAGMA user_version = {VERSION};
+"""
+
+
+def open_memory() -> sqlite3.Connection:
+    """A new journal that lives as long as its connection."""
+    connection = _connect(":memory:")
+    connection.executescript(_TABLES)
+    return connection
+
+
+def open_file(path: str) -> sqlite3.Connection:
+    """The journal at `path`, which is made if nothing is there; its folder must exist."""
+    try:
+        if not Path(path).exists():
+            _create(Path(path).resolve())  # where a link leads, and not in its place
+        connection = _connect(path)
+    except (OSError, sqlite3.OperationalError) as error:
+        raise JournalError(f"the journal {path} cannot be opened: {error}") from error
+    try:
+        _validate(connection, path)
+        _set_durable(connection, path)
+        _migrate(connection)
+    except sqlite3.OperationalError as error:
+        connection.close()
+        raise JournalError(f"the journal {path} cannot be opened: {error}") from error
+    except BaseException:
+        connection.close()
+        raise
+    return connection
+
+
+def open_wal_guard(connection: sqlite3.Connection, path: str) -> WalGuard | None:
+    """Guard the checkpoints of an open journal, if this SQLite needs it. Closes the journal if that fails."""
+    if not has_wal_reset_bug(sqlite3.sqlite_version_info):
+        return None
+    with ExitStack() as opened:
+        opened.callback(connection.close)
+        try:
+            helper = opened.enter_context(closing(_connect(path)))
+            _set_durable(helper, path)
+            guard = WalGuard(connection, helper)
+        except sqlite3.OperationalError as error:
+            raise JournalError(f"the journal {path} cannot be opened: {error}") from error
+        opened.pop_all()
+    return guard
+
+
+def open_read_only(path: str) -> sqlite3.Connection:
+    """The journal at `path` for looking at it: nothing is made, written or brought up to date."""
+    if not Path(path).is_file():
+        raise JournalError(f"there is no journal {path}")
+    try:
+        return _connect_read_only(path, "mode=ro")
+    except sqlite3.OperationalError as error:
+        if error.sqlite_errorcode & 0xFF not in _NOT_WRITABLE:
+            raise JournalError(f"the journal {path} cannot be read: {error}") from error
+    # Nothing can be written there, and SQLite wants to, unless it is told that nobody else does.
+    if (log := Path(f"{path}-wal")).exists():
+        raise JournalError(
+            f"the journal {path} cannot be read where it is: nothing can be written there, and {log.name} "
+            "has to be read with it. Copy both into a folder that can be written"
+        )
+    try:
+        return _connect_read_only(path, "immutable=1")
+    except sqlite3.OperationalError as error:
+        raise JournalError(f"the journal {path} cannot be read: {error}") from error
+
+
+def _connect_read_only(path: str, how: str) -> sqlite3.Connection:
+    address = f"{Path(path).absolute().as_uri()}?{how}"
+    connection = sqlite3.connect(address, uri=True, timeout=_WAIT_FOR_LOCK_S, check_same_thread=False)
+    connection.text_factory = _DECODE_TEXT
+    try:
+        _validate(connection, path)
+    except BaseException:
+        connection.close()
+        raise
+    return connection
+
+
+def _connect(path: str) -> sqlite3.Connection:
+    # Without an isolation level each statement is a transaction of its own.
+    connection = sqlite3.connect(
+        path, timeout=_WAIT_FOR_LOCK_S, isolation_level=None, check_same_thread=False
+    )
+    connection.text_factory = _DECODE_TEXT
+    return connection
+
+
+def _create(path: Path) -> None:
+    """Make the file beside its place and move it there, so that no empty or half file ever has its name."""
+    if (log := Path(f"{path}-wal")).exists():
+        raise UnreadableJournal(
+            f"{log} is there without {path}: the file that it belongs to is gone. Bring that back; "
+            f"only if no saga in it can be open, remove {log.name}"
+        )
+    handle, made = tempfile.mkstemp(dir=path.parent, prefix=f"{path.name}.")
+    os.close(handle)
+    try:
+        with closing(_connect(made)) as connection:
+            connection.executescript(f"PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; {_TABLES}")
+        with suppress(FileExistsError):  # another process was first, and its journal is as good
+            os.link(made, path)
+    finally:
+        Path(made).unlink()
+    _sync_directory(path.parent)
+
+
+def _sync_directory(folder: Path) -> None:
+    handle = os.open(folder, os.O_RDONLY)
+    try:
+        os.fsync(handle)
+    finally:
+        os.close(handle)
+
+
+def _set_durable(connection: sqlite3.Connection, path: str) -> None:
+    """WAL with a sync on each commit: NORMAL would lose acknowledged records with the power."""
+    mode = connection.execute("PRAGMA journal_mode = WAL").fetchone()[0]
+    if mode != "wal":
+        raise JournalError(f"the journal {path} stays in mode {mode!r}, not WAL. Put it on a local disk")
+    connection.execute("PRAGMA synchronous = FULL")
+    connection.execute("PRAGMA fullfsync = ON")  # macOS, where fsync alone does not reach the platter
+
+
+def _migrate(connection: sqlite3.Connection) -> None:
+    """Give an earlier file what it lacks, whole or not at all; another process may do it just now."""
+    if connection.execute("PRAGMA user_version").fetchone()[0] == VERSION:
+        return
+    connection.execute("BEGIN IMMEDIATE")
+    try:
+        for statement in _MIGRATIONS.get(connection.execute("PRAGMA user_version").fetchone()[0], ()):
+            connection.execute(statement)
+        connection.execute(f"PRAGMA user_version = {VERSION}")
+        connection.execute("COMMIT")
+    except BaseException:
+        if connection.in_transaction:
+            connection.execute("ROLLBACK")
+        raise
+
+
+def _validate(connection: sqlite3.Connection, path: str) -> None:
+    """Look only, and change nothing in a file that is not ours."""
+    try:
+        owner = connection.execute("PRAGMA application_id").fetchone()[0]
+        version = connection.execute("PRAGMA user_version").fetchone()[0]
+        problem = connection.execute("PRAGMA integrity_check(1)").fetchone()[0]
+    except sqlite3.OperationalError:
+        raise  # a lock or a folder that cannot be written, not the file itself
+    except (sqlite3.DatabaseError, UnicodeDecodeError) as error:  # SQLite quotes a broken name as it is
+        raise UnreadableJournal(
+            f"{path} is no journal, or a broken one: {error}. {_UNCHANGED_HINT}"
+        ) from error
+    if owner != APPLICATION_ID:
+        raise UnreadableJournal(
+            f"{path} is no journal of sagas (application_id {owner:#x}). {_UNCHANGED_HINT}"
+        )
+    if version != VERSION and version not in _MIGRATIONS:
+        raise UnreadableJournal(
+            f"{path} is a journal of version {version}, and this runtime knows {VERSION}. "
+            "Use the release that wrote it until its sagas are closed"
+        )
+    if problem != "ok":
+        raise UnreadableJournal(f"{path} is a broken journal: {problem}. {_UNCHANGED_HINT}")
+
+
+_UNCHANGED_HINT: Final = "It was left as it is: name another file, or bring back the right one"

@@ -1,0 +1,381 @@
+"""The state of a saga: its records, folded. It is all that a saga goes by, before and after a restart."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
+from enum import StrEnum
+from typing import Any, Final, Self
+
+from sagaproof.saga._journal.keys import escape_part
+from sagaproof.saga._tools.result import Outcome
+from sagaproof.saga.journal import Record, UnreadableJournal
+from sagaproof.saga.tool import EffectClass
+
+__all__ = ["Decided", "Note", "Question", "SagaState", "StepState", "UndoState", "question_name"]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Decided:
+    """One decision that was written down. `at` is in seconds since the epoch, `number` counts from 1.
+
+    `case` is the number of the case that it answers; an answer to a question names its `call_id` instead.
+    """
+
+    id: str
+    number: int
+    choice: str
+    by: str
+    why: str
+    at: float
+    case: int = 0
+    call_id: str | None = None
+    anyway: bool = False
+    steps: dict[str, str] = field(default_factory=dict)
+
+    @classmethod
+    def of(cls, body: dict[str, Any]) -> Self:
+        """The decision in a record."""
+        return cls(**body)
+
+    @property
+    def is_answer(self) -> bool:
+        """Whether it answers the question for an approval, and not a case of an escalated saga."""
+        return self.choice in {"approve", "reject"}
+
+    @property
+    def line(self) -> str:
+        """Who decided what, and why, on one line."""
+        why = "; ".join(
+            [*filter(None, [self.why]), *(f"{step}: {done}" for step, done in self.steps.items())]
+        )
+        what = f"{self.choice}, anyway" if self.anyway else self.choice
+        about = f" {self.call_id}" if self.call_id is not None else ""
+        return f"{self.by} decided: {what}{about}{f' ({why})' if why else ''}"
+
+
+def question_name(call_id: str, number: int) -> str:
+    """The name, within its saga, of the `number`-th question about a call."""
+    return f"approval/{escape_part(call_id)}" + (f"/{number}" if number > 1 else "")
+
+
+@dataclass(slots=True)
+class Question:
+    """A call that waits for a person: exactly this tool, with these arguments, under this key, once."""
+
+    call_id: str
+    tool: str
+    args: dict[str, Any]
+    number: int
+    at: float
+    package: dict[str, Any]
+    lifetime_s: float | None = None
+    key: str | None = None  # at the desk; see `desk_key_field`
+    is_sent: bool = False
+    is_used: bool = False
+    answer: Decided | None = None
+
+    @property
+    def is_open(self) -> bool:
+        """Whether nobody has answered so far."""
+        return self.answer is None
+
+    @property
+    def desk_key(self) -> str:
+        """What the question is called at the desk, within its saga."""
+        return question_name(self.call_id, self.number)
+
+    def is_granted(self, now: float) -> bool:
+        """Whether the call may be made: approved, not used, not expired."""
+        answer = self.answer
+        return (
+            answer is not None and answer.choice == "approve" and not self.is_used and not self.is_over(now)
+        )
+
+    def is_over(self, now: float) -> bool:
+        """Whether an approval was given, and too long ago; one that was used is not over."""
+        answer = self.answer
+        if answer is None or answer.choice != "approve" or self.is_used or self.lifetime_s is None:
+            return False
+        return now - answer.at >= self.lifetime_s
+
+
+class UndoState(StrEnum):
+    """How far the undo of a step has come."""
+
+    NONE = ""
+    UNDOING = "undoing"
+    UNDONE = "undone"
+    FAILED = "failed"
+    UNKNOWN = "unknown"
+
+
+@dataclass(slots=True)
+class StepState:
+    """What is known of one call."""
+
+    call_id: str
+    tool: str
+    cls: EffectClass
+    args: dict[str, Any]
+    key: str
+    undo: str | None
+    undo_key: str
+    before: Any
+    at: float
+    outcome: Outcome | None = None  # None: sent, or about to be, and nothing was heard
+    partial: bool = False
+    answer: Any = None
+    ref: Any = None
+    error: str | None = None
+    undo_state: UndoState = UndoState.NONE
+    undo_error: str | None = None
+    undo_attempts: int = 0
+    how: str = ""
+    undoing_at: float = 0.0
+    untold: bool = False  # found out when the agent could not be told any more
+    handled: str = ""  # what a person has done about it by hand
+    decision: int = 0  # the number of the decision on whose strength it was made
+    again: str | None = None  # the id of the call that it makes anew
+    is_replaced: bool = False  # a person had it made anew, as another step
+
+    @property
+    def is_unsettled(self) -> bool:
+        """Whether nobody knows if it was applied, or it was in part."""
+        return self.outcome is None or self.outcome is Outcome.UNKNOWN
+
+
+@dataclass(frozen=True, slots=True)
+class Note:
+    """A call that was refused by the rules of the pivot, after so many steps."""
+
+    body: dict[str, Any]
+    after: int
+
+
+# A look into a dict costs a tenth of a call of the enum, and these are looked up in every fold.
+_CLASSES: Final = {int(cls): cls for cls in EffectClass}
+_OUTCOMES: Final = {outcome.value: outcome for outcome in Outcome}
+
+
+@dataclass(slots=True)
+class SagaState:
+    """What the records of one saga come to. `apply` takes them one by one, in constant time.
+
+    `unheard` is what is done and the agent may not know of: it has asked for nothing since.
+    """
+
+    id: str
+    number: int = 0
+    goal: str | None = None
+    redact: tuple[str, ...] = ()
+    steps: dict[str, StepState] = field(default_factory=dict)
+    unsettled: dict[str, StepState] = field(default_factory=dict)
+    unheard: dict[str, StepState] = field(default_factory=dict)
+    irreversible: dict[str, StepState] = field(default_factory=dict)
+    same_as: dict[str, str] = field(default_factory=dict)
+    notes: list[Note] = field(default_factory=list)
+    is_unwinding: bool = False
+    cause: str | None = None
+    case: dict[str, Any] | None = None
+    case_number: int = 0
+    case_key: str | None = None  # see `desk_key_field`
+    case_sent: bool = False
+    status: str | None = None
+    settled: str = ""
+    decision: Decided | None = None
+    decisions: list[Decided] = field(default_factory=list)
+    questions: list[Question] = field(default_factory=list)
+    handled: dict[str, str] = field(default_factory=dict)
+    is_closed: bool = False
+
+    @classmethod
+    def of(cls, saga: str, records: Iterable[Record]) -> SagaState:
+        """The state after these records."""
+        state = cls(saga)
+        for record in records:
+            state.apply(record)
+        return state
+
+    @property
+    def pivot(self) -> StepState | None:
+        """The first irreversible call that was not refused for good: passed, or it may have been."""
+        return next(iter(self.irreversible.values()), None)
+
+    @property
+    def is_undecided(self) -> bool:
+        """Whether a person has been asked, or is to be, and has not settled it."""
+        return self.case is not None and self.decision is None and not self.settled
+
+    def step(self, call_id: str) -> StepState | None:
+        """The step of a call id, also of one under which another call was repeated."""
+        return self.steps.get(self.same_as.get(call_id, call_id))
+
+    def apply(self, record: Record) -> None:
+        """Take in the next record."""
+        fold = _FOLDS.get(record.kind)
+        if fold is None:
+            raise UnreadableJournal(
+                f"saga {self.id!r} has a record of kind {record.kind!r}, which this version does not know. "
+                "Recover it with the version that wrote it"
+            )
+        try:
+            fold(self, record.body)
+        except (KeyError, TypeError) as error:
+            raise UnreadableJournal(
+                f"record {self.number + 1} of saga {self.id!r}, {record.kind}, is not whole or does not "
+                f"follow from those before: {error!r}. Settle this saga by hand"
+            ) from error
+        self.number += 1
+
+
+def _started(state: SagaState, body: dict[str, Any]) -> None:
+    state.goal, state.redact = body.get("goal"), tuple(body.get("redact", ()))
+
+
+def _intent(state: SagaState, body: dict[str, Any]) -> None:
+    undo = body["undo"]
+    step = StepState(
+        call_id=body["call_id"],
+        tool=body["tool"],
+        cls=_CLASSES[body["cls"]],
+        args=body["args"],
+        key=body["key"],
+        undo=undo["name"],
+        undo_key=undo["key"],
+        before=body["before"],
+        at=body["at"],
+        decision=body.get("decision", 0),
+        again=body.get("again"),
+    )
+    state.steps[step.call_id] = state.unsettled[step.call_id] = step
+    if state.unheard:  # who asks for more has heard of what came before, unless it says otherwise
+        still = body.get("unheard", ())
+        state.unheard = {call_id: step for call_id, step in state.unheard.items() if call_id in still}
+    if step.cls is EffectClass.IRREVERSIBLE:
+        state.irreversible[step.call_id] = step
+    if "approval" in body:
+        state.questions[body["approval"]].is_used = True
+    if step.again in state.steps:
+        state.steps[step.again].is_replaced = True
+
+
+def _outcome(state: SagaState, body: dict[str, Any]) -> None:
+    step = state.steps[body["call_id"]]
+    step.outcome = _OUTCOMES[body["outcome"]]
+    step.answer, step.ref, step.error = body["answer"], body["ref"], body["error"]
+    step.partial = body.get("partial", False)
+    goes_on = state.decision is not None and state.decision.choice == "go on"
+    step.untold = body.get("untold", False) or goes_on
+    if step.outcome is not Outcome.UNKNOWN:
+        state.unsettled.pop(step.call_id, None)
+    if step.outcome is Outcome.OK:
+        state.unheard[step.call_id] = step
+    if step.outcome is Outcome.FAILED:
+        state.irreversible.pop(step.call_id, None)
+
+
+def _unwinding(state: SagaState, body: dict[str, Any]) -> None:
+    state.is_unwinding = True
+    state.cause = body["cause"]
+
+
+def _undoing(state: SagaState, body: dict[str, Any]) -> None:
+    step = state.steps[body["call_id"]]
+    step.undo_state, step.undoing_at = UndoState.UNDOING, body["at"]
+
+
+def _undone(state: SagaState, body: dict[str, Any]) -> None:
+    step = state.steps[body["call_id"]]
+    step.undo_state, step.how = UndoState.UNDONE, body["how"]
+    step.undo_attempts = body["attempts"]
+
+
+def _undo_failed(state: SagaState, body: dict[str, Any]) -> None:
+    step = state.steps[body["call_id"]]
+    step.undo_state = UndoState.UNKNOWN if body["unknown"] else UndoState.FAILED
+    step.undo_error, step.undo_attempts = body["error"], body["attempts"]
+
+
+def _note(state: SagaState, body: dict[str, Any]) -> None:
+    if "same_as" in body:
+        state.same_as[body["call_id"]] = body["same_as"]
+    else:
+        state.notes.append(Note(body, len(state.steps)))
+
+
+def _case(state: SagaState, body: dict[str, Any]) -> None:
+    state.case, state.case_key = body["package"], body.get("key")
+    state.cause = body["cause"]
+    state.case_number += 1
+    state.case_sent, state.decision = False, None
+
+
+def _case_sent(state: SagaState, _body: dict[str, Any]) -> None:
+    state.case_sent = True
+
+
+def _ended(state: SagaState, body: dict[str, Any]) -> None:
+    state.status = body["status"]
+    if state.decision is not None:
+        state.settled, state.decision = body["settled"], None
+
+
+def _decision(state: SagaState, body: dict[str, Any]) -> None:
+    decided = Decided.of(body)
+    if decided.is_answer:
+        next(q for q in reversed(state.questions) if q.call_id == decided.call_id).answer = decided
+    else:
+        state.decision, state.is_closed = decided, False
+        _apply_decision_to_steps(state, decided)
+    state.decisions.append(decided)
+
+
+def _apply_decision_to_steps(state: SagaState, decided: Decided) -> None:
+    """What a decision means for the steps: what is given up is so no more, what was handled is done with."""
+    state.handled |= decided.steps
+    handled = dict(decided.steps)
+    for step in state.steps.values():
+        if step.again in handled and step.outcome is not Outcome.OK:
+            handled.setdefault(step.call_id, handled[step.again])  # one debt, however often it was tried
+        step.handled = handled.get(step.call_id, step.handled)
+    if decided.choice == "go on":
+        state.is_unwinding = False
+    elif decided.choice == "retry":
+        state.is_unwinding = True
+        for step in state.steps.values():
+            if step.undo_state in {UndoState.FAILED, UndoState.UNKNOWN} and not step.handled:
+                # Unknown: sent, and perhaps done. Such an undo is only sent again where that acts once.
+                was_sent = step.undo_state is UndoState.UNKNOWN and step.undoing_at
+                step.undo_state = UndoState.UNDOING if was_sent else UndoState.NONE
+
+
+def _question(state: SagaState, body: dict[str, Any]) -> None:
+    state.questions.append(Question(**body))
+
+
+def _question_sent(state: SagaState, body: dict[str, Any]) -> None:
+    state.questions[body["question"]].is_sent = True
+
+
+def _closed(state: SagaState, _body: dict[str, Any]) -> None:
+    state.is_closed = True
+
+
+_FOLDS: Final[dict[str, Callable[[SagaState, dict[str, Any]], None]]] = {
+    "started": _started,
+    "intent": _intent,
+    "outcome": _outcome,
+    "unwinding": _unwinding,
+    "undoing": _undoing,
+    "undone": _undone,
+    "undo-failed": _undo_failed,
+    "note": _note,
+    "case": _case,
+    "case-sent": _case_sent,
+    "ended": _ended,
+    "closed": _closed,
+    "decision": _decision,
+    "question": _question,
+    "question-sent": _question_sent,
+}

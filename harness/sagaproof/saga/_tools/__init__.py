@@ -1,0 +1,1 @@
+"""Support for tool calls: argument schemas, serialization, results and error classification."""

@@ -1,0 +1,129 @@
+"""What an error says of the call: refused for good, not arrived, or nobody knows."""
+
+from __future__ import annotations
+
+import re
+from datetime import UTC
+from email.utils import parsedate_to_datetime
+from enum import StrEnum
+from typing import Final
+
+from sagaproof.saga._tools.client_errors import (
+    Earlier,
+    attribute,
+    aws_code,
+    earlier_requests,
+    header,
+    is_a,
+    is_invalid,
+    is_unsent,
+    smtp_codes,
+    status_of,
+)
+from sagaproof.saga.errors import NotApplied, NothingToUndo, PartialEffect
+
+__all__ = ["Verdict", "classify", "classify_undo", "retry_after"]
+
+
+class Verdict(StrEnum):
+    """What is known of the effect after an error."""
+
+    DEFINITE = "definite"
+    """Refused for good: not applied, and trying again is of no use."""
+    TRANSIENT = "transient"
+    """It has certainly not been applied: try again."""
+    AMBIGUOUS = "ambiguous"
+    """It may have been applied, now or later."""
+    NOTHING = "nothing to undo"
+    """Of an undo: the effect is not there."""
+
+
+_AMBIGUOUS_STATUS: Final = frozenset({408, 409})
+"""The request timed out half-way; a conflict, which may be with an earlier attempt of the same call."""
+
+_TRANSIENT_STATUS: Final = frozenset({425, 429})
+"""Too early, too many requests: turned away before any work (RFC 8470, RFC 6585)."""
+
+_GONE_STATUS: Final = frozenset({404, 410})
+
+_AWS_THROTTLED: Final = re.compile(
+    r"Throttl|^(TooManyRequests|ProvisionedThroughputExceeded)Exception$|^(Request|Bandwidth)LimitExceeded$"
+)
+_AWS_AMBIGUOUS: Final = re.compile(r"^RequestTimeout|^PriorRequestNotComplete$|InProgress(Exception)?$")
+"""AWS sends status 400 where others send 429, 408 or 409."""
+
+
+def classify(error: Exception) -> Verdict:
+    """Judge an error of a forward call. It is ambiguous unless no request of the call can be applied."""
+    if isinstance(error, NotApplied | PartialEffect):
+        return Verdict.DEFINITE
+    verdict = _classify_last_request(error)
+    if verdict is not Verdict.AMBIGUOUS and earlier_requests(error, _is_refusal):
+        return Verdict.AMBIGUOUS
+    return verdict
+
+
+def classify_undo(error: Exception) -> Verdict:
+    """Judge an error of an undo: what is not found needs no undoing, unless a redirect led elsewhere."""
+    if isinstance(error, NothingToUndo):
+        return Verdict.NOTHING
+    if status_of(error) in _GONE_STATUS and Earlier.REDIRECT not in earlier_requests(error, _is_refusal):
+        return Verdict.NOTHING
+    return classify(error)
+
+
+def _classify_last_request(error: Exception) -> Verdict:
+    if is_invalid(error):
+        return Verdict.DEFINITE
+    if codes := smtp_codes(error):
+        return _classify_smtp(codes)
+    if is_unsent(error):
+        return Verdict.TRANSIENT
+    verdict, code = _classify_status(status_of(error)), aws_code(error) or ""
+    if verdict is Verdict.DEFINITE and _AWS_AMBIGUOUS.search(code):
+        return Verdict.AMBIGUOUS
+    if verdict is Verdict.DEFINITE and (_AWS_THROTTLED.search(code) or is_a(error, "stripe.RateLimitError")):
+        return Verdict.TRANSIENT
+    return verdict
+
+
+def _classify_status(status: int | None) -> Verdict:
+    if status in _TRANSIENT_STATUS:
+        return Verdict.TRANSIENT
+    if status is not None and 400 <= status < 500 and status not in _AMBIGUOUS_STATUS:
+        return Verdict.DEFINITE
+    return Verdict.AMBIGUOUS
+
+
+def _is_refusal(status: int) -> bool:
+    return _classify_status(status) is not Verdict.AMBIGUOUS
+
+
+def _classify_smtp(codes: list[int]) -> Verdict:
+    """4yz and 5yz both mean that the message was not accepted; 4yz invites a retry (RFC 5321, 4.2.1)."""
+    if not all(code in range(400, 600) for code in codes):
+        return Verdict.AMBIGUOUS
+    return Verdict.TRANSIENT if min(codes) < 500 else Verdict.DEFINITE
+
+
+def retry_after(error: Exception, now: float) -> float | None:
+    """Seconds that the service asks to wait (RFC 9110, 10.2.3); None if it does not, or not readably."""
+    asked = attribute(error, "retry_after")
+    if asked is None:
+        asked = header(error, "Retry-After")
+    if asked is None:
+        return None
+    try:
+        return max(0.0, float(asked))
+    except (TypeError, ValueError):
+        return _seconds_until(str(asked), now)
+
+
+def _seconds_until(date: str, now: float) -> float | None:
+    try:
+        moment = parsedate_to_datetime(date)
+    except (ValueError, OverflowError):
+        return None
+    # A date without a zone is in UTC: HTTP knows no other.
+    moment = moment if moment.tzinfo else moment.replace(tzinfo=UTC)
+    return max(0.0, moment.timestamp() - now)

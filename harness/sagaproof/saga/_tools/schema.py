@@ -1,0 +1,197 @@
+"""What a tool takes: a pydantic model, made from the signature of its function unless one is given."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from functools import cached_property
+from typing import Any, Final, get_type_hints
+
+from pydantic import BaseModel, ConfigDict, Field, ValidationError, create_model
+from pydantic_core import PydanticUndefined, to_json
+
+from sagaproof.saga._tools.serialization import (
+    holds_secret,
+    is_plain,
+    is_same,
+    is_same_but_for_order,
+    with_sorted_sets,
+)
+from sagaproof.saga.errors import ToolMistake
+
+__all__ = ["KEY", "BadArguments", "Schema", "takes_key"]
+
+KEY: Final = "key"
+"""The keyword-only parameter that receives the idempotency key; no argument of the agent."""
+
+_PREFIX: Final = "arg_"  # no parameter can clash with an attribute of BaseModel
+
+
+class BadArguments(ValueError):
+    """The arguments do not fit the schema of the tool; the text is for the agent."""
+
+
+class Schema:
+    """Checks arguments, and gives them in two forms: for the function, and as JSON for the journal."""
+
+    def __init__(self, model: type[BaseModel], fields: Mapping[str, str]) -> None:
+        self.model = model
+        self._fields = tuple(fields.items())  # (parameter, field)
+        self._validate = model.__pydantic_validator__.validate_python
+        self._dump = model.__pydantic_serializer__.to_python
+
+    @classmethod
+    def of(cls, function: Callable[..., Any], name: str, model: type[BaseModel] | None) -> Schema:
+        """The schema of a function; raises `ToolMistake` if its signature does not say what it takes."""
+        if model is not None:
+            return cls(model, {field: field for field in model.model_fields})
+        parameters = _parameters(function, name)
+        hints = _hints(function, name)
+        fields: dict[str, Any] = {
+            _PREFIX + p.name: (
+                hints.get(p.name, Any),
+                Field(default=... if p.default is p.empty else p.default, alias=p.name),
+            )
+            for p in parameters
+        }
+        config = ConfigDict(extra="forbid", title=name, arbitrary_types_allowed=True)
+        made = create_model(name, __config__=config, **fields)
+        return cls(made, {p.name: _PREFIX + p.name for p in parameters})
+
+    def check(
+        self, args: Mapping[str, Any], *, journalled: bool = True
+    ) -> tuple[dict[str, Any], dict[str, Any]]:
+        """The arguments for the function, and the same as JSON. Raises `BadArguments`.
+
+        If they are to be `journalled`, the JSON must hold the values that the function gets.
+        """
+        try:
+            model = self._validate(args)
+            plain = self._as_json(model)
+            to_json(
+                plain
+            )  # half a character, which a model may leave where it was cut off, comes as far as here
+            changed = self._changed(model, plain) if journalled else []
+        except ValidationError as error:
+            raise BadArguments(_describe_validation_error(error)) from None
+        except (ValueError, RecursionError) as error:
+            raise BadArguments(f"an argument is not JSON: {error}") from None
+        if changed:
+            raise BadArguments(
+                f"{', '.join(changed)}: the value would be read back from the journal as another one. "
+                "Pass plain JSON, or annotate the parameter with the exact type of the value"
+            )
+        return self._kwargs(model), plain
+
+    def restore(self, plain: dict[str, Any]) -> dict[str, Any]:
+        """The arguments for the function from their journalled form. Raises `BadArguments`."""
+        model = self._read_back(plain)
+        # A validator that converts its input, such as dollars to cents, would convert it a second time.
+        if model is None or not is_same_but_for_order(self._as_json(model), plain):
+            raise BadArguments("its journalled arguments do not validate to the same values again")
+        return self._kwargs(model)
+
+    def is_same_call(self, journalled: dict[str, Any], plain: dict[str, Any]) -> bool:
+        """Whether two sets of arguments are equal. Release 0.1.0 journalled sets in arbitrary order."""
+        if journalled == plain or not is_same_but_for_order(journalled, plain):
+            return journalled == plain
+        model = self._read_back(journalled)
+        return model is not None and self._as_json(model) == plain
+
+    def _kwargs(self, model: BaseModel) -> dict[str, Any]:
+        return {parameter: model.__dict__[field] for parameter, field in self._fields}
+
+    def _as_json(self, model: BaseModel) -> dict[str, Any]:
+        plain: dict[str, Any] = self._dump(model, mode="json", by_alias=True, warnings=False)
+        if not is_plain(model.__dict__):
+            with suppress(TypeError):  # a set of models has no Python form
+                plain = with_sorted_sets(plain, self._dump(model, by_alias=True, warnings=False))
+        return plain
+
+    def _read_back(self, plain: dict[str, Any]) -> BaseModel | None:
+        # Defaults are not validated, so `note: str = None` is read back only if it is left out.
+        given = {name: value for name, value in plain.items() if not self._is_default(name, value)}
+        with suppress(ValueError, TypeError):
+            model: BaseModel = self._validate(given)
+            return model
+        with suppress(ValueError, TypeError):  # a strict field takes a date or a Decimal from JSON text only
+            return self.model.model_validate_json(to_json(given))
+        return None
+
+    def _is_default(self, name: str, value: object) -> bool:
+        return name in self._defaults and self._defaults[name] == to_json(value)
+
+    @cached_property
+    def _defaults(self) -> dict[str, bytes]:
+        found = {}
+        for name, field in self.model.model_fields.items():
+            if field.default is not PydanticUndefined:
+                with suppress(ValueError):
+                    found[field.alias or name] = to_json(field.default)
+        return found
+
+    def _changed(self, model: BaseModel, plain: dict[str, Any]) -> list[str]:
+        """The parameters whose JSON also stands for another value: nobody could tell which one was meant."""
+        kwargs = self._kwargs(model)
+        if is_plain(kwargs) and kwargs == plain:
+            return []
+        again = self._read_back(plain)
+        if again is None or self._as_json(again) != plain:  # converted by a validator; see `restore`
+            return [name for name, value in kwargs.items() if holds_secret(value)]
+        return [
+            parameter
+            for parameter, field in self._fields
+            if field in model.model_fields_set and not is_same(kwargs[parameter], again.__dict__[field])
+        ]
+
+    def json(self) -> dict[str, Any]:
+        """The JSON schema, as models are given it."""
+        return self.model.model_json_schema()
+
+
+def takes_key(function: Callable[..., Any]) -> bool:
+    """Whether a function has a keyword-only parameter `key`."""
+    try:
+        found = inspect.signature(function).parameters.get(KEY)
+    except (TypeError, ValueError):
+        return False
+    return found is not None and found.kind is found.KEYWORD_ONLY
+
+
+def _parameters(function: Callable[..., Any], name: str) -> list[inspect.Parameter]:
+    try:
+        signature = inspect.signature(function)
+    except (TypeError, ValueError) as error:
+        raise ToolMistake(f"tool {name!r}: its signature cannot be read. Pass schema=Model") from error
+    found = [p for p in signature.parameters.values() if p.name != KEY or p.kind is not p.KEYWORD_ONLY]
+    for p in found:
+        if p.name == KEY:
+            raise ToolMistake(
+                f"tool {name!r}: the agent would have to make up the parameter {KEY!r}. Make it keyword-only "
+                f"(`*, {KEY}: str`) to be given the idempotency key, or call it by another name"
+            )
+        if p.kind not in {p.POSITIONAL_OR_KEYWORD, p.KEYWORD_ONLY}:
+            raise ToolMistake(
+                f"tool {name!r}: parameter {p} cannot be given by name. "
+                "Name each parameter, or pass schema=Model"
+            )
+    return found
+
+
+def _hints(function: Callable[..., Any], name: str) -> dict[str, Any]:
+    target = function if inspect.isroutine(function) else getattr(function, "func", type(function).__call__)
+    try:
+        return get_type_hints(target, include_extras=True)
+    except (NameError, TypeError) as error:
+        raise ToolMistake(
+            f"tool {name!r}: its annotations cannot be resolved ({error}). "
+            "Define the types at module level, or pass schema=Model"
+        ) from error
+
+
+def _describe_validation_error(error: ValidationError) -> str:
+    return "; ".join(
+        f"{'.'.join(str(part) for part in item['loc']) or 'arguments'}: {item['msg']}"
+        for item in error.errors(include_url=False, include_context=False, include_input=False)
+    )
