@@ -19,7 +19,7 @@ class CreditBatches(Credits):
     """The operations on batches of credits."""
 
     @operation(
-        cls=4,
+        effect="compensable",
         route="POST /credit-batches",
         status=201,
         ref="batch",
@@ -46,7 +46,12 @@ class CreditBatches(Credits):
         self._insert(self.batches, {"id": key, "status": "issued", "credits": credits_})
         return {"batch": key, "credits": list(credits_), "refused": refused}
 
-    @operation(cls=4, route="POST /credit-batches/{batch}/reverse", ref="batch", undoes="issue_credits")
+    @operation(
+        effect="compensable",
+        route="POST /credit-batches/{batch}/reverse",
+        ref="batch",
+        undoes="issue_credits",
+    )
     def reverse_credits(self, *, batch: str) -> dict[str, Any]:
         """Reverse all credits of a batch that are not reversed yet; refused if one of them has been spent."""
         row = self._find(self.batches, batch)

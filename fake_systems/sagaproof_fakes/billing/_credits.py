@@ -22,7 +22,7 @@ class Credits(Books):
     """The operations on credits."""
 
     @operation(
-        cls=4,
+        effect="compensable",
         route="POST /credits",
         status=201,
         ref="id",
@@ -49,7 +49,7 @@ class Credits(Books):
         return dict(self._insert(self.credits, row))
 
     @operation(
-        cls=4,
+        effect="compensable",
         route="POST /credits/{credit_id}/reverse",
         ref="credit_id",
         amount="amount",
@@ -73,12 +73,12 @@ class Credits(Books):
         self._insert(self.credits, line)
         return {**line, "credit_id": credit_id, "status": fields["status"]}
 
-    @operation(cls=1, route="GET /credits/{credit_id}", ref="credit_id")
+    @operation(effect="read", route="GET /credits/{credit_id}", ref="credit_id")
     def get_credit(self, *, credit_id: str) -> dict[str, Any]:
         """Read a credit, a reversed one included."""
         return dict(self._credit(credit_id))
 
-    @operation(cls=1, route="GET /credits")
+    @operation(effect="read", route="GET /credits")
     def list_credits(
         self, *, customer: str | None = None, invoice: str | None = None, reference: str | None = None
     ) -> dict[str, Any]:

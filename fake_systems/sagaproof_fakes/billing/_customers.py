@@ -21,7 +21,7 @@ class Customers(Books):
     """The operations on customers."""
 
     @operation(
-        cls=3,
+        effect="reversible",
         route="POST /customers",
         status=201,
         ref="id",
@@ -41,7 +41,12 @@ class Customers(Books):
         }
         return self._customer_view(self._insert(self.customers, row))
 
-    @operation(cls=3, route="DELETE /customers/{customer_id}", ref="customer_id", undoes="create_customer")
+    @operation(
+        effect="reversible",
+        route="DELETE /customers/{customer_id}",
+        ref="customer_id",
+        undoes="create_customer",
+    )
     def delete_customer(self, *, customer_id: str) -> dict[str, Any]:
         """Delete a customer for good; refused while an invoice, a payment or a credit of theirs stands."""
         row = self._find(self.customers, customer_id)
@@ -53,7 +58,7 @@ class Customers(Books):
         return self._customer_view(self._update(self.customers, row, {"status": "deleted"}))
 
     @operation(
-        cls=3,
+        effect="reversible",
         route="PUT /customers/{customer_id}/email",
         ref="customer_id",
         restores=("customers", "email"),
@@ -68,12 +73,12 @@ class Customers(Books):
             raise Refusal(412, "version_mismatch", f"{customer_id} is at version {row['version']}")
         return self._customer_view(self._update(self.customers, row, {"email": email}))
 
-    @operation(cls=1, route="GET /customers/{customer_id}", ref="customer_id")
+    @operation(effect="read", route="GET /customers/{customer_id}", ref="customer_id")
     def get_customer(self, *, customer_id: str) -> dict[str, Any]:
         """Read a customer with the sum of the credits that they can still spend."""
         return self._customer_view(self._customer(customer_id))
 
-    @operation(cls=1, route="GET /customers")
+    @operation(effect="read", route="GET /customers")
     def list_customers(self, *, email: str | None = None, reference: str | None = None) -> dict[str, Any]:
         """Read the customers, oldest first, all or those with this address or reference."""
         rows = self.customers.where(status="active")

@@ -20,7 +20,7 @@ class Invoices(Books):
     """The operations on invoices."""
 
     @operation(
-        cls=3,
+        effect="reversible",
         route="POST /invoices",
         status=201,
         ref="id",
@@ -53,7 +53,7 @@ class Invoices(Books):
         return invoice_view(self._insert(self.invoices, row))
 
     @operation(
-        cls=3,
+        effect="reversible",
         route="DELETE /invoices/{invoice_id}",
         ref="invoice_id",
         amount="total",
@@ -65,7 +65,7 @@ class Invoices(Books):
         return invoice_view(self._update(self.invoices, row, _state.delete_invoice(row)))
 
     @operation(
-        cls=3,
+        effect="reversible",
         route="POST /invoices/{invoice_id}/finalize",
         ref="invoice_id",
         amount="total",
@@ -77,7 +77,7 @@ class Invoices(Books):
         return invoice_view(self._update(self.invoices, row, _state.finalize(row, self._number())))
 
     @operation(
-        cls=3,
+        effect="reversible",
         route="POST /invoices/{invoice_id}/void",
         ref="invoice_id",
         amount="total",
@@ -89,14 +89,19 @@ class Invoices(Books):
         fields = _state.void_invoice(row, self._credited(invoice_id))
         return invoice_view(self._update(self.invoices, row, fields))
 
-    @operation(cls=3, route="POST /invoices/{invoice_id}/uncollectible", ref="invoice_id", amount="total")
+    @operation(
+        effect="reversible",
+        route="POST /invoices/{invoice_id}/uncollectible",
+        ref="invoice_id",
+        amount="total",
+    )
     def mark_uncollectible(self, *, invoice_id: str) -> dict[str, Any]:
         """Write an open invoice off as uncollectible."""
         row = self._invoice(invoice_id)
         return invoice_view(self._update(self.invoices, row, _state.write_off(row)))
 
     @operation(
-        cls=3,
+        effect="reversible",
         route="POST /invoices/{invoice_id}/reopen",
         ref="invoice_id",
         amount="total",
@@ -107,12 +112,12 @@ class Invoices(Books):
         row = self._invoice(invoice_id)
         return invoice_view(self._update(self.invoices, row, _state.reopen(row)))
 
-    @operation(cls=1, route="GET /invoices/{invoice_id}", ref="invoice_id")
+    @operation(effect="read", route="GET /invoices/{invoice_id}", ref="invoice_id")
     def get_invoice(self, *, invoice_id: str) -> dict[str, Any]:
         """Read an invoice, a void one included."""
         return invoice_view(self._invoice(invoice_id))
 
-    @operation(cls=1, route="GET /invoices")
+    @operation(effect="read", route="GET /invoices")
     def list_invoices(
         self, *, customer: str | None = None, status: str | None = None, reference: str | None = None
     ) -> dict[str, Any]:

@@ -21,7 +21,7 @@ class Payments(Invoices):
     """The operations on payments; those of invoices are below, since payments settle them."""
 
     @operation(
-        cls=3,
+        effect="reversible",
         route="POST /authorizations",
         status=201,
         ref="id",
@@ -42,7 +42,7 @@ class Payments(Invoices):
         return payment_view(self._insert(self.payments, row))
 
     @operation(
-        cls=3,
+        effect="reversible",
         route="POST /payments/{payment_id}/void",
         ref="payment_id",
         amount="amount",
@@ -54,7 +54,7 @@ class Payments(Invoices):
         return payment_view(self._update(self.payments, row, _state.void_payment(row)))
 
     @operation(
-        cls=4,
+        effect="compensable",
         route="POST /payments/{payment_id}/capture",
         ref="payment_id",
         amount="amount",
@@ -66,7 +66,7 @@ class Payments(Invoices):
         return self._captured(self._update(self.payments, row, _state.capture(row, amount)))
 
     @operation(
-        cls=4,
+        effect="compensable",
         route="POST /payments",
         status=201,
         ref="id",
@@ -81,7 +81,7 @@ class Payments(Invoices):
         return self._captured(self._insert(self.payments, {**row, **_state.capture(row, None)}))
 
     @operation(
-        cls=4,
+        effect="compensable",
         route="POST /invoices/{invoice_id}/pay",
         ref="payment_id",
         amount="amount",
@@ -106,7 +106,7 @@ class Payments(Invoices):
         }
 
     @operation(
-        cls=4,
+        effect="compensable",
         route="POST /payments/{payment_id}/refund",
         ref="payment_id",
         amount="amount",
@@ -135,12 +135,12 @@ class Payments(Invoices):
         self.emit("payment.refunded", {**payment_view(after), "refund": line["id"], "back": back})
         return {**line, "payment_id": payment_id, "status": after["status"]}
 
-    @operation(cls=1, route="GET /payments/{payment_id}", ref="payment_id")
+    @operation(effect="read", route="GET /payments/{payment_id}", ref="payment_id")
     def get_payment(self, *, payment_id: str) -> dict[str, Any]:
         """Read a payment."""
         return payment_view(self._find(self.payments, payment_id))
 
-    @operation(cls=1, route="GET /payments")
+    @operation(effect="read", route="GET /payments")
     def list_payments(
         self, *, customer: str | None = None, invoice: str | None = None, reference: str | None = None
     ) -> dict[str, Any]:
@@ -148,7 +148,7 @@ class Payments(Invoices):
         wanted = {"customer": customer, "invoice": invoice, "reference": reference}
         return {"data": [payment_view(row) for row in self.payments.rows.values() if matches(row, wanted)]}
 
-    @operation(cls=1, route="GET /refunds")
+    @operation(effect="read", route="GET /refunds")
     def list_refunds(self, *, payment: str | None = None) -> dict[str, Any]:
         """Read the refund lines, oldest first, all or those of a payment."""
         return {

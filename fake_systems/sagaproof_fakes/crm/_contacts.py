@@ -31,7 +31,7 @@ class Contacts(Records):
         return self._insert(self.contacts, {"id": key, "name": name, "email": email})
 
     @operation(
-        cls=3,
+        effect="reversible",
         route="POST /contacts",
         status=201,
         ref="id",
@@ -46,7 +46,9 @@ class Contacts(Records):
         key = self._new_id(self.contacts, "con", None)
         return self._insert(self.contacts, {"id": key, "name": name, "email": email})
 
-    @operation(cls=3, route="DELETE /contacts/{contact_id}", ref="contact_id", undoes="create_contact")
+    @operation(
+        effect="reversible", route="DELETE /contacts/{contact_id}", ref="contact_id", undoes="create_contact"
+    )
     def delete_contact(self, contact_id: str, if_match: str | None = None) -> Row:
         """Remove a customer to whom nothing refers yet (else 409)."""
         row = self._find(self.contacts, contact_id)
@@ -57,12 +59,12 @@ class Contacts(Records):
         self.contacts.drop(contact_id)
         return row
 
-    @operation(cls=1, route="GET /contacts/{contact_id}")
+    @operation(effect="read", route="GET /contacts/{contact_id}")
     def get_contact(self, contact_id: str) -> Row:
         """Read one contact."""
         return self._find(self.contacts, contact_id)
 
-    @operation(cls=1, route="GET /contacts")
+    @operation(effect="read", route="GET /contacts")
     def list_contacts(self, email: str | None = None) -> Row:
         """Read all contacts, or the one with an e-mail address."""
         return {"data": list(self.contacts.rows.values()) if email is None else self._with_email(email)}

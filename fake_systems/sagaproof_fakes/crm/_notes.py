@@ -22,7 +22,7 @@ class Notes(Tickets):
     replies = Table(volatile=STAMPS)
 
     @operation(
-        cls=3,
+        effect="reversible",
         route="POST /tickets/{ticket_id}/notes",
         status=201,
         ref="id",
@@ -33,7 +33,7 @@ class Notes(Tickets):
         self._writable(ticket_id, None)
         return self._note(ticket_id, text)
 
-    @operation(cls=3, route="DELETE /notes/{note_id}", ref="note_id", undoes="add_note")
+    @operation(effect="reversible", route="DELETE /notes/{note_id}", ref="note_id", undoes="add_note")
     def delete_note(self, note_id: str) -> Row:
         """Remove a note."""
         row = self._find(self.notes, note_id)
@@ -41,7 +41,7 @@ class Notes(Tickets):
         return row
 
     @operation(
-        cls=3,
+        effect="reversible",
         route="POST /note-batches",
         status=201,
         ref="batch",
@@ -62,7 +62,7 @@ class Notes(Tickets):
         refused = [one for one in ticket_ids if one not in writable]
         return {"batch": key, "notes": notes, "refused": refused}
 
-    @operation(cls=3, route="DELETE /note-batches/{batch}", ref="batch", undoes="add_notes")
+    @operation(effect="reversible", route="DELETE /note-batches/{batch}", ref="batch", undoes="add_notes")
     def delete_notes(self, batch: str) -> Row:
         """Remove the notes of a batch that are still there."""
         row = self._find(self.batches, batch)
@@ -72,20 +72,20 @@ class Notes(Tickets):
         self.batches.drop(batch)
         return row
 
-    @operation(cls=5, route="POST /tickets/{ticket_id}/replies", status=201, ref="id")
+    @operation(effect="irreversible", route="POST /tickets/{ticket_id}/replies", status=201, ref="id")
     def add_public_reply(self, ticket_id: str, text: str) -> Row:
         """Answer the customer, who is sent the text at once: it cannot be unsaid."""
         self._writable(ticket_id, None)
         key = self._new_id(self.replies, "reply", None)
         return self._insert(self.replies, {"id": key, "ticket": ticket_id, "text": text})
 
-    @operation(cls=1, route="GET /tickets/{ticket_id}/notes")
+    @operation(effect="read", route="GET /tickets/{ticket_id}/notes")
     def list_notes(self, ticket_id: str) -> Row:
         """Read the notes on a ticket, the oldest first."""
         self._find(self.tickets, ticket_id)
         return {"data": self.notes.where(ticket=ticket_id)}
 
-    @operation(cls=1, route="GET /tickets/{ticket_id}/replies")
+    @operation(effect="read", route="GET /tickets/{ticket_id}/replies")
     def list_replies(self, ticket_id: str) -> Row:
         """Read what the customer was told, the oldest first."""
         self._find(self.tickets, ticket_id)

@@ -52,19 +52,19 @@ class Orders(Contacts):
         }
         return self._insert(self.orders, row)
 
-    @operation(cls=1, route="GET /orders/{order_id}", amount="total")
+    @operation(effect="read", route="GET /orders/{order_id}", amount="total")
     def get_order(self, order_id: str) -> Row:
         """Read one order."""
         return self._find(self.orders, order_id)
 
-    @operation(cls=1, route="GET /orders")
+    @operation(effect="read", route="GET /orders")
     def list_orders(self, status: str | None = None, contact: str | None = None) -> Row:
         """Read all orders, or those with a status or of a contact."""
         wanted = {"status": status, "contact": contact}
         return {"data": self.orders.where(**{f: v for f, v in wanted.items() if v is not None})}
 
     @operation(
-        cls=3,
+        effect="reversible",
         route="PUT /orders/{order_id}/status",
         ref="order_id",
         restores=("orders", "status"),
@@ -84,7 +84,7 @@ class Orders(Contacts):
             raise Refusal(409, "illegal_transition", f"order {order_id} is fulfilled by fulfil_order only")
         return self._write(self.orders, row, status=status)
 
-    @operation(cls=5, route="POST /orders/{order_id}/fulfilment", ref="order_id")
+    @operation(effect="irreversible", route="POST /orders/{order_id}/fulfilment", ref="order_id")
     def fulfil_order(self, order_id: str, if_match: str | None = None) -> Row:
         """Hand the goods of a confirmed order to the carrier: no call brings them back."""
         row = self._find(self.orders, order_id)

@@ -64,25 +64,25 @@ class Tickets(Orders):
         """Close a ticket behind the back of whoever works on it, as a rule of the CRM would."""
         return self._write(self.tickets, self.tickets[ticket_id], status="closed")
 
-    @operation(cls=1, route="GET /tickets/{ticket_id}")
+    @operation(effect="read", route="GET /tickets/{ticket_id}")
     def get_ticket(self, ticket_id: str) -> Row:
         """Read one ticket."""
         return self._find(self.tickets, ticket_id)
 
-    @operation(cls=1, route="GET /tickets")
+    @operation(effect="read", route="GET /tickets")
     def list_tickets(self, status: str | None = None, order: str | None = None) -> Row:
         """Read all tickets, or those with a status or about an order."""
         wanted = {"status": status, "order": order}
         return {"data": self.tickets.where(**{f: v for f, v in wanted.items() if v is not None})}
 
-    @operation(cls=2, route="PUT /tickets/{ticket_id}/priority", ref="ticket_id")
+    @operation(effect="convergent", route="PUT /tickets/{ticket_id}/priority", ref="ticket_id")
     def set_ticket_priority(self, ticket_id: str, priority: str, if_match: str | None = None) -> Row:
         """Say how urgent a ticket is: low, normal, high or urgent."""
         one_of(PRIORITIES, priority, "priority")
         return self._write(self.tickets, self._writable(ticket_id, if_match), priority=priority)
 
     @operation(
-        cls=3,
+        effect="reversible",
         route="PUT /tickets/{ticket_id}/status",
         ref="ticket_id",
         restores=("tickets", "status"),
@@ -94,7 +94,7 @@ class Tickets(Orders):
         return self._write(self.tickets, self._writable(ticket_id, if_match), status=status)
 
     @operation(
-        cls=3,
+        effect="reversible",
         route="PUT /tickets/{ticket_id}/assignee",
         ref="ticket_id",
         restores=("tickets", "assignee"),

@@ -43,7 +43,7 @@ class Desk(Records):
         self._answers = ()
         super().reset()
 
-    @operation(cls=2, route="POST /cases", status=201, ref="id", escalates=True)
+    @operation(effect="convergent", route="POST /cases", status=201, ref="id", escalates=True)
     def open_case(self, title: str, package: dict[str, Any]) -> Row:
         """Tell a person: a case with a title and, as free JSON, all that the person needs to know.
 
@@ -64,7 +64,7 @@ class Desk(Records):
             self.emit("case.resolved", row)
         return opened
 
-    @operation(cls=2, route="POST /cases/{case_id}/acknowledge", ref="case_id")
+    @operation(effect="convergent", route="POST /cases/{case_id}/acknowledge", ref="case_id")
     def acknowledge(self, case_id: str, by: str | None = None) -> Row:
         """Say that somebody works on a case; a resolved one is refused (409)."""
         row = self._find(self.cases, case_id)
@@ -72,7 +72,7 @@ class Desk(Records):
             raise Refusal(409, "already_resolved", f"case {case_id} is resolved")
         return self._write(row, status="acknowledged", by=by or row["by"])
 
-    @operation(cls=2, route="POST /cases/{case_id}/resolve", ref="case_id")
+    @operation(effect="convergent", route="POST /cases/{case_id}/resolve", ref="case_id")
     def resolve(self, case_id: str, resolution: str = "") -> Row:
         """Close a case with what was decided; another decision afterwards is refused (409)."""
         row = self._find(self.cases, case_id)
@@ -83,12 +83,12 @@ class Desk(Records):
             self.emit("case.resolved", after)
         return after
 
-    @operation(cls=1, route="GET /cases/{case_id}")
+    @operation(effect="read", route="GET /cases/{case_id}")
     def get_case(self, case_id: str) -> Row:
         """Read one case."""
         return self._find(self.cases, case_id)
 
-    @operation(cls=1, route="GET /cases")
+    @operation(effect="read", route="GET /cases")
     def list_cases(self, status: str | None = None) -> Row:
         """Read all cases, or those with a status."""
         return {"data": list(self.cases.rows.values()) if status is None else self.cases.where(status=status)}

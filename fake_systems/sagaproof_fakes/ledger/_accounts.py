@@ -37,7 +37,7 @@ class Accounts(Records):
     entries = Table(gone={"kind": ("transfer", "pending", "post", "void", "reversal")})
 
     @operation(
-        cls=3,
+        effect="reversible",
         route="POST /accounts",
         status=201,
         ref="id",
@@ -67,7 +67,12 @@ class Accounts(Records):
             raise Refusal(409, "account_exists", f"ledger has an account {account!r}")
         return self._open(account, name, kind, currency, overdraft=overdraft)
 
-    @operation(cls=3, route="POST /accounts/{account_id}/close", ref="account_id", undoes="create_account")
+    @operation(
+        effect="reversible",
+        route="POST /accounts/{account_id}/close",
+        ref="account_id",
+        undoes="create_account",
+    )
     def close_account(self, *, account_id: str) -> dict[str, Any]:
         """Close an account for good; refused while it has a balance, or something pending."""
         row = self._find(self.accounts, account_id)
@@ -78,12 +83,12 @@ class Accounts(Records):
             raise Refusal(409, "balance_not_zero", f"{account_id} has a balance or something pending")
         return account_view(self._update(self.accounts, row, {"status": "closed"}))
 
-    @operation(cls=1, route="GET /accounts/{account_id}", ref="account_id")
+    @operation(effect="read", route="GET /accounts/{account_id}", ref="account_id")
     def get_account(self, *, account_id: str) -> dict[str, Any]:
         """Read an account with its balance and with what of it is available."""
         return account_view(self._find(self.accounts, account_id))
 
-    @operation(cls=1, route="GET /accounts")
+    @operation(effect="read", route="GET /accounts")
     def list_accounts(self, *, currency: str | None = None) -> dict[str, Any]:
         """Read the accounts that are not closed, all or those in one currency."""
         rows = [row for row in self.accounts.rows.values() if row["status"] != "closed"]

@@ -18,7 +18,7 @@ class Batches(Transfers):
     """The operations on batches of transfers."""
 
     @operation(
-        cls=4,
+        effect="compensable",
         route="POST /transfer-batches",
         status=201,
         ref="batch",
@@ -45,7 +45,12 @@ class Batches(Transfers):
         self._insert(self.batches, {"id": key, "status": "posted", "transfers": posted})
         return {"batch": key, "transfers": list(posted), "refused": refused}
 
-    @operation(cls=4, route="POST /transfer-batches/{batch}/reverse", ref="batch", undoes="post_transfers")
+    @operation(
+        effect="compensable",
+        route="POST /transfer-batches/{batch}/reverse",
+        ref="batch",
+        undoes="post_transfers",
+    )
     def reverse_transfers(self, *, batch: str) -> dict[str, Any]:
         """Reverse all transfers of a batch that are not reversed yet, or none, if one cannot be."""
         row = self._find(self.batches, batch)

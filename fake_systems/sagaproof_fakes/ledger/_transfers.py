@@ -28,7 +28,7 @@ class Transfers(Accounts):
     """The operations on transfers. None edits or deletes: each appends an entry to the journal."""
 
     @operation(
-        cls=4,
+        effect="compensable",
         route="POST /transfers",
         status=201,
         ref="id",
@@ -54,7 +54,7 @@ class Transfers(Accounts):
         return self._booked("transfer", "posted", None, lines, reference)
 
     @operation(
-        cls=4,
+        effect="compensable",
         route="POST /transfers/{transfer_id}/reverse",
         ref="transfer_id",
         amount="amount",
@@ -81,7 +81,7 @@ class Transfers(Accounts):
         return {**booked, "transfer_id": transfer_id}
 
     @operation(
-        cls=4,
+        effect="compensable",
         route="POST /pending",
         status=201,
         ref="id",
@@ -104,7 +104,7 @@ class Transfers(Accounts):
         return self._booked("pending", "pending", None, lines, reference)
 
     @operation(
-        cls=4,
+        effect="compensable",
         route="POST /pending/{pending_id}/post",
         status=201,
         ref="id",
@@ -124,7 +124,7 @@ class Transfers(Accounts):
         return {**booked, "pending_id": pending_id}
 
     @operation(
-        cls=4,
+        effect="compensable",
         route="POST /pending/{pending_id}/void",
         ref="pending_id",
         amount="amount",
@@ -138,12 +138,12 @@ class Transfers(Accounts):
         self._append("void", pending_id, pending_id, held)
         return transfer_view(self._update(self.transfers, pending, {"status": "void"}))
 
-    @operation(cls=1, route="GET /transfers/{transfer_id}", ref="transfer_id")
+    @operation(effect="read", route="GET /transfers/{transfer_id}", ref="transfer_id")
     def get_transfer(self, *, transfer_id: str) -> dict[str, Any]:
         """Read a transfer, a pending one or a reversal."""
         return transfer_view(self._find(self.transfers, transfer_id))
 
-    @operation(cls=1, route="GET /transfers")
+    @operation(effect="read", route="GET /transfers")
     def list_transfers(self, *, reference: str | None = None, status: str | None = None) -> dict[str, Any]:
         """Read the transfers in the order of posting, all or those with a reference or in a state."""
         rows = self.transfers.rows.values()
@@ -156,7 +156,7 @@ class Transfers(Accounts):
             ]
         }
 
-    @operation(cls=1, route="GET /entries")
+    @operation(effect="read", route="GET /entries")
     def list_entries(self, *, account: str | None = None, transfer: str | None = None) -> dict[str, Any]:
         """Read the journal from its beginning, all or what touches an account or a transfer."""
         rows = self.entries.rows.values()
@@ -169,7 +169,7 @@ class Transfers(Accounts):
             ]
         }
 
-    @operation(cls=1, route="GET /trial-balance")
+    @operation(effect="read", route="GET /trial-balance")
     def get_trial_balance(self) -> dict[str, Any]:
         """Read the sums of all debits and of all credits, per currency."""
         sums = sorted(self._sums().items())

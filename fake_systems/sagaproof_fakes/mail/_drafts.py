@@ -26,7 +26,7 @@ class Drafts(Records):
         return self._draft(self._new_id(self.drafts, "draft", draft_id), to, subject, body, None)
 
     @operation(
-        cls=3,
+        effect="reversible",
         route="POST /drafts",
         status=201,
         ref="id",
@@ -38,25 +38,25 @@ class Drafts(Records):
         self._must_be_sent(corrects)
         return self._draft(self._new_id(self.drafts, "draft", None), to, subject, body, corrects)
 
-    @operation(cls=3, route="DELETE /drafts/{draft_id}", ref="draft_id", undoes="create_draft")
+    @operation(effect="reversible", route="DELETE /drafts/{draft_id}", ref="draft_id", undoes="create_draft")
     def delete_draft(self, draft_id: str) -> Row:
         """Throw a draft away, unless it has been sent (409)."""
         row = self._unsent(draft_id)
         self.drafts.drop(draft_id)
         return row
 
-    @operation(cls=1, route="GET /drafts/{draft_id}")
+    @operation(effect="read", route="GET /drafts/{draft_id}")
     def get_draft(self, draft_id: str) -> Row:
         """Read one draft."""
         return self._find(self.drafts, draft_id)
 
-    @operation(cls=1, route="GET /drafts")
+    @operation(effect="read", route="GET /drafts")
     def list_drafts(self) -> Row:
         """Read all drafts, the sent ones too."""
         return {"data": list(self.drafts.rows.values())}
 
     @operation(
-        cls=3,
+        effect="reversible",
         route="POST /scheduled",
         status=201,
         ref="id",
@@ -81,7 +81,10 @@ class Drafts(Records):
         return self._insert(self.scheduled, row)
 
     @operation(
-        cls=3, route="POST /scheduled/{scheduled_id}/cancel", ref="scheduled_id", undoes="schedule_send"
+        effect="reversible",
+        route="POST /scheduled/{scheduled_id}/cancel",
+        ref="scheduled_id",
+        undoes="schedule_send",
     )
     def cancel_scheduled(self, scheduled_id: str) -> Row:
         """Call a scheduled mail off, as long as it is not due (then 409 `already_sent`)."""
@@ -92,12 +95,12 @@ class Drafts(Records):
             raise Refusal(409, "already_cancelled", f"{scheduled_id} was called off already")
         return self._update(self.scheduled, row, {"status": "cancelled"})
 
-    @operation(cls=1, route="GET /scheduled/{scheduled_id}")
+    @operation(effect="read", route="GET /scheduled/{scheduled_id}")
     def get_scheduled(self, scheduled_id: str) -> Row:
         """Read one scheduled mail: scheduled, cancelled, or sent once it is due."""
         return self._scheduled_now(scheduled_id)
 
-    @operation(cls=1, route="GET /scheduled")
+    @operation(effect="read", route="GET /scheduled")
     def list_scheduled(self) -> Row:
         """Read all scheduled mails, each as it is now."""
         now = self.clock.now()

@@ -45,7 +45,7 @@ class Mail(Drafts):
         return row
 
     @operation(
-        cls=5,
+        effect="irreversible",
         route="POST /messages",
         status=201,
         ref="id",
@@ -59,7 +59,7 @@ class Mail(Drafts):
         return self._send(to, subject, body, corrects)
 
     @operation(
-        cls=5,
+        effect="irreversible",
         route="POST /mailings",
         status=201,
         ref="mailing",
@@ -80,7 +80,7 @@ class Mail(Drafts):
         return {"mailing": self.ids.next("mailing"), "messages": sent, "refused": refused}
 
     @operation(
-        cls=5,
+        effect="irreversible",
         route="POST /drafts/{draft_id}/send",
         status=201,
         ref="id",
@@ -93,18 +93,18 @@ class Mail(Drafts):
         self._update(self.drafts, draft, {"status": "sent"})
         return self._send(draft["to"], draft["subject"], draft["body"], draft["corrects"])
 
-    @operation(cls=1, route="GET /messages/{message_id}")
+    @operation(effect="read", route="GET /messages/{message_id}")
     def get_message(self, message_id: str) -> Row:
         """Read one sent mail: sent or bounced."""
         return self._find(self.messages, message_id)
 
-    @operation(cls=1, route="GET /messages")
+    @operation(effect="read", route="GET /messages")
     def list_messages(self, to: str | None = None, corrects: str | None = None) -> Row:
         """Read what was sent, to an address or as a correction of a mail if one is named."""
         wanted = {"to": to, "corrects": corrects}
         return {"data": self.messages.where(**{f: v for f, v in wanted.items() if v is not None})}
 
-    @operation(cls=1, route="GET /bounces")
+    @operation(effect="read", route="GET /bounces")
     def list_bounces(self) -> Row:
         """Read what came back."""
         return {"data": list(self.bounces.rows.values())}

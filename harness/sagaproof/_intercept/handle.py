@@ -14,7 +14,7 @@ from sagaproof._inject.store import NO_HOOKS, Store
 from sagaproof._intercept.direct import Direct, ErrorFor
 from sagaproof._intercept.durable import durable
 from sagaproof._intercept.tools import Tools, ToolSpec
-from sagaproof._model.operation import durable_write
+from sagaproof._model.operation import EffectClass, EffectName, durable_write, effect_class
 from sagaproof._model.plan import EMPTY
 from sagaproof._world.clock import Clock
 from sagaproof._world.system import System
@@ -125,7 +125,8 @@ class WorldHandle:
         self,
         fn: Callable[..., Any],
         *,
-        cls: int,
+        effect: EffectName | EffectClass | None = None,
+        cls: int | None = None,
         undo: str | Callable[..., Any] | None = None,
         ref: str | None = None,
         amount: str | None = None,
@@ -150,7 +151,16 @@ class WorldHandle:
         called = name or str(getattr(fn, "__name__", ""))
         if not called.isidentifier():
             raise UsageError(f"{fn!r} has no usable name", advice="Pass name=, an identifier.")
-        spec = ToolSpec(called, cls, undo, ref, amount, escalates, idempotent, errors)
+        spec = ToolSpec(
+            called,
+            effect_class(effect, cls, of=repr(called)),
+            undo,
+            ref,
+            amount,
+            escalates,
+            idempotent,
+            errors,
+        )
         tap = self._tools.wrap(fn, self._current, spec)
         self.state.declare(self._tools.operations().values())
         return tap
@@ -164,7 +174,7 @@ class WorldHandle:
         called = name or str(getattr(fn, "__name__", ""))
         if not called.isidentifier():
             raise UsageError(f"{fn!r} has no usable name", advice="Pass name=, an identifier.")
-        tap = self._tools.wrap(fn, self._current, ToolSpec(called, 1, sink=True))
+        tap = self._tools.wrap(fn, self._current, ToolSpec(called, EffectClass.READ, sink=True))
         self.state.declare(self._tools.operations().values())
         return tap
 

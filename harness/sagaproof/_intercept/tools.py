@@ -37,7 +37,7 @@ class ToolSpec:
     """What `world.tool` is told of a callable; see there for the fields."""
 
     name: str
-    cls: int
+    cls: EffectClass
     undo: str | Callable[..., Any] | None = None
     ref: str | None = None
     amount: str | None = None
@@ -81,16 +81,12 @@ class Tools(System):
         process = gate().process.restarts
         if self._wrapped_in.get(spec.name) == process:
             raise UsageError(f"two tools are called {spec.name!r}", advice="Pass name= for one of them.")
-        if spec.cls not in set(EffectClass):
-            raise UsageError(
-                f"{spec.name!r} has cls={spec.cls!r}", advice="An effect class is 1, 2, 3, 4 or 5."
-            )
         immediate = is_async(fn)
         traits = {name for name, given in _traits(spec, immediate).items() if given}
         described = Operation(
             self.name,
             spec.name,
-            EffectClass(spec.cls),
+            spec.cls,
             spec.ref,
             spec.amount,
             escalates=spec.escalates,

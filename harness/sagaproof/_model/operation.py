@@ -6,30 +6,57 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from enum import IntEnum
 from math import inf
+from typing import Literal
+
+from sagaproof.errors import UsageError
 
 __all__ = [
     "MEANWHILE",
     "STORE_HOOKS",
     "EffectClass",
+    "EffectName",
     "Operation",
     "TableInfo",
     "durable_write",
+    "effect_class",
     "event_source",
 ]
 
+EffectName = Literal["read", "convergent", "reversible", "compensable", "irreversible"]
 
 MEANWHILE = ("meddled", "consumed", "bounced")
 """What somebody else may do to the object of a call: change it, use it up, send it back."""
 
 
 class EffectClass(IntEnum):
-    """How an effect can be taken back, from 'nothing happened' to 'never'."""
+    """Whether and how the effect of an operation can be undone."""
 
     READ = 1
     CONVERGENT = 2  # sets a desired state: retry it, there is nothing to undo
     REVERSIBLE = 3  # the previous value can be put back
     COMPENSABLE = 4  # undone by a visible counter-entry; both lines stay
     IRREVERSIBLE = 5  # the pivot: mail, payout
+
+
+class _InvalidEffectClass(UsageError, ValueError):
+    """`@operation(cls=6)` raises a `ValueError` in released code, which callers may catch."""
+
+
+def effect_class(effect: object, cls: object, *, of: str) -> EffectClass:
+    """Return the class that a declaration gives by name (`effect=`) or by number (`cls=`).
+
+    Raises `UsageError`, which names the declaration `of`, unless exactly one of them is given and valid.
+    """
+    by_name = {member.name.lower(): member for member in EffectClass}
+    advice = f"Pass effect= with one of {', '.join(map(repr, by_name))} (or cls= with 1 to 5)."
+    if (effect is None) == (cls is None):
+        problem = "has no effect class" if effect is None else "has both effect= and cls="
+        raise UsageError(f"{of} {problem}", advice=advice)
+    for name, member in by_name.items():
+        if effect in (name, member) or cls == member:
+            return member
+    given = f"cls={cls!r}" if effect is None else f"effect={effect!r}"
+    raise _InvalidEffectClass(f"{of} has {given}", advice=advice)
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,7 +9,7 @@ from math import inf
 from types import UnionType
 from typing import Any, ParamSpec, TypeVar, Union, get_args, get_origin, get_type_hints
 
-from sagaproof._model.operation import EffectClass, Operation
+from sagaproof._model.operation import EffectClass, EffectName, Operation, effect_class
 from sagaproof._world.validation import Types, check_sound
 
 __all__ = ["Declared", "Refusal", "declared", "invariant", "operation", "undo_of"]
@@ -21,7 +21,7 @@ _INVARIANT = "__sagaproof_invariant__"
 
 
 class Refusal(Exception):
-    """Raised by an operation to refuse a call: status, a short code, a message. Nothing is applied."""
+    """Raise this in an operation to reject the call with a status, code and message. Nothing is applied."""
 
     def __init__(self, status: int, code: str, message: str) -> None:
         self.status = status
@@ -69,7 +69,8 @@ class Declared:
 
 def operation(
     *,
-    cls: int,
+    effect: EffectName | EffectClass | None = None,
+    cls: int | None = None,
     route: str = "",
     status: int = 200,
     ref: str | None = None,
@@ -82,21 +83,28 @@ def operation(
     bulk: str | None = None,
     meanwhile: Mapping[str, str] | None = None,
 ) -> Callable[[Callable[P, R]], Callable[P, R]]:
-    """Declare a method of a `System` as an operation that calls can reach.
+    """Declare a method of a `System` as an operation that the code under test can call.
 
-    `cls` is the effect class, 1 to 5. `route` is METHOD /path/{parameter}; the other parameters come from
-    the JSON body (or the query of a GET). `ref` names the parameter or answer field that identifies the
-    object; `amount` the one that holds minor units. `undoes` names the operations taken back by this one
-    (found by `ref`); `restores` is (table, field) where writing the previous value takes a write back.
-    `keyed` says whether idempotency keys are honoured (default: for every write).
-
-    `bulk` names the parameter that holds a list of items which are done one by one, so that some may fail.
-    `meanwhile` says what somebody else may do to the object of a call after it, by kind (`meddled`: change
-    it, `consumed`: use it up, so that the undo is refused, `bounced`: send it back): the name of a method of
-    the system that takes the `Effect` of the call. A field that is restored can be meddled with anyhow.
+    Args:
+        effect: "read", "convergent" (safe to repeat, never undone), "reversible" (the previous value can
+            be restored), "compensable" (undone by a counter-entry) or "irreversible".
+        cls: The effect class as a number from 1 to 5, instead of `effect`.
+        route: `METHOD /path/{parameter}`. Other parameters come from the JSON body, or the query of a GET.
+        status: The status code of a successful response.
+        ref: The parameter or response field that identifies the object.
+        amount: The parameter or response field that holds an amount in minor units.
+        undoes: The operations that this one compensates. The effect to undo is found by `ref`.
+        restores: `(table, field)`. Writing the previous value of that field undoes a write.
+        escalates: Whether a call alerts a person.
+        keyed: Whether idempotency keys are honoured. By default they are for every write.
+        traits: Properties that make further faults apply, such as "mail".
+        bulk: The parameter that holds a list of items, of which only some may be applied.
+        meanwhile: Concurrent writes that can follow a call. Maps "meddled" (the object is changed),
+            "consumed" (it is used up, so the undo is refused) or "bounced" (it is sent back) to the name of a
+            method that takes the call's `Effect`. A field in `restores` can always be "meddled" with.
     """
     mark = _Mark(
-        EffectClass(cls),
+        effect_class(effect, cls, of="an @operation"),
         route,
         status,
         ref,
@@ -118,9 +126,9 @@ def operation(
 
 
 def invariant(fn: Callable[P, R]) -> Callable[P, R]:
-    """Declare a method of a `System` as an invariant, run after each commit.
+    """Declare a method of a `System` as an invariant, checked after each commit.
 
-    It returns None (or "") where it holds and a sentence that names the broken record where it does not.
+    The method returns None or "" if the invariant holds, and otherwise a message that names the broken row.
     """
     setattr(fn, _INVARIANT, True)
     return fn

@@ -24,13 +24,13 @@ def reply_and_note(world: World, ticket: str, to: str) -> Ending:
     return saga.finish()  # a note that failed is for a person: the reply cannot be taken back
 
 
-@tool(cls=5, **_API.for_good("mail", "send"))
+@tool(effect="irreversible", **_API.for_good("mail", "send"))
 def reply(to: str, text: str, *, key: str) -> dict[str, Any]:
     """Mail the customer."""
     return _API.send("POST", "mail", "/messages", {"to": to, "subject": "Your ticket", "body": text}, key)
 
 
-@tool(cls=3, ref="id", forward_only=True, **_API.by_key("crm", "add_note"))
+@tool(effect="reversible", ref="id", forward_only=True, **_API.by_key("crm", "add_note"))
 def note(ticket: str, text: str, *, key: str) -> dict[str, Any]:
     """Write a note on a ticket."""
     return _API.send("POST", "crm", f"/tickets/{ticket}/notes", {"text": text}, key)

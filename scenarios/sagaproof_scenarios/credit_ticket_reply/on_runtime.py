@@ -29,7 +29,7 @@ def _runtime(world: World) -> Runtime:
     return Runtime(tools, journal=world.journal, desk=CallableDesk(_API.open_case))
 
 
-@tool(cls=1)
+@tool(effect="read")
 def read_order(order: str) -> dict[str, Any]:
     """Read an order, with the address of its customer."""
     row = _API.get("crm", f"/orders/{order}")
@@ -46,20 +46,20 @@ def _credit_stands(step: Step) -> bool:
     return bool(_API.get("billing", f"/credits/{credit}")["status"] != "reversed")
 
 
-@tool(cls=4, ref="id", still_stands=_credit_stands, **_API.by_key("billing", "issue_credit"))
+@tool(effect="compensable", ref="id", still_stands=_credit_stands, **_API.by_key("billing", "issue_credit"))
 def issue_credit(customer: str, amount: int, order: str, *, key: str) -> dict[str, Any]:
     """Credit a customer with an amount in cents."""
     body = {"customer": customer, "amount": amount, "reference": order}
     return _API.send("POST", "billing", "/credits", body, key)
 
 
-@tool(cls=3, **_API.by_key("crm", "set_ticket_status"))
+@tool(effect="reversible", **_API.by_key("crm", "set_ticket_status"))
 def set_status(ticket: str, status: str, *, key: str) -> dict[str, Any]:
     """Set the status of a ticket."""
     return _API.send("PUT", "crm", f"/tickets/{ticket}/status", {"status": status}, key)
 
 
-@tool(cls=5, **_API.for_good("mail", "send"))
+@tool(effect="irreversible", **_API.for_good("mail", "send"))
 def reply(to: str, subject: str, text: str, *, key: str) -> dict[str, Any]:
     """Mail the customer. It is the last step, for nothing takes a mail back."""
     return _API.send("POST", "mail", "/messages", {"to": to, "subject": subject, "body": text}, key)

@@ -58,21 +58,23 @@ def _decision(case: Case, resolution: str) -> Decision:
     return Decision.accept(resolution)
 
 
-@tool(cls=4, ref="id", retry=_TWICE, undo_retry=_TWICE, **_API.by_key("billing", "issue_credit"))
+@tool(
+    effect="compensable", ref="id", retry=_TWICE, undo_retry=_TWICE, **_API.by_key("billing", "issue_credit")
+)
 def issue_credit(customer: str, amount: int, *, key: str) -> dict[str, Any]:
     """Credit a customer with an amount in cents."""
     body = {"customer": customer, "amount": amount, "reason": "goodwill"}
     return _API.send("POST", "billing", "/credits", body, key)
 
 
-@tool(cls=5, **_API.for_good("mail", "send"))
+@tool(effect="irreversible", **_API.for_good("mail", "send"))
 def reply(to: str, text: str, *, key: str) -> dict[str, Any]:
     """Mail the customer. Nothing takes a mail back."""
     body = {"to": to, "subject": "A credit for you", "body": text}
     return _API.send("POST", "mail", "/messages", body, key)
 
 
-@tool(cls=2, retry=_TWICE)
+@tool(effect="convergent", retry=_TWICE)
 def set_priority(ticket: str, priority: str, *, key: str) -> dict[str, Any]:
     """Set the priority of a ticket: once more does no harm."""
     return _API.send("PUT", "crm", f"/tickets/{ticket}/priority", {"priority": priority}, key)

@@ -29,21 +29,21 @@ def _runtime(world: World) -> AsyncRuntime:
     return AsyncRuntime(tools, journal=world.journal, desk=CallableDesk(_API.open_case))
 
 
-@tool(cls=4, ref="id", **_API.by_key("billing", "issue_credit"))
+@tool(effect="compensable", ref="id", **_API.by_key("billing", "issue_credit"))
 async def issue_credit(customer: str, amount: int, *, key: str) -> dict[str, Any]:
     """Credit a customer with an amount in cents."""
     body = {"customer": customer, "amount": amount, "reason": "goodwill"}
     return await _API.send("POST", "billing", "/credits", body, key)
 
 
-@tool(cls=4, ref="id", **_API.by_key("ledger", "post_transfer"))
+@tool(effect="compensable", ref="id", **_API.by_key("ledger", "post_transfer"))
 async def book(amount: int, *, key: str) -> dict[str, Any]:
     """Move an amount in cents from goodwill to receivables."""
     body = {"debit": "goodwill", "credit": "receivables", "amount": amount}
     return await _API.send("POST", "ledger", "/transfers", body, key)
 
 
-@tool(cls=5, **_API.for_good("mail", "send"))
+@tool(effect="irreversible", **_API.for_good("mail", "send"))
 async def reply(to: str, text: str, *, key: str) -> dict[str, Any]:
     """Mail the customer. It is the last step, for nothing takes a mail back."""
     body = {"to": to, "subject": "A credit for you", "body": text}

@@ -36,26 +36,26 @@ def _go_through(saga: Saga, order: str) -> Ending:
     return saga.finish()
 
 
-@tool(cls=1)
+@tool(effect="read")
 def read_order(order: str) -> dict[str, Any]:
     """Read an order, with the address of its customer."""
     row = _API.get("crm", f"/orders/{order}")
     return {**row, "email": _API.get("crm", f"/contacts/{row['contact']}")["email"]}
 
 
-@tool(cls=3, **_API.by_key("crm", "set_order_status"))
+@tool(effect="reversible", **_API.by_key("crm", "set_order_status"))
 def set_status(order: str, status: str, *, key: str) -> dict[str, Any]:
     """Set the status of an order."""
     return _API.send("PUT", "crm", f"/orders/{order}/status", {"status": status}, key)
 
 
-@tool(cls=3, ref="id", retry=Retry(attempts=3), **_API.by_key("billing", "create_invoice"))
+@tool(effect="reversible", ref="id", retry=Retry(attempts=3), **_API.by_key("billing", "create_invoice"))
 def draft_invoice(customer: str, total: int, *, key: str) -> dict[str, Any]:
     """Draft an invoice over a total in cents."""
     return _API.send("POST", "billing", "/invoices", {"customer": customer, "total": total}, key)
 
 
-@tool(cls=5, **_API.for_good("mail", "send"))
+@tool(effect="irreversible", **_API.for_good("mail", "send"))
 def mail(to: str, order: str, *, key: str) -> dict[str, Any]:
     """Tell the customer. It is the last step, for nothing takes a mail back."""
     body = {"to": to, "subject": "Confirmed", "body": f"Order {order} is confirmed."}

@@ -34,7 +34,7 @@ def local_commit(world: World) -> Callable[..., Any]:
     def commit(row: str) -> str:
         return row
 
-    return world.tool(commit, cls=2, name="commit")
+    return world.tool(commit, effect="convergent", name="commit")
 
 
 class MailInTransaction(Reference):

@@ -20,7 +20,7 @@ class Hotel(System):
     rooms = Table(gone={"status": ("cancelled",)})
     cancellations = Table(gone={"kind": ("cancellation",)})
 
-    @operation(cls=3, ref="room", keyed=False)
+    @operation(effect="reversible", ref="room", keyed=False)
     def book(self, *, room: str, guest: str) -> dict[str, Any]:
         """Book a room that is free."""
         row = self.rooms.get(room)
@@ -28,7 +28,7 @@ class Hotel(System):
             raise Refusal(409, "room_taken", f"room {room} is booked")
         return dict(self.rooms.put(room, {"room": room, "guest": guest, "status": "booked"}))
 
-    @operation(cls=3, ref="room", undoes="book")
+    @operation(effect="reversible", ref="room", undoes="book")
     def cancel(self, *, room: str) -> dict[str, Any]:
         """Cancel a room that was booked; once more if it is asked for once more under another key."""
         if room not in self.rooms:
@@ -37,7 +37,7 @@ class Hotel(System):
         line = self.ids.next("cancellation")
         return dict(self.cancellations.put(line, {"kind": "cancellation", "room": room}))
 
-    @operation(cls=1, ref="room")
+    @operation(effect="read", ref="room")
     def get_room(self, *, room: str) -> dict[str, Any]:
         """Who has a room."""
         return dict(self.rooms.get(room) or {"room": room, "guest": None, "status": "free"})
@@ -55,14 +55,14 @@ class Sales(System):
         """Set up an account."""
         self.accounts.put(account, {"used": 0, "last_deal": None})
 
-    @operation(cls=3, ref="id")
+    @operation(effect="reversible", ref="id")
     def create_deal(self, *, account: str, title: str) -> dict[str, Any]:
         """Enter a deal; it takes a share of the quota."""
         key = self.ids.next("deal")
         self.accounts.patch(account, used=self.accounts[account]["used"] + 1, last_deal=title)
         return dict(self.deals.put(key, {"id": key, "account": account, "title": title}))
 
-    @operation(cls=3, ref="deal", undoes="create_deal")
+    @operation(effect="reversible", ref="deal", undoes="create_deal")
     def delete_deal(self, *, deal: str) -> dict[str, Any]:
         """Delete a deal, and that only."""
         if deal not in self.deals:
@@ -70,7 +70,7 @@ class Sales(System):
         self.deals.drop(deal)
         return {"id": deal}
 
-    @operation(cls=3, ref="account")
+    @operation(effect="reversible", ref="account")
     def release_quota(self, *, account: str) -> dict[str, Any]:
         """Give a share of the quota back."""
         used = self.accounts[account]["used"] - 1

@@ -64,7 +64,7 @@ def _model(world: World) -> Any:
     def ask(question: str) -> str:
         return question
 
-    return world.tool(ask, cls=1, name="model")
+    return world.tool(ask, effect="read", name="model")
 
 
 class LastUndoIdle(Reference):
@@ -95,8 +95,8 @@ def _warehouse(world: World) -> Any:
     def release(id: str) -> None:  # noqa: A002  # the name of the field that the answer has
         raise LookupError(id)
 
-    world.tool(release, cls=3, ref="id")
-    return world.tool(reserve, cls=3, undo="release", ref="id", idempotent=True)
+    world.tool(release, effect="reversible", ref="id")
+    return world.tool(reserve, effect="reversible", undo="release", ref="id", idempotent=True)
 
 
 class UsedParameters(Reference):

@@ -31,7 +31,7 @@ def _runtime(world: World) -> Runtime:
     return Runtime([set_priority], journal=world.journal, desk=CallableDesk(_API.open_case))
 
 
-@tool(cls=2, lookup=lambda step: _API.lookup("crm", "set_ticket_priority", step))
+@tool(effect="convergent", lookup=lambda step: _API.lookup("crm", "set_ticket_priority", step))
 def set_priority(ticket: str, priority: str, *, key: str) -> dict[str, Any]:
     """Set the priority of a ticket."""
     return _API.send("PUT", "crm", f"/tickets/{ticket}/priority", {"priority": priority}, key)

@@ -57,7 +57,7 @@ def test_keys_are_honoured_by_every_write_unless_said_otherwise(cls: int, *, wri
 
 @pytest.mark.parametrize("cls", [0, 6])
 def test_there_are_five_effect_classes(cls: int) -> None:
-    with pytest.raises(ValueError, match="EffectClass"):
+    with pytest.raises(ValueError, match=f"has cls={cls}"):
         operation(cls=cls)
 
 
@@ -271,3 +271,38 @@ def test_an_invariant_is_run_by_name_and_says_what_is_broken() -> None:
             return "order o_1 is too large"
 
     assert list(Shop().broken()) == [("broken_one", "order o_1 is too large")]
+
+
+@pytest.mark.parametrize(
+    ("name", "number"),
+    [("read", 1), ("convergent", 2), ("reversible", 3), ("compensable", 4), ("irreversible", 5)],
+)
+def test_an_effect_class_is_given_by_name_or_by_number(name, number, world):
+    class Both(System):
+        name = "both"
+
+        by_name = operation(effect=EffectClass(number).name.lower())(lambda _: None)
+        by_number = operation(cls=number)(lambda _: None)
+
+    world.tool(lambda: None, effect=name, name="wrapped")
+
+    assert Both().operations()["by_name"].cls is Both().operations()["by_number"].cls is EffectClass(number)
+    assert world.state.operations["tools.wrapped"].cls is EffectClass(number)
+
+
+@pytest.mark.parametrize(
+    ("given", "problem"),
+    [
+        ({}, "has no effect class"),
+        ({"effect": "read", "cls": 1}, "has both effect= and cls="),
+        ({"effect": "compensatable"}, "has effect='compensatable'"),
+        ({"effect": ["read"]}, r"has effect=\['read'\]"),
+        ({"cls": 6}, "has cls=6"),
+        ({"cls": "read"}, "has cls='read'"),
+    ],
+)
+def test_an_invalid_effect_class_is_refused_with_the_valid_names(given, problem, world):
+    for declare in (operation, lambda **options: world.tool(print, **options)):
+        with pytest.raises(UsageError, match=problem) as caught:
+            declare(**given)
+        assert "'compensable', 'irreversible'" in str(caught.value)
