@@ -16,7 +16,7 @@ from sagaproof._report.html import as_html
 from sagaproof._report.json_file import as_json
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.expected import Outcome
-from sagaproof._search.sweep import Progress
+from sagaproof._search.scheduler import Progress
 
 _STEP = 50
 """Progress is told each time that so many runs have been made."""

@@ -13,9 +13,9 @@ from tests.bench.saga import systems
 from sagaproof._checks.catalogue import checks
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._search.campaign import Campaign
-from sagaproof._search.explore import explore
+from sagaproof._search.explorer import explore
+from sagaproof._search.scheduler import Progress
 from sagaproof._search.subject import Subject
-from sagaproof._search.sweep import Progress
 from sagaproof_scenarios.credit_ticket_reply import SCENARIOS
 
 _SCENARIO = next(scenario for scenario in SCENARIOS if scenario.name == "credit-rederive")

@@ -22,10 +22,10 @@ from tests.bench.steps import Shape, settings, subject
 from sagaproof._model.plan import EMPTY
 from sagaproof._model.script import OPAQUE
 from sagaproof._search.campaign import Campaign
-from sagaproof._search.explore import explore
+from sagaproof._search.explorer import explore
 from sagaproof._search.judge import Judge
-from sagaproof._search.running import runner_of
 from sagaproof._search.settings import Settings
+from sagaproof._search.subject import runner_of
 
 RESULTS: Final = Path(__file__).with_name("results") / "growth.json"
 
@@ -75,7 +75,7 @@ def _point(shape: Shape, how: Settings) -> dict[str, Any]:
 def _plain_s(shape: Shape) -> float:
     tested = subject(shape)
     with runner_of(tested, Settings()) as runner:
-        judge = Judge(tested.checks, Campaign("plain", Settings(), ("opaque",)))
+        judge = Judge(tested.checks, Settings())
         twin = runner.run(OPAQUE, EMPTY)
         return median(
             _seconds(lambda: judge.judge(runner.run(OPAQUE, EMPTY, twin))) for _ in range(_PLAIN_RUNS)

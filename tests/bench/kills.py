@@ -35,10 +35,9 @@ from sagaproof._model.history import History  # noqa: E402
 from sagaproof._model.plan import ALL, EMPTY, Injection, Plan  # noqa: E402
 from sagaproof._run.runner import Runner  # noqa: E402
 from sagaproof._search.candidates import Candidates  # noqa: E402
-from sagaproof._search.record import is_crash  # noqa: E402
-from sagaproof._search.running import runner_of  # noqa: E402
+from sagaproof._search.results import is_crash  # noqa: E402
 from sagaproof._search.settings import Settings  # noqa: E402
-from sagaproof._search.subject import Subject  # noqa: E402
+from sagaproof._search.subject import Subject, runner_of  # noqa: E402
 
 SCENARIOS = ("credit-runtime", "order-runtime", "reply-runtime", "goodwill-parallel", "goodwill-decided")
 KILLS_MAX = 3

@@ -18,7 +18,7 @@ from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._checks.campaign_check import Check
 from sagaproof._checks.protocol import NOT_REACHED, Facts, RunCheck, State, Verdict, verdict_of
 from sagaproof._model.history import History
-from sagaproof._search.explore import explore
+from sagaproof._search.explorer import explore
 from sagaproof._selfcheck.trials import settings_of
 
 _PART: Final = 5

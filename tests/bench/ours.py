@@ -15,7 +15,6 @@ from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.plan import EMPTY
 from sagaproof._model.script import OPAQUE
 from sagaproof._run.runner import Runner
-from sagaproof._search.campaign import Campaign
 from sagaproof._search.judge import Judge
 from sagaproof._search.settings import Settings
 
@@ -90,4 +89,4 @@ def _runs(body: Callable[[WorldHandle], None]) -> Iterator[Once]:
 
 
 def _judge() -> Judge:
-    return Judge(checks(), Campaign("bench", Settings(), ("opaque",)))
+    return Judge(checks(), Settings())

@@ -6,7 +6,7 @@ import pytest
 from tests.bench.formula import about, plans
 from tests.bench.steps import Shape, settings, subject
 
-from sagaproof._search.explore import explore
+from sagaproof._search.explorer import explore
 
 SMALL = [
     Shape(1, faults=2, k=3),

@@ -6,7 +6,7 @@ from statistics import median
 
 from tests.bench.steps import Shape, subject
 
-from sagaproof._search.explore import explore
+from sagaproof._search.explorer import explore
 from sagaproof._search.settings import Settings
 
 

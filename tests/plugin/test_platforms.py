@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from sagaproof._search.fork_pool import ForkPool
+from sagaproof._search.parallel.fork_pool import ForkPool
 from sagaproof.errors import UsageError
 
 SCRIPT = """

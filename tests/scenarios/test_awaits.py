@@ -19,8 +19,8 @@ from sagaproof._model.script import Script
 from sagaproof._run.runner import Runner
 from sagaproof._sandbox.virtual_loop import VirtualLoop
 from sagaproof._search.candidates import Candidates
-from sagaproof._search.running import runner_of
 from sagaproof._search.settings import Settings
+from sagaproof._search.subject import runner_of
 
 
 class Reaper:

@@ -26,9 +26,8 @@ from sagaproof._model.point import Phase
 from sagaproof._model.script import Script
 from sagaproof._run.runner import Runner
 from sagaproof._search.candidates import Candidates
-from sagaproof._search.running import runner_of
 from sagaproof._search.settings import Settings
-from sagaproof._search.subject import Subject
+from sagaproof._search.subject import Subject, runner_of
 
 SEED: Final = seed_or(20260105)
 

@@ -15,7 +15,7 @@ from tests.scenarios.expected import (
 from sagaproof import Scenario
 from sagaproof._api.registry import scenarios
 from sagaproof._api.subjects import subject_of_scenario
-from sagaproof._search.explore import explore
+from sagaproof._search.explorer import explore
 from sagaproof._search.settings import Settings
 
 BUNDLED: Mapping[str, Scenario] = scenarios()

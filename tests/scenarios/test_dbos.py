@@ -9,7 +9,7 @@ from sagaproof._api.registry import scenario
 from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE
-from sagaproof._search.explore import replay
+from sagaproof._search.explorer import replay
 
 pytest.importorskip("dbos", reason="needs dbos")
 

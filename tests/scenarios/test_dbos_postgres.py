@@ -7,7 +7,7 @@ from tests.scenarios.expected import require_expected
 
 from sagaproof import Scenario
 from sagaproof._api.subjects import subject_of_scenario
-from sagaproof._search.explore import explore
+from sagaproof._search.explorer import explore
 from sagaproof.engines import Dbos
 from sagaproof_scenarios.order_on_dbos.scenarios import on
 

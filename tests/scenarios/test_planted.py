@@ -18,7 +18,7 @@ from sagaproof._cli.output import Output
 from sagaproof._cli.selfcheck import checked
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.plan import Plan
-from sagaproof._search.explore import replay
+from sagaproof._search.explorer import replay
 from sagaproof._selfcheck.ablation import SelfCheck
 from sagaproof._selfcheck.trials import Fate, settings_of, tried
 from sagaproof_scenarios.planted.listening import PAID

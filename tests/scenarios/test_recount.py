@@ -15,7 +15,7 @@ from sagaproof._report.build import build
 from sagaproof._report.overview import overview
 from sagaproof._report.schema import GridCellPart, Report, ScenarioPart
 from sagaproof._search.expected import Outcome
-from sagaproof._search.explore import explore
+from sagaproof._search.explorer import explore
 from sagaproof._search.settings import Settings
 
 pytestmark = pytest.mark.slow

@@ -12,7 +12,7 @@ from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._model.event import Called, Died, Noted, Restarted, Spoiled
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.plan import Plan
-from sagaproof._search.explore import explore, replay
+from sagaproof._search.explorer import explore, replay
 
 pytestmark = pytest.mark.slow
 

@@ -34,10 +34,9 @@ from sagaproof._machine.trials import Trial, Trials
 from sagaproof._machine.vocabulary import found_out
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import Script
-from sagaproof._search.running import runner_of
 from sagaproof._search.scenario import Scenario
 from sagaproof._search.settings import Settings
-from sagaproof._search.subject import Subject
+from sagaproof._search.subject import Subject, runner_of
 from sagaproof.errors import NotInjected, UsageError
 
 __all__ = ["PROFILES", "AgentMachine"]

@@ -22,11 +22,11 @@ from sagaproof._printable import printable
 from sagaproof._report.build import build_scenario
 from sagaproof._search.campaign import Campaign, Level
 from sagaproof._search.expected import Outcome
-from sagaproof._search.explore import explore, replay
-from sagaproof._search.gaps import Gap
+from sagaproof._search.explorer import explore, replay
+from sagaproof._search.results import Gap
+from sagaproof._search.scheduler import Progress
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
-from sagaproof._search.sweep import Progress
 from sagaproof.errors import SagaproofError, UsageError, suggest
 
 __all__ = ["Wanted", "broken", "campaign_of_call", "explore_directly", "run"]

@@ -12,7 +12,7 @@ from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._cli.output import Output
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.expected import Expectation, Outcome, compare, write_expected
-from sagaproof._search.gaps import Gap
+from sagaproof._search.results import Gap
 from sagaproof._search.scenario import Scenario
 from sagaproof._search.settings import Settings
 from sagaproof.errors import SagaproofError, UsageError

@@ -19,13 +19,13 @@ from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.point import Point, PointClass
 from sagaproof._model.script import Script
 from sagaproof._run.runner import Runner
-from sagaproof._search.book import Book
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.candidates import Candidates, point_class
+from sagaproof._search.collector import Collector
 from sagaproof._search.facts import FactBook
-from sagaproof._search.judge import Judge
-from sagaproof._search.record import Record
+from sagaproof._search.results import Record
 from sagaproof._search.settings import DURATIONS, Settings
+from sagaproof._search.store import ResultStore
 from sagaproof._search.subject import Subject
 from sagaproof.errors import InternalError
 
@@ -62,7 +62,7 @@ class Trials:
         self.runs = 0
         self._watched: set[str] = set()
         self.facts = FactBook()
-        self._judge = Judge(subject.checks, self.campaign, subject.sometimes)
+        self._collector = Collector(subject.checks, self.campaign, subject.sometimes)
         self.candidates = Candidates(
             settings, restarts=subject.driver.restarts, cancels=subject.driver.asynchronous
         )
@@ -83,7 +83,7 @@ class Trials:
 
     def judged(self, history: History) -> Trial:
         """The run with its verdicts. Raises `InternalError` if a check broke."""
-        record, violated = self._judge.judge(history)
+        record, violated = self._collector.judge.judge(history)
         if self.campaign.errors:
             raise InternalError(self.campaign.errors[0])
         return Trial(history.script, history.plan, history, record, violated)
@@ -91,7 +91,7 @@ class Trials:
     def kept(self, trial: Trial) -> None:
         """Count a run: its verdicts, the cells of its faults, the states that it reached."""
         self.facts.add(trial.history)
-        self._judge.keep(trial.history, trial.record, trial.violated, Book(), inert=False)
+        self._collector.keep(trial.history, trial.record, trial.violated, ResultStore(), inert=False)
 
     def of(self, script: Script, plan: Plan) -> Trial:
         """A script under a plan, run and judged."""
@@ -100,7 +100,7 @@ class Trials:
 
     def conclude(self) -> None:
         """Count which states were reached at all."""
-        self._judge.conclude_sometimes(self.facts.facts())
+        self._collector.conclude_sometimes(self.facts.facts())
 
     def places(self, history: History) -> list[Place]:
         """The points after the last fault of a run, with what fits there, in the order of the trace."""

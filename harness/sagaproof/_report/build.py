@@ -30,8 +30,8 @@ from sagaproof._report.sites import Sites
 from sagaproof._report.timeline import timeline
 from sagaproof._search.campaign import Campaign, CheckCount
 from sagaproof._search.expected import Outcome
-from sagaproof._search.reached import SometimesCount
-from sagaproof._search.reduce import RULES
+from sagaproof._search.pruning.rules import RULES
+from sagaproof._search.sometimes import SometimesCount
 from sagaproof._tally.grid import grid
 from sagaproof._tally.rows import TallyRow, ledger, rows
 

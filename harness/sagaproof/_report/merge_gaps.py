@@ -9,7 +9,7 @@ from typing import Final
 from sagaproof._model.plan import Plan
 from sagaproof._report.schema import GapPart, ScenarioPart, ShardPart, SometimesPart, TallyPart
 from sagaproof._search.coverage import never_called, never_taken_back
-from sagaproof._search.reached import SometimesCount, never_reached
+from sagaproof._search.sometimes import SometimesCount, never_reached
 
 __all__ = ["gaps_of_all", "is_skipped_line", "missing_shards", "notes_of_all", "skipped_line"]
 

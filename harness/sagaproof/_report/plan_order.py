@@ -7,7 +7,7 @@ from functools import lru_cache
 from typing import Any, TypeVar
 
 from sagaproof._model.plan import Plan
-from sagaproof._search.judge import plan_size
+from sagaproof._search.collector import plan_size
 from sagaproof.errors import SagaproofError
 
 __all__ = ["size_of", "smallest"]

@@ -1,1 +1,1 @@
-"""Which plans to run: enumerate, reduce, order, and keep the distinct findings with their smallest plans."""
+"""The search: enumerate fault plans, prune and run them, and collect the findings."""

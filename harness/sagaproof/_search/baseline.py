@@ -1,4 +1,4 @@
-"""The run without a fault: it must be the same twice, and should be one that completes."""
+"""Validate the fault-free run: it must be deterministic and should complete."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ __all__ = ["not_green", "raised", "require_same"]
 
 
 def require_same(first: History, second: History) -> None:
-    """Raise `NotDeterministic` with the first event that differs, or with the run that was stopped."""
+    """Raise `NotDeterministic`, naming the first event that differs or the run that was stopped."""
     hung = [one.ending.where for one in (first, second) if one.ending.how == "hung"]
     if len(hung) == 1:
         raise NotDeterministic(
@@ -28,10 +28,10 @@ def require_same(first: History, second: History) -> None:
 
 
 def not_green(history: History) -> str:
-    """Why a run to its own end does not complete even without a fault; empty if it does.
+    """Explain why the fault-free run did not complete, or return an empty string.
 
-    It is no finding: the saga may be meant to refuse. But most often the set-up lacks something, and the
-    forward path is then hardly explored at all.
+    This is not a finding, since the saga may be meant to refuse. Usually, though, the setup is incomplete and
+    the forward path is barely explored.
     """
     if history.claim is Claim.COMPLETED or history.script.give_up_after is not None:
         return ""
@@ -42,7 +42,7 @@ def not_green(history: History) -> str:
 
 
 def raised(history: History) -> str:
-    """What a run without a fault raised, and where; empty if it raised nothing."""
+    """Describe the exception of a fault-free run and its origin, or return an empty string."""
     ending = history.ending
     if ending.how != "raised" or not ending.errors:
         return ""
@@ -55,7 +55,7 @@ def raised(history: History) -> str:
 
 
 def _failed(history: History) -> str:
-    """The first call that did not succeed, and in what words; empty if all did."""
+    """Describe the first failed call, or return an empty string."""
     failed = next((a.told for c in history.calls for a in c.arrivals if a.told and not a.told.ok), None)
     if failed is None:
         return ""

@@ -1,4 +1,4 @@
-"""What a campaign has to show: runs by size of plan, findings, cells, and what is missing."""
+"""The result of a campaign: run counts per level, findings, coverage cells and gaps."""
 
 from __future__ import annotations
 
@@ -12,16 +12,16 @@ from sagaproof._model.finding import Finding
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
 from sagaproof._model.point import PointClass
-from sagaproof._search.gaps import Gap
-from sagaproof._search.reached import SometimesCount
+from sagaproof._search.results import Gap
 from sagaproof._search.settings import Settings
+from sagaproof._search.sometimes import SometimesCount
 from sagaproof.errors import SagaproofError
 
 __all__ = ["Campaign", "Cell", "CheckCount", "Level", "StandIn", "Status"]
 
 
 class Status(StrEnum):
-    """How a campaign ended, worst first; `exit_code` is what a process reports."""
+    """The overall result of a campaign, worst first."""
 
     ERROR = "error"
     FINDINGS = "findings"
@@ -31,17 +31,17 @@ class Status(StrEnum):
 
     @property
     def exit_code(self) -> int:
-        """0 clean, or a shard without plans, 1 findings, 2 incomplete, 3 harness error."""
+        """0 for clean or an empty shard, 1 for findings, 2 for incomplete, 3 for a harness error."""
         return {Status.FINDINGS: 1, Status.INCOMPLETE: 2, Status.ERROR: 3}.get(self, 0)
 
 
 @dataclass(slots=True)
 class Level:
-    """The plans with k faults: reachable = run + pruned + skipped.
+    """Counts of the plans with k faults: reachable = run + pruned + skipped.
 
-    `bound` is exact where every one of them was generated, by_rule where those of pruned plans were counted
-    by their representatives, lower where this size was not attempted or the ones before it not finished.
-    `pruned_by` has what was pruned by each rule of `reduce.RULES`.
+    `bound` is "exact" if every plan was generated, "by_rule" if the extensions of pruned plans were counted
+    through their representatives, and "lower" if this level was not attempted or an earlier one was not
+    finished. `pruned_by` has a count for each key of `pruning.rules.RULES`.
     """
 
     k: int
@@ -55,23 +55,23 @@ class Level:
 
     @property
     def pruned(self) -> int:
-        """How many plans were left out because another one stands for them."""
+        """The number of plans that another plan represents."""
         return sum(self.pruned_by.values())
 
     def prune(self, rule: str, plans: int) -> None:
-        """Count plans that a rule leaves out."""
+        """Count plans that a rule pruned."""
         if plans:
             self.pruned_by[rule] = self.pruned_by.get(rule, 0) + plans
             self.bound = "by_rule" if self.bound == "exact" else self.bound
 
     def skip(self, plans: int) -> None:
-        """Count plans that the budget left no room for; from here on there may be more than are known."""
+        """Count plans that did not fit the budget. The total becomes a lower bound."""
         self.skipped += plans
         self.bound = "lower"
 
     @property
     def reachable(self) -> int:
-        """How many plans of this size there are, as far as known (see `bound`)."""
+        """The number of known plans at this level (see `bound`)."""
         return self.run + self.pruned + self.skipped
 
     @property
@@ -82,10 +82,9 @@ class Level:
 
 @dataclass(slots=True)
 class CheckCount:
-    """How often a check held, was violated, or was not reached; and whether it applies at all.
+    """How often a check passed, failed or was not reached, and whether it applies.
 
-    One that judges runs is counted once a run; one that compares them once for the campaign, besides, with
-    the verdict `over_runs`.
+    A run check counts once per run. A campaign check counts once, and its verdict is `over_runs`.
     """
 
     held: int = 0
@@ -105,7 +104,7 @@ class CheckCount:
 
 
 class StandIn(NamedTuple):
-    """A plan that a rule left out, and the one of the same script that was run in its stead."""
+    """A pruned plan and the plan of the same script that represents it."""
 
     plan: Plan
     script: str
@@ -115,10 +114,10 @@ class StandIn(NamedTuple):
 
 @dataclass(slots=True)
 class Cell:
-    """A point class under one kind of fault: how many runs had it, and how many of them violated a check.
+    """Run and violation counts for one point class under one kind of fault.
 
-    `ran` and `broke` are the smallest of those. `pruned` plans were left out, of which `suspect` were taken
-    for one that violates a check; `stand_in` is the smallest plan that was, or else that was left out.
+    `ran` and `broke` are the smallest plans that ran and that failed. Of the `pruned` plans, `suspect` have a
+    failing representative. `stand_in` is the smallest suspect plan, or else the smallest pruned one.
     """
 
     runs: int = 0
@@ -133,10 +132,11 @@ class Cell:
 
 @dataclass(slots=True)
 class Campaign:
-    """The outcome of exploring one saga under test. `seconds` is real, `incomplete` says what is missing.
+    """The result of exploring one saga.
 
-    Of a shard `gaps` says what may be missing, as far as this shard has seen. `errors_of` has the run of each
-    error that came up in one. `unchecked` names the gaps that do not fail a test; `notes` has the details.
+    `seconds` is real time and `incomplete` lists what is missing. In a shard, `gaps` lists what may be
+    missing as far as that shard can tell. `errors_of` maps an error to the run that raised it. `unchecked`
+    names the gaps that do not fail a test; `notes` has their details.
     """
 
     name: str
@@ -162,22 +162,22 @@ class Campaign:
 
     @property
     def runs(self) -> int:
-        """All runs that were made, audits aside."""
+        """The number of runs, excluding audits."""
         return sum(level.run for level in self.levels)
 
     def fail(self, text: str, run: RunName | None = None) -> None:
-        """Tell an error of the harness, and of which run it is, if it is of one."""
+        """Record a harness error, and its run if it has one."""
         self.errors.append(text)
         if run is not None:
             self.errors_of[text] = run
 
     def raised(self, error: SagaproofError) -> None:
-        """Tell an error that ended a run, or more than one."""
+        """Record an exception that ended a run or the campaign."""
         run = None if error.run is None else (error.run[0], Plan.parse(error.run[1]))
         self.fail(f"{error.slug}: {error}", run)
 
     def miss(self, gap: Gap) -> None:
-        """Tell what was never come to. In a shard that spoils nothing yet."""
+        """Record a gap. It does not make a shard incomplete, since another shard may fill it."""
         if self.settings.shard is not None:
             self.gaps.append(gap)
         if not gap.spoils:
@@ -187,7 +187,7 @@ class Campaign:
 
     @property
     def status(self) -> Status:
-        """Errors of the harness win over findings, findings over what is missing."""
+        """The overall result: harness errors outrank findings, which outrank gaps."""
         if self.errors:
             return Status.ERROR
         if self.findings:
@@ -198,6 +198,6 @@ class Campaign:
 
     @property
     def _is_empty(self) -> bool:
-        """Whether this is a shard to which no plan fell: there was nothing to be clean."""
+        """Whether this is a shard that was assigned no plans."""
         counted = sum(level.reachable for level in self.levels if level.attempted)
         return self.settings.shard is not None and not counted

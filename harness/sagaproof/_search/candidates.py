@@ -1,4 +1,4 @@
-"""Where the next fault can go: the points of a history after its last injected one."""
+"""Enumerate the faults that can be added to a plan, from the history of its run."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.plan import ALL, Injection, Plan
 from sagaproof._model.point import Phase, PointClass
-from sagaproof._search.gaps import Gap
+from sagaproof._search.results import Gap
 from sagaproof._search.settings import DURATIONS, Settings
 
 __all__ = ["Candidates", "cells_of", "classes_of", "point_class"]
@@ -33,12 +33,13 @@ class _Option(NamedTuple):
 
 
 class Candidates:
-    """The extensions of a plan by one fault, by the canonical rule: only after the last injected point.
+    """Generates the one-fault extensions of a plan, only at points after its last injection.
 
-    Every reachable set of faults is generated exactly once that way, points that exist only because of
-    earlier faults included (Filibuster's dynamic discovery, without its duplicates). `restarts` says whether
-    the saga can be started again after a crash: then it is also killed, and a desk that cannot be reached can
-    be told later. `cancels` says whether it is asynchronous, so that it can be cancelled.
+    This generates every reachable set of faults exactly once, including points that exist only because of
+    earlier faults (Filibuster's dynamic discovery, without its duplicates).
+
+    `restarts`: the saga can recover from a crash, so crashes are injected and a failed escalation can be
+    retried later. `cancels`: the saga is asynchronous and can be cancelled.
     """
 
     def __init__(self, settings: Settings, *, restarts: bool = False, cancels: bool = False) -> None:
@@ -52,7 +53,7 @@ class Candidates:
         self.excluded: dict[tuple[str, str], str] = {}
 
     def of(self, history: History) -> tuple[Injection, ...]:
-        """Each injection that extends the history's plan, in the order of the trace."""
+        """Return the injections that extend the history's plan, in trace order."""
         return tuple(
             Injection(called.point, option.fault, option.times)
             for called, options in self._places(history)
@@ -61,7 +62,7 @@ class Candidates:
         )
 
     def count(self, history: History) -> int:
-        """How many there are, without making them."""
+        """Count the extensions without building them."""
         return sum(
             len(options) - sum(not self._suits(option, called) for option in options if option.asks)
             for called, options in self._places(history)
@@ -80,7 +81,7 @@ class Candidates:
             yield called, options
 
     def _first_rounds(self, points: list[Called | Noted | Sent]) -> Iterator[Called | Noted | Sent]:
-        """Without the later rounds of its loop: a run without an end has as many as its limits allow."""
+        """Drop the later iterations of an endless loop, whose number depends only on the run limits."""
         calls = Counter(called.point.operation for called in points)
         rounds: Counter[str] = Counter()
         for called in points:
@@ -95,7 +96,7 @@ class Candidates:
     def _at(self, operation: Operation, phase: Phase) -> tuple[_Option, ...]:
         known = self._options.get((operation.full, phase))
         if known is None:
-            self._exclude_harm(operation, phase)
+            self._exclude_storage_faults(operation, phase)
             known = self._options[operation.full, phase] = tuple(
                 _Option(fault.name, times, self._depends_on_call(operation, fault))
                 for fault in self._kinds
@@ -105,8 +106,8 @@ class Candidates:
             )
         return known
 
-    def _exclude_harm(self, operation: Operation, phase: Phase) -> None:
-        """Say which kinds of harm a store is not told how to come to."""
+    def _exclude_storage_faults(self, operation: Operation, phase: Phase) -> None:
+        """Record the storage faults that a store does not support."""
         if phase is not Phase.JOURNAL or not self._restarts:
             return
         missing = [f.name for f in self._kinds if f.harm is not None and not applicable(f, operation, phase)]
@@ -120,7 +121,7 @@ class Candidates:
         return any(c.covers(operation.full, fault.name) for c in self._settings.when)
 
     def _suits(self, option: _Option, called: Called | Noted | Sent) -> bool:
-        """Whether a fault can be put on this very call: one without a key has no key to get lost."""
+        """Return whether a fault applies to this call; for example, losing a key requires a key."""
         if not isinstance(called, Called):
             return True
         if called.key is None and FAULTS[option.fault].needs_key:
@@ -136,13 +137,13 @@ class Candidates:
         return True
 
     def join(self, met: Iterable[str], excluded: Mapping[tuple[str, str], str]) -> None:
-        """Take in which conditions were met, and what was excluded, where runs were looked at elsewhere."""
+        """Merge a worker's matched conditions and exclusions."""
         self.met.update(met)
         for at, reason in excluded.items():
             self.excluded.setdefault(at, reason)
 
     def gaps(self) -> list[Gap]:
-        """Each condition that no call fulfilled: its faults were put on nothing."""
+        """Return a gap for each condition that matched no call."""
         cells = (condition.cell for condition in self._settings.when)
         return [
             Gap("when", cell, f"when={cell!r} held for no call: its faults were not tried", spoils=False)
@@ -154,14 +155,14 @@ class Candidates:
         return self._durations if fault.spans else (1,)
 
     def _wanted(self, operation: Operation, phase: Phase, fault: Fault, times: int) -> bool:
-        if not self._restarts and _wants_a_new_process(fault):
+        if not self._restarts and _needs_restart(fault):
             name = "crash-*" if fault.learnt is Learnt.DEATH else fault.family
             self.excluded["*", name] = "nothing says what a new process does: pass recover="
             return False
         if fault.family == "cancel" and not self._cancels:
             self.excluded["*", "cancel*"] = "a saga that is not asynchronous cannot be cancelled"
             return False
-        reason = "" if self._restarts else _without_a_desk(phase, fault, times)
+        reason = "" if self._restarts else _blocks_escalation(phase, fault, times)
         for exclusion in self._settings.exclude:
             if exclusion.covers(operation.full, fault.name):
                 reason = exclusion.reason
@@ -172,7 +173,7 @@ class Candidates:
 
 
 def _repeats_applied_key(history: History, called: Called | Noted | Sent) -> bool:
-    """Whether a call carries an idempotency key under which an earlier attempt was applied."""
+    """Return whether an earlier attempt was applied under this call's idempotency key."""
     if not isinstance(called, Called) or called.key is None:
         return False
     position = history.events.index(called)
@@ -180,19 +181,19 @@ def _repeats_applied_key(history: History, called: Called | Noted | Sent) -> boo
 
 
 def _returns_responses(history: History, called: Called | Noted | Sent, operation: Operation) -> bool:
-    """Whether a wrapped function may pass on an API's response, and with it an error or a 202 in the body."""
+    """Return whether a wrapped function may pass on an API response with an error or a 202 in its body."""
     return RAISES not in operation.traits and any(
         told.point == called.point and told.ok and isinstance(told.body, Mapping) for told in history.of(Told)
     )
 
 
-def _wants_a_new_process(fault: Fault) -> bool:
-    """Whether it shows nothing without one; a store that none reads is as good as none."""
+def _needs_restart(fault: Fault) -> bool:
+    """Return whether a fault is only observable after a restart."""
     return fault.learnt is Learnt.DEATH or fault.family == "store" or fault.pauses
 
 
-def _without_a_desk(phase: Phase, fault: Fault, times: int) -> str:
-    """A desk that cannot be reached for good leaves nobody to tell: no saga in one process can do better."""
+def _blocks_escalation(phase: Phase, fault: Fault, times: int) -> str:
+    """Return whether a fault blocks escalation permanently, which no single process can handle."""
     if phase is not Phase.ESCALATE:
         return ""
     lasting = times == ALL or fault.macro
@@ -201,10 +202,7 @@ def _without_a_desk(phase: Phase, fault: Fault, times: int) -> str:
 
 
 def _points(history: History) -> list[Called | Noted | Sent]:
-    """The arrivals, journal writes and events without a fault that come after the last injected point.
-
-    What comes after the end of the saga is not its own doing.
-    """
+    """Return the unfaulted calls, journal writes and events between the last injection and the saga's end."""
     last = -1
     found: list[Called | Noted | Sent] = []
     armed = {injection.point for injection in history.plan}
@@ -219,7 +217,7 @@ def _points(history: History) -> list[Called | Noted | Sent]:
 
 
 def classes_of(history: History, plan: Plan) -> tuple[PointClass, ...]:
-    """The point class of each injection of a plan, as it was met in this history."""
+    """Return the point class of each injection of a plan in this history."""
     wanted = {injection.point for injection in plan}
     found = {}
     pivoted = False
@@ -233,19 +231,19 @@ def classes_of(history: History, plan: Plan) -> tuple[PointClass, ...]:
 
 
 def cells_of(history: History) -> tuple[tuple[PointClass, str], ...]:
-    """The point class of each fault of a run, and which one it was."""
+    """Return the point class and fault name of each injection of a run."""
     classes = classes_of(history, history.plan)
     return tuple(_cell(where, one.fault) for where, one in zip(classes, history.plan, strict=True))
 
 
 @lru_cache(maxsize=4096)
 def _cell(where: PointClass, fault: str) -> tuple[PointClass, str]:
-    """One object for each: a campaign keeps the cells of all its runs."""
+    """Intern a cell, since a campaign keeps the cells of all its runs."""
     return (where, fault)
 
 
 def point_class(called: Called | Noted | Sent, operation: Operation, *, after_pivot: bool) -> PointClass:
-    """The class of an arrival: its counts dropped, its place relative to the pivot kept."""
+    """Return the class of a point: without its counters, but with its position relative to the pivot."""
     pivot = operation.cls is EffectClass.IRREVERSIBLE
     position = "pivot" if pivot else "after-pivot" if after_pivot else "before-pivot"
     attempt = "first" if called.point.attempt == 1 else "retry"

@@ -1,9 +1,10 @@
-"""The end of a campaign: what all its runs come to, what was never met, and the histories of its findings."""
+"""Finish a campaign: confirm findings by replay, attach their histories and report gaps."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from functools import partial
+from typing import Final
 
 from sagaproof._checks.campaign_check import Check
 from sagaproof._checks.protocol import Facts, RunName
@@ -13,61 +14,102 @@ from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import Script
 from sagaproof._run.runner import Runner
-from sagaproof._search.book import Book
+from sagaproof._sandbox.active_run import SECONDS_MAX
 from sagaproof._search.campaign import Campaign
-from sagaproof._search.gaps import Gap
-from sagaproof._search.reproduction import reproduces
+from sagaproof._search.collector import Collector
+from sagaproof._search.evaluate import Evaluator
+from sagaproof._search.results import Gap
+from sagaproof._search.store import ResultStore
 from sagaproof._search.subject import Subject
-from sagaproof._search.watch import Watch
-from sagaproof.errors import SagaproofError
+from sagaproof.errors import NotInjected, SagaproofError
 
-__all__ = ["Conclusion"]
+__all__ = ["Conclusion", "reproduces"]
+
+
+_AFTER_ALL_RUNS_S: Final = 2 * SECONDS_MAX
+
+
+def reproduces(
+    finding: Finding, replay: Callable[[float], History], shows: Callable[[History], bool], campaign: Campaign
+) -> bool:
+    """Return whether a replay `shows` the finding. If not, report it in the campaign as flaky.
+
+    `replay` takes the number of seconds by which to advance the wall clock.
+    """
+    where = f"{finding.check} under {finding.plan or 'no fault'}"
+    where += "" if finding.script.opaque else f" in script {finding.script.name!r}"
+    try:
+        history = replay(0.0)
+        is_shown = shows(history)
+    except NotInjected:
+        is_shown = False
+    if not is_shown:
+        text = (
+            f"flaky: {where} did not reproduce. Look for a race between threads, a real timeout, or state "
+            f"that outlives a run. It was: {finding.says}"
+        )
+        # Other plans showed it too, and only the smallest is kept: it may well be a bug.
+        (campaign.incomplete if finding.plans > 1 else campaign.notes).append(text)
+    elif history.killed and not shows(replay(_AFTER_ALL_RUNS_S)):
+        # A fork inherits what earlier runs remembered of a clock that has since been set back.
+        campaign.notes.append(
+            f"flaky: {where} does not reproduce with a later wall clock. Something remembers the time of an "
+            "earlier run, such as a generator of time-ordered ids"
+        )
+    else:
+        return True
+    campaign.unchecked.append("flaky findings")
+    return False
 
 
 class Conclusion:
-    """Brings a campaign to its end; `books` and `baselines` (the fault-free runs) are by name of script."""
+    """Finishes a campaign. `stores` and `baselines` (the fault-free runs) are keyed by script name."""
 
-    def __init__(  # noqa: PLR0917  # all that a campaign leaves behind
+    def __init__(  # noqa: PLR0917  # the collaborators of one campaign
         self,
         subject: Subject,
-        watch: Watch,
+        collector: Collector,
+        evaluator: Evaluator,
         campaign: Campaign,
         runner: Runner,
-        books: Mapping[str, Book],
+        stores: Mapping[str, ResultStore],
         baselines: Mapping[str, History],
     ) -> None:
         self._subject = subject
-        self._watch = watch
-        self._judge = watch.judge
+        self._evaluator = evaluator
+        self._collector = collector
+        self._judge = collector.judge
         self._campaign = campaign
         self._runner = runner
-        self._books = books
+        self._stores = stores
         self._baselines = baselines
         self._histories: dict[RunName, History] = {}
 
     def conclude(self) -> None:
-        """Write into the campaign what holds of all its runs together."""
-        campaign, watch = self._campaign, self._watch
-        campaign.facts = facts = watch.facts.facts()
-        campaign.excluded = watch.candidates.excluded
-        self._judge.conclude(self._books, {script.name: script for script in self._subject.all_scripts()})
-        campaign.findings = list(filter(self._reproduces, self._judge.findings()))
-        self._illustrate_all()
-        for gap in watch.candidates.gaps():
+        """Record the results that depend on all runs."""
+        campaign, evaluator = self._campaign, self._evaluator
+        campaign.facts = facts = evaluator.facts.facts()
+        campaign.excluded = evaluator.candidates.excluded
+        self._collector.conclude(
+            self._stores, {script.name: script for script in self._subject.all_scripts()}
+        )
+        campaign.findings = list(filter(self._reproduces, self._collector.findings()))
+        self._attach_all_histories()
+        for gap in evaluator.candidates.gaps():
             campaign.miss(gap)
         campaign.notes += [f"advice: {said}" for said in advice_for(self._baselines.values())]
         self._note_unreached(facts)
-        self._judge.conclude_sometimes(facts)
+        self._collector.conclude_sometimes(facts)
         self._note_skipped()
 
     def conclude_replay(self, plan: Plan, *, compared: bool = False) -> None:
-        """The same where one plan alone was run: nothing is complete."""
-        self._campaign.findings = self._judge.findings()
+        """Record the findings of a single replayed plan, without checking completeness."""
+        self._campaign.findings = self._collector.findings()
         if plan and not compared and not self._campaign.findings:
-            self._campaign.notes += filter(None, [self._judge.leaves_out()])
-        self._illustrate_all()
+            self._campaign.notes += filter(None, [self._collector.replay_note()])
+        self._attach_all_histories()
 
-    # What was not met -----------------------------------------------------------------------------------
+    # Gaps -----------------------------------------------------------------------------------------------
 
     def _note_unreached(self, facts: Facts) -> None:
         for check in self._subject.checks:
@@ -78,7 +120,7 @@ class Conclusion:
                 self._campaign.miss(self._unreached(check))
 
     def _unreached(self, check: Check) -> Gap:
-        """A check that applies and was never reached is a gap, unless so few faults cannot reach it."""
+        """Return the gap for an unreached check. It is only a note if too few faults were allowed."""
         needed = getattr(check, "faults_needed", 1)
         enough = self._campaign.settings.faults >= needed
         # Correct code often cannot reach a check with the few faults that a `saga=` test starts with.
@@ -97,14 +139,14 @@ class Conclusion:
             self._note_untested()
 
     def _note_untested(self) -> None:
-        """An undo that was declared and never run is a gap; that others are not known to work, a note."""
-        for gap in self._watch.coverage.gaps(getattr(self._subject.driver, "tools", ())):
+        """Report compensations that never ran: declared ones as gaps, others as notes."""
+        for gap in self._evaluator.coverage.gaps(getattr(self._subject.driver, "tools", ())):
             self._campaign.miss(gap)
 
     # Histories ------------------------------------------------------------------------------------------
 
     def _reproduces(self, finding: Finding) -> bool:
-        """Replay a finding. If that ends in an error of the harness, the finding is kept beside it."""
+        """Replay a finding. Keep it if the replay ends in a harness error."""
 
         def replay(ahead_s: float) -> History:
             if not ahead_s:
@@ -118,31 +160,31 @@ class Conclusion:
             return True
 
     def _shows(self, finding: Finding, history: History) -> bool:
-        """Whether a replay violates the check; for a check that compares runs, whether it ends as before."""
+        """Return whether a replay violates the check or, for a campaign check, ends as before."""
         record, _ = self._judge.judge(history)
         if not finding.over_runs:
             return finding.check in record.violated
-        first = self._books[finding.script.name].record_of(finding.plan)
+        first = self._stores[finding.script.name].record_of(finding.plan)
         return (record.claim, record.violated) == (first.claim, first.violated)
 
-    def _illustrate_all(self) -> None:
-        """Get the histories of the findings; after an error of the harness one keeps its words."""
+    def _attach_all_histories(self) -> None:
+        """Attach histories to the findings. After a harness error, a finding keeps only its text."""
         for finding in self._campaign.findings:
             try:
-                self._illustrate(finding)
+                self._attach_histories(finding)
             except SagaproofError as error:
                 self._campaign.raised(error)
 
-    def _illustrate(self, finding: Finding) -> None:
-        """Run the smallest plan and its passing twin once more, to have their histories."""
+    def _attach_histories(self, finding: Finding) -> None:
+        """Rerun a finding's smallest plan and the nearest passing plan to get their histories."""
         finding.history = self._history(finding.script, finding.plan)
         if finding.twin is None:
-            finding.twin = self._books[finding.script.name].nearest_held(finding.plan, finding.check)
+            finding.twin = self._stores[finding.script.name].nearest_held(finding.plan, finding.check)
         if finding.twin is not None:
             finding.twin_history = self._history(finding.twin_script or finding.script, finding.twin)
 
     def _history(self, script: Script, plan: Plan) -> History:
-        """One run often shows several findings, or is the twin of several."""
+        """Run a plan once and cache its history, which several findings may share."""
         if (script.name, plan) not in self._histories:
             self._histories[script.name, plan] = self._runner.run(script, plan, self._baselines[script.name])
         return self._histories[script.name, plan]

@@ -1,6 +1,6 @@
-"""What a campaign has not tried at all: undos that no run made, tools that no script calls (H7).
+"""Find compensations that no run exercised and tools that no script calls.
 
-An undo that was never run may be broken, and no check would know.
+A compensation that never ran may be broken without any check noticing.
 """
 
 from __future__ import annotations
@@ -12,19 +12,19 @@ from sagaproof._checks.analysis.agent_steps import steps_of
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.point import Phase
-from sagaproof._search.gaps import Gap
+from sagaproof._search.results import Gap
 
 __all__ = ["UNDO_NEVER_RUN", "Coverage", "never_called", "never_taken_back"]
 
 UNDO_NEVER_RUN: Final = "undo-never-run"
-"""How the lines that name such an undo begin."""
+"""The prefix of messages about a compensation that never ran."""
 
 _TOOLS: Final = "tools."
 _REVERSIBLE: Final = frozenset({EffectClass.REVERSIBLE, EffectClass.COMPENSABLE})
 
 
 class Coverage:
-    """Gathers over the runs of a campaign what was called, and what of it was ever taken back."""
+    """Tracks which operations a campaign called and which of them were ever compensated."""
 
     def __init__(self) -> None:
         self._undos: dict[str, tuple[str, ...]] = {}
@@ -34,7 +34,7 @@ class Coverage:
         self._undone: set[str] = set()
 
     def add(self, history: History) -> None:
-        """Take in one run."""
+        """Add one run."""
         undoable = {call.index for call in _before_pivot(history)}
         for index in undoable:
             full = history.calls[index].operation.full
@@ -51,7 +51,7 @@ class Coverage:
             self._undone.update((step.tool,) if made & undone else ())
 
     def join(self, later: Coverage) -> None:
-        """Take in what was gathered over the runs that came next."""
+        """Merge the coverage of a later batch."""
         for full, undos in later._undos.items():
             self._undos.setdefault(full, undos)
         self._taken_back |= later._taken_back
@@ -60,14 +60,11 @@ class Coverage:
         self._undone |= later._undone
 
     def gaps(self, tools: Iterable[Any]) -> Iterator[Gap]:
-        """What was not tried. `tools` are those that a saga which is fed says it has.
-
-        They are objects with a `name`, perhaps with an `undo`.
-        """
+        """Return what was not exercised. Each of a fed saga's `tools` has a `name` and maybe an `undo`."""
         for name, undo in self._never_run(tools):
             text = f"{UNDO_NEVER_RUN}: no run made {undo}, the undo of {name}"
             yield Gap("undo", name, text, spoils=True)
-        taken_back = self._never_taken_back()
+        taken_back = self._never_compensated()
         if taken_back:
             yield Gap("taken back", ", ".join(taken_back), never_taken_back(taken_back), spoils=False)
         called = self._never_called(tools)
@@ -75,7 +72,7 @@ class Coverage:
             yield Gap("called", ", ".join(called), never_called(called), spoils=False)
 
     def _never_run(self, tools: Iterable[Any]) -> list[tuple[str, str]]:
-        """Each undo that is declared with a tool, and that no run made though it had a use."""
+        """Report each declared compensation that was needed but never ran."""
         own = ((full, undos) for full, undos in self._undos.items() if full.startswith(_TOOLS) and undos)
         left = {full: " or ".join(undos) for full, undos in own if full not in self._taken_back}
         for tool in tools:
@@ -86,8 +83,8 @@ class Coverage:
                 left[name] = str(getattr(undo, "__name__", "it"))
         return list(left.items())
 
-    def _never_taken_back(self) -> list[str]:
-        """The other calls that could be undone, and that no run took back."""
+    def _never_compensated(self) -> list[str]:
+        """Report the other reversible calls that no run compensated."""
         return [
             f"{full} (by {' or '.join(name.partition('.')[2] for name in undos)})"
             for full, undos in self._undos.items()
@@ -95,31 +92,28 @@ class Coverage:
         ]
 
     def _never_called(self, tools: Iterable[Any]) -> list[str]:
-        """The tools that a saga says it has and that no script calls."""
+        """Report the declared tools that no script calls."""
         return [name for name in dict.fromkeys(str(tool.name) for tool in tools) if name not in self._asked]
 
 
 def never_taken_back(names: Iterable[str]) -> str:
-    """One line on calls that could be undone, and that no run took back."""
+    """Describe reversible calls that no run compensated."""
     return f"no run took any of these back: {', '.join(names)}"
 
 
 def never_called(names: Iterable[str]) -> str:
-    """One line on tools that no script calls."""
+    """Describe tools that no script calls."""
     return f"no script calls {', '.join(names)}"
 
 
 def _undos_of(full: str, operations: Mapping[str, Operation]) -> tuple[str, ...]:
-    """The operations that take one back, by their names."""
+    """Return the names of the operations that compensate an operation."""
     system, _, name = full.partition(".")
     return tuple(one.full for one in operations.values() if one.system == system and name in one.undoes)
 
 
 def _before_pivot(history: History) -> Iterator[Call]:
-    """The calls that took effect, can be undone, and were made before anything irreversible was.
-
-    After that nobody unwinds, and an undo is not wanted.
-    """
+    """Yield the applied, reversible calls before the pivot. Later calls need no compensation."""
     for call in history.calls:
         if call.operation.cls is EffectClass.IRREVERSIBLE and call.effects:
             return

@@ -1,4 +1,4 @@
-"""The findings that a scenario is known to have: in a file beside it; no more and no fewer may appear."""
+"""Compare a scenario's findings with its expected-findings file, which must match exactly."""
 
 from __future__ import annotations
 
@@ -18,20 +18,20 @@ __all__ = ["Expectation", "Outcome", "compare", "write_expected"]
 
 @dataclass(frozen=True, slots=True)
 class Expectation:
-    """How the findings of a campaign compare with what its scenario is known to have."""
+    """The difference between actual and expected findings."""
 
     missing: tuple[str, ...]
     surplus: tuple[str, ...]
 
     @property
     def met(self) -> bool:
-        """Whether they are the same."""
+        """Whether they match."""
         return not self.missing and not self.surplus
 
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """A campaign with what was expected of it (None: nothing was, so that any finding counts)."""
+    """A campaign and its expectation. Without an expectation, any finding is a failure."""
 
     campaign: Campaign
     expectation: Expectation | None = None
@@ -48,7 +48,7 @@ class Outcome:
 
 
 def compare(findings: Iterable[Finding], expected: Path) -> Expectation:
-    """Hold findings against the file. Raises `UsageError` if it is not there or cannot be read."""
+    """Compare findings with the file. Raise `UsageError` if it is missing or unreadable."""
     try:
         wanted = _lines(parse_json(read_text(expected))["findings"])
     except (OSError, ValueError, KeyError, TypeError) as error:
@@ -63,7 +63,7 @@ def compare(findings: Iterable[Finding], expected: Path) -> Expectation:
 
 
 def write_expected(findings: Iterable[Finding], expected: Path) -> None:
-    """Make the findings at hand the expected ones: for a person to read and commit."""
+    """Write the current findings as the expected ones, for review and commit."""
     rows = sorted((_row(finding) for finding in findings), key=_line)
     expected.write_text(json.dumps({"findings": rows}, indent=2) + "\n", encoding="utf-8")
 
@@ -78,7 +78,7 @@ def _row(finding: Finding) -> dict[str, Any]:
 
 
 def _lines(rows: Iterable[dict[str, Any]]) -> dict[str, str]:
-    """The line of each row, under a key that ignores spaces and the order of its points."""
+    """Index the rows by a key that ignores whitespace and the order of points."""
     return {
         "".join(_line({**row, "where": sorted(map(str.strip, row["where"]))}).split()): _line(row)
         for row in rows
@@ -86,6 +86,6 @@ def _lines(rows: Iterable[dict[str, Any]]) -> dict[str, str]:
 
 
 def _line(row: dict[str, Any]) -> str:
-    """What has to agree: the plan is there for the reader only."""
+    """Format the part of a row that must match. The plan is informational only."""
     where = " + ".join(row["where"]) or "no fault"
     return f"{row['check']} [{where}] {row['claim'] or 'no claim'}"

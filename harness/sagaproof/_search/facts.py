@@ -1,4 +1,4 @@
-"""What a campaign has seen of the saga under test: decides which checks apply to it."""
+"""Gather the facts about a saga that decide which checks apply to it."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ __all__ = ["FactBook"]
 
 
 class FactBook:
-    """Gathers `Facts` over the histories of a campaign."""
+    """Accumulates `Facts` over the histories of a campaign."""
 
     def __init__(self) -> None:
         self._called: set[str] = set()
@@ -30,7 +30,7 @@ class FactBook:
         self._escalates = self._amounts = self._keys = self._retried = False
 
     def add(self, history: History) -> None:
-        """Take in one history."""
+        """Add one history."""
         if history.claim is not None:
             self._claims.add(history.claim.value)
         self._faults.update(injection.fault for injection in history.plan)
@@ -56,13 +56,13 @@ class FactBook:
             self._undone_by_key = self._undone_by_key or by_key
 
     def join(self, later: FactBook) -> None:
-        """Take in what was gathered elsewhere."""
+        """Merge a worker's facts."""
         for name, more in vars(later).items():
             known = getattr(self, name)
             setattr(self, name, known | more)
 
     def facts(self) -> Facts:
-        """What has been seen so far."""
+        """Return the facts so far."""
         return Facts(
             frozenset(self._called),
             frozenset(self._undos),
@@ -83,7 +83,7 @@ class FactBook:
 
 
 def _writes_past_pivot(history: History) -> bool:
-    """Whether a forward write was begun after an irreversible call; a call for help is none."""
+    """Return whether a forward write, other than an escalation, began after an irreversible call."""
     forward = [c for c in history.calls if c.phase is Phase.FORWARD and c.operation.writes]
     pivot = next((c for c in forward if c.operation.cls is EffectClass.IRREVERSIBLE), None)
     return pivot is not None and any(call.started > pivot.started for call in forward)
@@ -94,9 +94,9 @@ def _is_undone_in_time(call: Call) -> bool:
 
 
 def _in_order(history: History) -> Iterator[tuple[str, str]]:
-    """The pairs of different steps of which the second was begun after the first had been answered.
+    """Yield pairs of distinct steps where the second began after the first got its response.
 
-    An irreversible one is none of them: it can be shut out, but once it is there nothing undoes it.
+    Irreversible steps are omitted: they can be fenced but never compensated.
     """
     steps = [c for c in history.calls if c.phase is Phase.FORWARD and _is_undone_in_time(c) and c.ok]
     for one, other in combinations(steps, 2):

@@ -1,4 +1,4 @@
-"""A scenario: a story with a saga in it that can be run by name, and the findings it is known to have."""
+"""A named, runnable saga with its expected findings."""
 
 from __future__ import annotations
 
@@ -20,16 +20,27 @@ __all__ = ["Scenario"]
 
 @dataclass(frozen=True, slots=True)
 class Scenario:
-    """Give either `body` (runs the saga itself) or `agent` (makes a saga that is fed the calls of `scripts`).
+    """A saga and its setup, runnable by name with `sagaproof run`. Give either `body` or `agent`.
 
-    `recover` says what a new process does after a crash: of a body it returns the claim, of an agent the saga
-    that goes on. Without it no process is killed.
-
-    `systems` names the systems of the world; `expected` is a JSON file with the findings that it must have,
-    no more and no fewer. `story` is what a reader is told. `checks` are its own, besides the built-in ones;
-    `sometimes` are states of its own that a run of it should reach. `needs` is an extra of sagaproof, of the
-    name of the package that comes with it: a scenario whose extra is not installed is left out of `sagaproof
-    run`, unless it is named.
+    Attributes:
+        name: The name used on the command line and in reports.
+        story: A description for the reader.
+        systems: The names of the systems in the world.
+        body: A function that runs the saga against the world.
+        agent: A function that builds a saga, which is then fed the calls of `scripts`.
+        recover: Runs in the new process after a crash. With `body` it returns the reported outcome; with
+            `agent`, the resumed saga. Without it, no crashes are injected.
+        scripts: The sequences of tool calls to feed to `agent`.
+        claim: Maps the saga's return value to its reported outcome.
+        invariants: Assertions about the world that are checked in every run.
+        independent: Pairs of steps whose compensations may run in either order.
+        attempts: The total number of attempts that a call should get, by operation pattern.
+        checks: Checks to apply in addition to the built-in ones.
+        sometimes: Additional states that at least one run should reach.
+        settings: The default search settings.
+        expected: A JSON file of the exact findings that the scenario must have.
+        needs: A sagaproof extra that has the same name as the package it installs. If that is missing,
+            `sagaproof run` skips the scenario unless it is named.
     """
 
     name: str
@@ -51,5 +62,5 @@ class Scenario:
 
     @property
     def missing(self) -> bool:
-        """Whether the extra that it needs is not installed."""
+        """Whether the extra named by `needs` is not installed."""
         return bool(self.needs) and find_spec(self.needs) is None

@@ -1,4 +1,4 @@
-"""What a campaign explores, and how far."""
+"""The settings that determine which plans a campaign explores."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from sagaproof._model.fault import Fault
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.plan import ALL
 from sagaproof._run.runner import Limits
-from sagaproof._search.cluster import is_factory, scheduler_of
+from sagaproof._search.parallel.address import is_factory, scheduler_of
 from sagaproof._search.shard import Shard
 from sagaproof.errors import UsageError, suggest
 
@@ -20,25 +20,31 @@ __all__ = ["CRASHES", "DURATIONS", "Exclusion", "Settings"]
 DURATIONS = {"once": 1, "twice": 2, "all": ALL}
 
 CRASHES = ("simulated", "real")
-"""How a process dies: by an exception that nothing of it survives in the world, or by SIGKILL."""
+"""The crash modes: an exception after which the process cannot affect the world, or SIGKILL."""
 
 
 @dataclass(frozen=True, slots=True)
 class Exclusion:
-    """A cell that is left out on purpose: glob patterns for operation and fault, and the reason why."""
+    """Faults that are deliberately not injected.
+
+    Attributes:
+        operation: A glob pattern for operation names, such as `billing.*`.
+        fault: A glob pattern for fault names.
+        reason: The justification shown in reports.
+    """
 
     operation: str
     fault: str
     reason: str
 
     def covers(self, operation: str, fault: str) -> bool:
-        """Whether this exclusion leaves that fault out at that operation."""
+        """Return whether this exclusion matches the operation and the fault."""
         return fnmatchcase(operation, self.operation) and fnmatchcase(fault, self.fault)
 
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    """Where a fault is put on some calls only: glob patterns for operation and fault, and which calls."""
+    """Restricts the faults that match two glob patterns to the calls for which `holds` is true."""
 
     operation: str
     fault: str
@@ -46,23 +52,36 @@ class Condition:
     cell: str = ""
 
     def covers(self, operation: str, fault: str) -> bool:
-        """Whether this condition speaks of that fault at that operation."""
+        """Return whether this condition matches the operation and the fault."""
         return fnmatchcase(operation, self.operation) and fnmatchcase(fault, self.fault)
 
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """The settings of a campaign.
+    """The settings of a campaign. Invalid values raise `UsageError`.
 
-    `faults` is k, the most faults in one plan. `statuses` is "representative" (503 and 422 stand for their
-    kind) or "all". `durations` are names from `DURATIONS`. `runs_max` and `seconds_max` (real time) bound a
-    campaign; what they cut off is counted as skipped. `audit` is the share of pruned plans that is run all
-    the same, chosen by `seed`. `families` limits the fault families, and "+lie" adds one to those used
-    anyway. `require_sometimes` names the sometimes properties without which a campaign is incomplete; True is
-    all of them. `crash` is one of `CRASHES`. With `coverage` it is measured which lines of the undo code ran
-    under which plans. With `shard` only a share of the plans is counted. `workers` are the processes that run
-    them, those of `executor` (`dask://HOST:PORT`, `MODULE:FUNCTION`) if it is set: what is found is the same.
-    `redact` names further fields whose values reports must not show.
+    Attributes:
+        faults: The maximum number of faults in one plan.
+        statuses: "representative" (503 and 422 represent their classes) or "all".
+        durations: How many attempts a fault lasts: any of "once", "twice" and "all".
+        families: The fault families to use. A name with a plus, such as "+lie", adds to the defaults.
+        exclude: Faults not to inject.
+        when: Conditions that restrict faults to certain calls.
+        runs_max: The maximum number of runs. Remaining plans count as skipped.
+        seconds_max: The maximum real time in seconds. Remaining plans count as skipped.
+        reduce: Whether to prune plans that are expected to behave like another. Pruning is heuristic and can
+            miss a finding.
+        audit: The fraction of pruned plans that is run anyway to validate the pruning.
+        seed: The seed of the audit sample.
+        require_sometimes: The sometimes properties that must be reached for the campaign to be complete, or
+            True for all.
+        crash: "simulated" (an exception) or "real" (SIGKILL).
+        shard: The part of the campaign to count on this machine.
+        coverage: Whether to measure which lines of compensation code ran under which plans.
+        workers: The number of worker processes. It does not affect the findings.
+        executor: Where to run the workers: `dask://HOST:PORT`, or `MODULE:FUNCTION` returning an executor.
+        limits: The limits of a single run.
+        redact: Additional field names whose values reports must hide.
     """
 
     faults: int = 2
@@ -116,7 +135,7 @@ class Settings:
             raise UsageError("coverage is not measured in shards", advice="Use --saga-coverage without one.")
 
     def kinds(self) -> tuple[Fault, ...]:
-        """The kinds of fault that this campaign uses, simplest first."""
+        """Return the kinds of fault that this campaign injects, simplest first."""
         return tuple(
             fault
             for fault in FAULTS.values()
@@ -124,7 +143,7 @@ class Settings:
         )
 
     def _asks_for(self, fault: Fault) -> bool:
-        """Whether its family is named; names with a plus come on top of what is used anyway."""
+        """Return whether `families` selects the fault."""
         if f"+{fault.family}" in self.families:
             return True
         only = [name for name in self.families if not name.startswith("+")]

@@ -1,8 +1,7 @@
-"""A share of the plans of a campaign, so that several machines explore it together.
+"""Split a campaign across machines.
 
-Every shard runs all plans but the largest ones, for they decide what goes on like what. Of the largest it
-runs those whose parent falls to it. Whatever size, each plan is counted by one shard alone: the counts of all
-shards add up to those of the whole.
+Every shard runs all levels but the last, because pruning depends on them. At the last level it runs the plans
+whose parent it owns. Each plan is counted by exactly one shard, so the counts add up.
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ _TEXT: Final = re.compile(r"(\d+)/(\d+)")
 
 
 class Shard(NamedTuple):
-    """The `number`-th of `of` shards, from 1. `Shard.parse` reads `3/10`."""
+    """Shard `number` (from 1) out of `of`."""
 
     number: int
     of: int
@@ -30,7 +29,7 @@ class Shard(NamedTuple):
 
     @classmethod
     def parse(cls, text: str) -> Shard:
-        """Read a text such as `3/10`. Raises `UsageError` for any other."""
+        """Parse a string such as `3/10`. Raise `UsageError` if it is malformed."""
         match = _TEXT.fullmatch(text.strip())
         if not match or not 1 <= int(match[1]) <= int(match[2]):
             raise UsageError(
@@ -39,6 +38,6 @@ class Shard(NamedTuple):
         return cls(int(match[1]), int(match[2]))
 
     def owns(self, script: str, parent: Plan) -> bool:
-        """Whether the plans of a script that extend `parent` are counted here: the same on each machine."""
+        """Return whether this shard counts the extensions of `parent`. All machines agree on the answer."""
         digest = hashlib.sha256(f"{script}\0{parent}".encode()).digest()
         return int.from_bytes(digest[:8]) % self.of == self.number - 1

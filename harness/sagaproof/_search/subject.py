@@ -1,25 +1,29 @@
-"""What is explored: a driver, the systems around it, its scripts, and what judges it."""
+"""The saga under test, and the construction of its runner."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
 
 from sagaproof._checks.campaign_check import Check
+from sagaproof._coverage.found import CodeFound
 from sagaproof._drivers.hosted import HostedTest
 from sagaproof._drivers.protocol import Driver
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.script import OPAQUE, Script
+from sagaproof._run.runner import Runner
+from sagaproof._search.settings import Settings
 from sagaproof._sometimes.sometimes import Sometimes
 from sagaproof._world.system import System
 
-__all__ = ["Subject"]
+__all__ = ["Subject", "code_of", "runner_of"]
 
 
 @dataclass(frozen=True, slots=True)
 class Subject:
-    """One saga under test with all that belongs to it. `hosts` maps a system to other hosts than its own."""
+    """A saga with its driver, systems and checks. `hosts` gives a system additional host names."""
 
     name: str
     driver: Driver
@@ -34,6 +38,51 @@ class Subject:
     host: HostedTest | None = None
 
     def all_scripts(self) -> Iterator[Script]:
-        """Each script, then given up after each of its calls."""
+        """Each script, followed by its variants that are abandoned after each call."""
         for script in self.scripts:
             yield from script.endings()
+
+
+@contextmanager
+def runner_of(
+    subject: Subject,
+    settings: Settings,
+    world: WorldHandle | None = None,
+    *,
+    turn_invariants: Iterable[Callable[[WorldHandle], object]] = (),
+    sites: bool = True,
+) -> Iterator[Runner]:
+    """Set up a runner for a subject. `world` defaults to one built from its systems and is closed on exit."""
+    world = WorldHandle(subject.systems) if world is None else world
+    try:
+        with _kind(settings)(
+            world,
+            subject.driver,
+            claim=subject.claim,
+            invariants=subject.invariants,
+            turn_invariants=turn_invariants,
+            limits=settings.limits,
+            hosts=subject.hosts,
+            allow_hosts=subject.allow_hosts,
+            sites=sites,
+            real=settings.crash == "real",
+            host=subject.host,
+        ) as runner:
+            yield runner
+    finally:
+        world.close()
+
+
+def code_of(runner: Runner) -> CodeFound | None:
+    """Return the runner's coverage of compensation code, or None if it measures none."""
+    found: Callable[[], CodeFound] | None = getattr(runner, "found", None)
+    return None if found is None else found()
+
+
+def _kind(settings: Settings) -> type[Runner]:
+    """Choose the runner class, importing coverage.py only if it is needed."""
+    if not settings.coverage:
+        return Runner
+    from sagaproof._coverage.runner import MeasuredRunner  # noqa: PLC0415  # optional dependency
+
+    return MeasuredRunner

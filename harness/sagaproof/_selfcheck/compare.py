@@ -8,8 +8,7 @@ from importlib import import_module
 
 from sagaproof._api.planted import Planted
 from sagaproof._checks.protocol import RunCheck
-from sagaproof._search.running import runner_of
-from sagaproof._search.subject import Subject
+from sagaproof._search.subject import Subject, runner_of
 from sagaproof._selfcheck.comparison import First, Row
 from sagaproof._selfcheck.outcomes import Outcome, Outcomes
 from sagaproof._selfcheck.single_errors import by_single_errors

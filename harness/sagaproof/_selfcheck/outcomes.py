@@ -12,7 +12,7 @@ from sagaproof._model.script import Script
 from sagaproof._run.runner import Runner
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.candidates import Candidates
-from sagaproof._search.judge import Judge
+from sagaproof._search.collector import Collector
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
 from sagaproof.errors import InternalError
@@ -36,7 +36,7 @@ class Outcomes:
     def __init__(self, subject: Subject, settings: Settings, runner: Runner) -> None:
         self.scripts: Sequence[Script] = tuple(subject.all_scripts())
         self._campaign = Campaign(subject.name, settings, ())
-        self._judge = Judge(subject.checks, self._campaign)
+        self._judge = Collector(subject.checks, self._campaign).judge
         self._candidates = Candidates(
             settings, restarts=subject.driver.restarts, cancels=subject.driver.asynchronous
         )

@@ -11,7 +11,7 @@ from sagaproof._model.faults import FAULTS
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.coverage import UNDO_NEVER_RUN
-from sagaproof._search.explore import explore
+from sagaproof._search.explorer import explore
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
 

@@ -14,7 +14,7 @@ from sagaproof._checks.catalogue import ALL, checks
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._intercept.direct import ToolError
 from sagaproof._search.campaign import Status
-from sagaproof._search.explore import explore
+from sagaproof._search.explorer import explore
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
 

@@ -14,7 +14,7 @@ from sagaproof._intercept.direct import ToolError
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.script import AfterRestart, Script, ToolCall
 from sagaproof._search.campaign import Campaign
-from sagaproof._search.explore import explore
+from sagaproof._search.explorer import explore
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
 from sagaproof.saga import (

@@ -22,7 +22,7 @@ from sagaproof._intercept.direct import ToolError
 from sagaproof._model.history import History
 from sagaproof._model.script import IfFailed, Script, ToolCall
 from sagaproof._search.campaign import Campaign
-from sagaproof._search.explore import explore
+from sagaproof._search.explorer import explore
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
 from sagaproof.errors import UsageError

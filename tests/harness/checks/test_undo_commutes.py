@@ -8,7 +8,7 @@ from typing import Any
 from sagaproof._checks.builtin.undo_commutes import UndoCommutes
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._search.campaign import Campaign, Status
-from sagaproof._search.explore import explore
+from sagaproof._search.explorer import explore
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
 

@@ -15,7 +15,7 @@ from sagaproof._drivers.protocol import Driver
 from sagaproof._intercept.direct import ToolError
 from sagaproof._model.script import OPAQUE, Script, ToolCall
 from sagaproof._search.campaign import Campaign, Status
-from sagaproof._search.explore import explore, replay
+from sagaproof._search.explorer import explore, replay
 from sagaproof._search.settings import Exclusion, Settings
 from sagaproof._search.subject import Subject
 

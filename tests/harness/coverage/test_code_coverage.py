@@ -26,7 +26,7 @@ from sagaproof._report.code_text import code_lines, ranges
 from sagaproof._report.code_view import code_view
 from sagaproof._report.sites import Sites
 from sagaproof._search.campaign import Campaign
-from sagaproof._search.explore import explore
+from sagaproof._search.explorer import explore
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
 from sagaproof._world.system import System

@@ -26,9 +26,9 @@ from sagaproof._model.script import OPAQUE, Script, ToolCall
 from sagaproof._report.sites import Sites
 from sagaproof._report.timeline import timeline
 from sagaproof._run.runner import Runner
-from sagaproof._search.explore import explore
+from sagaproof._search.explorer import explore
+from sagaproof._search.pruning.fingerprints import signature
 from sagaproof._search.settings import Settings
-from sagaproof._search.signature import signature
 from sagaproof._search.subject import Subject
 from sagaproof.errors import NotInjected, UsageError
 

@@ -13,7 +13,7 @@ from sagaproof._api.registry import scenario
 from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._machine.trials import Trial, Trials
 from sagaproof._model.plan import Plan
-from sagaproof._search.explore import explore
+from sagaproof._search.explorer import explore
 from sagaproof._search.scenario import Scenario
 from sagaproof.errors import NotInjected
 from sagaproof_scenarios.planted.deciding import DECIDING

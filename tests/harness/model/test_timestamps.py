@@ -14,7 +14,7 @@ from sagaproof import System, Table, operation
 from sagaproof._checks.catalogue import ALL
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._model.timestamps import START, Drift, same_request
-from sagaproof._search.explore import explore
+from sagaproof._search.explorer import explore
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
 

@@ -20,7 +20,7 @@ from sagaproof._report.merge import Source, merge
 from sagaproof._report.schema import GridCellPart, Report, ScenarioPart
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.expected import Outcome
-from sagaproof._search.explore import explore
+from sagaproof._search.explorer import explore
 from sagaproof._search.settings import Settings
 from sagaproof._search.shard import Shard
 from sagaproof._search.subject import Subject

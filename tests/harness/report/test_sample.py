@@ -20,7 +20,7 @@ from sagaproof._report.build import build
 from sagaproof._report.json_file import from_json
 from sagaproof._report.whole import write_reports
 from sagaproof._search.expected import Outcome
-from sagaproof._search.explore import explore
+from sagaproof._search.explorer import explore
 from sagaproof._search.settings import Settings
 
 REPO: Final = Path(__file__).parents[3]

@@ -16,7 +16,7 @@ import pytest
 
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._sandbox.nondeterminism import Unsteady
-from sagaproof._search.explore import explore
+from sagaproof._search.explorer import explore
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
 from sagaproof._world.system import System

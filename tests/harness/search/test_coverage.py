@@ -13,7 +13,7 @@ from sagaproof._drivers.fed import FedDriver
 from sagaproof._intercept.direct import ToolError
 from sagaproof._model.script import Script, ToolCall
 from sagaproof._search.campaign import Campaign, Status
-from sagaproof._search.explore import explore
+from sagaproof._search.explorer import explore
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
 from sagaproof._world.system import System

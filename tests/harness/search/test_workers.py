@@ -26,10 +26,10 @@ from sagaproof._report.build import build
 from sagaproof._report.json_file import as_json
 from sagaproof._search.campaign import Campaign, Status
 from sagaproof._search.expected import Outcome
-from sagaproof._search.explore import explore
+from sagaproof._search.explorer import explore
+from sagaproof._search.scheduler import Progress
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
-from sagaproof._search.sweep import Progress
 from sagaproof.errors import UsageError
 
 Deed = Callable[[], None]

@@ -21,7 +21,7 @@ from sagaproof._report.json_file import as_json, from_json
 from sagaproof._report.schema import Report
 from sagaproof._search.campaign import Campaign, Status
 from sagaproof._search.expected import Outcome
-from sagaproof._search.explore import explore, replay
+from sagaproof._search.explorer import explore, replay
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
 from sagaproof._world.operation import operation

@@ -23,7 +23,7 @@ from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import OPAQUE, AfterRestart, Script, ToolCall
 from sagaproof._run.runner import Runner
 from sagaproof._sandbox.interrupts import ProcessDied
-from sagaproof._search.explore import explore
+from sagaproof._search.explorer import explore
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
 from sagaproof._world.system import System

@@ -1,0 +1,1 @@
+"""Run plans in this process, in forked workers or on a cluster."""

@@ -1,0 +1,215 @@
+"""Send plans to a worker pool in batches and return the results in order."""
+
+from __future__ import annotations
+
+import time
+from collections import deque
+from collections.abc import Callable, Generator, Iterator, Sequence
+from concurrent.futures import BrokenExecutor, Future
+from contextlib import ExitStack, closing
+from itertools import islice
+from math import ceil
+from typing import Any, Final, Protocol, TypeAlias
+
+from sagaproof._intercept.leaks import unguarded
+from sagaproof._model.script import Script
+from sagaproof._search.evaluate import BatchResult
+from sagaproof._search.parallel.executor import AuditResult, LocalExecutor
+from sagaproof._search.pruning.audit import Ask, Pair
+from sagaproof._search.results import Job
+from sagaproof.errors import WorkerDied
+
+__all__ = ["Batch", "BatchExecutor", "BatchLost", "Pool"]
+
+_BATCH_RUNS: Final = 100
+_BATCH_S: Final = 0.03
+"""A batch is worth sending once it has this many runs or takes this many seconds."""
+
+_LARGER: Final = 10
+"""The maximum batch size as a multiple of the minimum. The time budget is checked between batches."""
+
+_BATCHES: Final = 3
+"""The number of batches per worker into which the remaining work is split, subject to the minimum size."""
+
+_AHEAD: Final = 2
+
+Batch: TypeAlias = "Sequence[Job] | Sequence[Pair]"
+
+
+class BatchLost(Exception):
+    """A pool gave up on a batch after retrying it. The message says how its workers died."""
+
+
+class Pool(Protocol):
+    """Workers that have the campaign set up."""
+
+    workers: int
+
+    def submit(self, work: str, script: str, batch: Batch) -> Future[Any]:
+        """Call `Worker.run` or `Worker.compare` in a worker. Raise `BrokenExecutor` if one has died."""
+
+    def result(self, future: Future[Any]) -> Any:
+        """Wait for a result. Raise `BrokenExecutor` if a worker died, or `BatchLost` if a retry is futile."""
+
+    def renew(self, error: BrokenExecutor) -> str:
+        """Replace dead workers and describe how they died."""
+
+    def close(self) -> None:
+        """Stop all workers, including busy ones."""
+
+
+class BatchExecutor:
+    """Runs plans in a pool that `open_pool` creates once there is enough work to justify it.
+
+    If a worker dies, its batch is rerun alone and `note` is called; a second death ends the campaign. Nothing
+    runs in this process if `local` is None, or while a `remote` pool is open, because the leak guard is then
+    off to allow its traffic.
+    """
+
+    def __init__(
+        self,
+        open_pool: Callable[[], Pool],
+        local: LocalExecutor | None,
+        note: Callable[[str], None],
+        *,
+        remote: bool = False,
+    ) -> None:
+        self._open_pool = open_pool
+        self._local = local
+        self._note = note
+        self._pool: Pool | None = None
+        self._large = 0
+        self._remote = remote
+        self._opened = ExitStack()
+
+    def close(self) -> None:
+        """Stop the workers. They are restarted if more work arrives."""
+        self._pool = None
+        self._opened.close()
+
+    def _open(self) -> Pool:
+        if self._remote:
+            self._local = None
+            self._opened.enter_context(unguarded())
+        return self._opened.enter_context(closing(self._open_pool()))
+
+    def run(self, script: Script, jobs: Iterator[Job], count: int) -> Generator[BatchResult, None, None]:
+        """Run plans, timing the first one locally to choose a batch size."""
+        if self._local is not None and not self._large:
+            began = time.perf_counter()
+            yield from self._local.run(script, islice(jobs, 1), 1)
+            self._large = min(_BATCH_RUNS, ceil(_BATCH_S / max(time.perf_counter() - began, 1e-6)))
+            count -= 1
+        if self._local is not None and count < 2 * self._large:
+            yield from self._local.run(script, jobs, count)
+            return
+        for _, returned in self._in_order("run", script, jobs, count):
+            yield returned
+
+    def prepare(self, script: Script, pairs: Sequence[Pair]) -> Ask:
+        """Start comparing the pairs when the first result is requested."""
+        if self._local is not None and len(pairs) < max(1, self._large):
+            return self._local.prepare(script, pairs)
+        answers = self._answers(script, pairs)
+
+        def ask(pair: Pair) -> bool | None:
+            return next(alike for known, alike in answers if known is pair)
+
+        return ask
+
+    def _answers(self, script: Script, pairs: Sequence[Pair]) -> Iterator[tuple[Pair, bool | None]]:
+        compared: AuditResult
+        for batch, compared in self._in_order("compare", script, iter(pairs), len(pairs)):
+            yield from zip(batch, compared.alike, strict=False)
+            if compared.error is not None:
+                raise compared.error
+
+    def _in_order(
+        self, work: str, script: Script, items: Iterator[Any], count: int
+    ) -> Iterator[tuple[Any, Any]]:
+        """Yield each batch with its result, keeping a few batches in flight."""
+        if self._pool is None:
+            self._pool = self._open()
+        coming = self._split(items, count, self._pool.workers)
+        ahead: deque[tuple[Batch, Future[Any]]] = deque()
+        while True:
+            for batch in islice(coming, self._pool.workers * _AHEAD - len(ahead)):
+                ahead.append((batch, self._submit(work, script, batch)))
+            if not ahead:
+                return
+            batch, future = ahead[0]
+            try:
+                done = self._pool.result(future)
+            except BrokenExecutor as error:
+                ahead = deque(self._rerun_lost(work, script, ahead, error))
+                continue
+            except BatchLost as lost:
+                raise _died(str(lost), script, batch) from lost
+            ahead.popleft()
+            yield batch, done
+
+    def _split(self, items: Iterator[Any], left: int, workers: int) -> Iterator[Batch]:
+        """Yield shrinking batches so that all workers finish at about the same time.
+
+        This is guided self-scheduling (Polychronopoulos and Kuck, 1987).
+        """
+        most = self._large * _LARGER or _BATCH_RUNS
+        while left > 0:
+            size = min(most, max(self._large, ceil(left / (workers * _BATCHES))))
+            yield [*islice(items, size)]
+            left -= size
+
+    def _submit(self, work: str, script: Script, batch: Batch) -> Future[Any]:
+        assert self._pool is not None
+        try:
+            return self._pool.submit(work, script.name, batch)
+        except BrokenExecutor as error:
+            failed: Future[Any] = Future()
+            failed.set_exception(error)
+            return failed
+
+    def _rerun_lost(
+        self, work: str, script: Script, ahead: deque[tuple[Batch, Future[Any]]], error: BrokenExecutor
+    ) -> Iterator[tuple[Batch, Future[Any]]]:
+        """Rerun lost batches one at a time, to identify any that kills its worker."""
+        assert self._pool is not None
+        lost = [self._lost(future) is not None for _, future in ahead]
+        self._note(f"{self._pool.renew(error)}: what it had in hand was run again")
+        for (batch, future), is_lost in zip(ahead, lost, strict=True):
+            again = self._submit(work, script, batch) if is_lost else future
+            died = self._lost(again)
+            if died is not None:
+                raise self._killed(work, script, batch, died)
+            yield batch, again
+
+    def _lost(self, future: Future[Any]) -> BrokenExecutor | None:
+        """Wait for a batch and return its worker's death, if any. Other errors are raised later."""
+        assert self._pool is not None
+        try:
+            self._pool.result(future)
+        except BrokenExecutor as error:
+            return error
+        except Exception:  # noqa: BLE001  # raised later, when the result is read
+            return None
+        return None
+
+    def _killed(self, work: str, script: Script, batch: Batch, error: BrokenExecutor) -> WorkerDied:
+        """Build the error for a batch that killed two workers, naming the plan that kills a third, if any."""
+        assert self._pool is not None
+        died = self._pool.renew(error)
+        for at in range(len(batch)):
+            one = batch[at : at + 1]
+            again = self._lost(self._submit(work, script, one))
+            if again is not None:
+                return _died(self._pool.renew(again), script, one)
+        return _died(died, script, batch)
+
+
+def _died(how: str, script: Script, batch: Batch) -> WorkerDied:
+    plans = [f"'{one.found if isinstance(one, Pair) else one.plan}'" for one in batch]
+    return WorkerDied(
+        f"{how} over the same runs as one before it",
+        where=f"script {script.name}, plan {', '.join(plans)}",
+        advice="Something ends the whole process there (os._exit, a signal, want of memory): "
+        "replay that plan by itself to see it.",
+    )

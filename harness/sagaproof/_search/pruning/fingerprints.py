@@ -1,0 +1,313 @@
+"""Reduce a history to hashable fingerprints that the pruning rules compare.
+
+The *signature* is the trace without the fault itself. The *echo* is the part of the remaining run that a
+different fault at the same point could have affected. Similar faults differ mostly in their scope (one
+attempt, the call, the operation, the system, the next process), and runs with the same echo give that
+difference the same opportunity to show.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterable, Mapping
+from itertools import dropwhile, pairwise, takewhile
+from typing import Any, Final
+
+from sagaproof._checks.analysis.failure_account import failed_before
+from sagaproof._checks.analysis.responses import POOR
+from sagaproof._checks.analysis.uncertainty import pivot_calls
+from sagaproof._model.certainty import SILENT_FAULTS, says_not_applied
+from sagaproof._model.event import (
+    Answered,
+    Applied,
+    Broke,
+    Called,
+    Died,
+    Ended,
+    Event,
+    Heard,
+    Landed,
+    Meddled,
+    Noted,
+    Notified,
+    Paused,
+    Restarted,
+    Sent,
+    Spoiled,
+    Told,
+    Woke,
+)
+from sagaproof._model.fault import Fault, Learnt
+from sagaproof._model.faults import FAULTS
+from sagaproof._model.history import History, mask
+from sagaproof._model.operation import EffectClass, Operation
+from sagaproof._model.plan import Injection
+from sagaproof._model.point import Phase, Point
+
+__all__ = ["after_crash", "cause", "certainty", "echo", "learnt", "restarts", "signature", "signature_since"]
+
+
+_NOBODY: frozenset[str] = frozenset()
+_SCALARS = frozenset({str, int, bool, type(None)})
+
+
+def signature(history: History, *, faulted_in: History | None = None, whole: bool = False) -> Hashable:
+    """Return the calls, unfaulted responses, effects and ending of a run as one hashable value.
+
+    Omits the kind of fault, the response to the faulted call, the classes and messages of errors (also in
+    escalations) and all times. `faulted_in` also omits the responses at another history's faulted points, so
+    that the two can be compared. `whole` keeps the faulted responses, so that runs with equal signatures
+    differ only in timing.
+    """
+    seen: list[Hashable] = []
+    faulted = set() if faulted_in is None else _faulted(faulted_in)
+    for event in history.events:
+        if isinstance(event, Called):
+            seen.append((event.call, event.point, event.phase, _request_fingerprint(event), event.key))
+            if event.fault is not None and not whole:
+                faulted.add((event.call, event.point))
+        elif isinstance(event, Told):
+            if (event.call, event.point) not in faulted:
+                seen.append((event.call, *_response_fingerprint(event, history)))
+        else:
+            look = _event_fingerprint(event)
+            if look is not None:
+                seen.append(look)
+    return (tuple(seen), _pace(history))
+
+
+def _pace(history: History) -> Hashable:
+    """Return the duration of each process with overlapping calls, where waits decide the order."""
+    paces: list[float] = []
+    under_way, began, overlap = 0, 0.0, False
+    for event in history.events:
+        if isinstance(event, Called):
+            under_way += 1
+            overlap = overlap or under_way > 1
+        elif isinstance(event, Told):
+            under_way -= 1
+        elif isinstance(event, Restarted):
+            if event.at_rest:
+                break
+            if overlap:
+                paces.append(round(event.at - began, 1))
+            under_way, began, overlap = 0, event.at, False  # a crashed process gets no response
+    if overlap:
+        paces.append(round(history.events[min(history.ended_at, len(history.events) - 1)].at - began, 1))
+    return tuple(paces)
+
+
+def certainty(history: History) -> Hashable:
+    """Return what the faults leave the caller unsure of, which may change its behavior much later.
+
+    This covers whether a write was applied, how it was refused (retry after a 429, once after a 401, never
+    after a 422), and whether an irreversible call got no response, which forbids compensation. Timeouts
+    between other calls count too: an outage that begins at one is over by the next.
+    """
+    return _timeouts_between(history), tuple(
+        (one.point, _certainty(FAULTS[one.fault], history.operations[one.point.operation]))
+        for one in history.plan
+    )
+
+
+def _timeouts_between(history: History) -> int:
+    """Count the retries that timed out after another call was made since the previous attempt."""
+    return sum(
+        later.fault is not None and FAULTS[later.fault].learnt is Learnt.TIMEOUT
+        for earlier, later in pairwise(history.of(Called))
+        if later.point.attempt > 1 and later.call != earlier.call
+    )
+
+
+def _certainty(fault: Fault, operation: Operation) -> Hashable:
+    applied = operation.writes and (says_not_applied(fault), fault.learnt in POOR)
+    in_doubt = operation.cls is EffectClass.IRREVERSIBLE and fault.name in SILENT_FAULTS
+    return (applied, _refusal(fault), in_doubt)
+
+
+def cause(history: History) -> Hashable:
+    """Return the responses that triggered compensation. Checks search escalations for their text."""
+    failed = failed_before(history, history.unwind_began) if history.undo_calls else ()
+    return frozenset((told.learnt, told.status) for call in failed if (told := call.last_told) is not None)
+
+
+def after_crash(history: History) -> Hashable:
+    """Return the state that the last restarted process found, or None if it is unknown.
+
+    Includes an irreversible call that a crash interrupted: checks remember it even if it left no trace.
+    """
+    if history.crash_state is None:
+        return None
+    unanswered = any(one.told is None for call in pivot_calls(history) for one in call.arrivals)
+    return (history.crash_state, unanswered)
+
+
+def _refusal(fault: Fault) -> int | None:
+    """Return the status with which a fault refuses a call, if any."""
+    status = fault.status
+    return status if fault.learnt is Learnt.STATUS and status is not None and status < 500 else None
+
+
+def learnt(history: History) -> tuple[Hashable, ...]:
+    """Return the successful responses to faulted calls, with None for the failed ones.
+
+    The saga may use them much later, for example as the reference for a compensation.
+    """
+    faulted = _faulted(history)
+    return tuple(
+        _response_fingerprint(event, history) if event.ok else None
+        for event in history.of(Told)
+        if (event.call, event.point) in faulted
+    )
+
+
+def signature_since(history: History, restart: int) -> Hashable:
+    """Return the signature from a restart onward, ignoring call numbers."""
+    since = dropwhile(lambda e: not (isinstance(e, Restarted) and e.restart == restart), history.events)
+    return tuple(_unnumbered(event, history) for event in since)
+
+
+def _unnumbered(event: Event, history: History) -> Hashable:
+    """Fingerprint an event without its call number."""
+    look: Hashable
+    match event:
+        case Called():
+            look = (event.point.operation, event.phase, _request_fingerprint(event), event.key, event.fault)
+        case Told():
+            look = (event.point.operation, *_response_fingerprint(event, history))
+        case Applied(effect=effect):
+            look = (effect.full, effect.ref, effect.amount, effect.undoes is None, event.late)
+        case Ended(ending=ending):
+            look = (ending.how, ending.claim)
+        case Landed():
+            look = event.outcome
+        case Meddled():
+            look = event.kind
+        case Paused() | Woke():
+            look = event.restart
+        case _:
+            look = _unnumbered_write(event)
+    return look
+
+
+def _unnumbered_write(event: Event) -> Hashable:
+    """Fingerprint a store write or a sent event without its number."""
+    match event:
+        case Noted():
+            return (event.point.operation, event.kept)
+        case Spoiled():
+            return (event.point.operation, event.harm)
+        case Sent() | Notified():
+            return (event.point.operation, event.type)
+        case Heard():
+            return (event.point.operation, *_message_fingerprint(event)[1:])
+        case _:
+            return _event_fingerprint(event)
+
+
+def _request_fingerprint(called: Called) -> Hashable:
+    return None if called.phase is Phase.ESCALATE else mask(called.args, _NOBODY)
+
+
+def _response_fingerprint(told: Told, history: History) -> tuple[Hashable, ...]:
+    """Fingerprint a response. For an escalation, only the status counts."""
+    if history.operations[told.point.operation].escalates:
+        return (told.learnt, told.status)
+    return (told.learnt, told.status, _without_timestamps(told.body, history.moments))
+
+
+def _without_timestamps(value: Any, moments: frozenset[str]) -> Hashable:
+    """Remove timestamps from a response."""
+    if isinstance(value, (dict, Mapping)):
+        return frozenset(
+            [
+                (name, inner if inner.__class__ in _SCALARS else _without_timestamps(inner, moments))
+                for name, inner in value.items()
+                if name not in moments or not isinstance(inner, str)
+            ]
+        )
+    return (
+        tuple(_without_timestamps(one, moments) for one in value)
+        if isinstance(value, list)
+        else mask(value, _NOBODY)
+    )
+
+
+def _event_fingerprint(event: Event) -> Hashable:
+    """Fingerprint an event other than a call or response, or return None if it is irrelevant."""
+    look: Hashable = None
+    match event:
+        case Applied(effect=effect):
+            look = (effect.call, effect.ref, effect.amount, effect.undoes, event.late, event.again)
+        case Landed():
+            look = (event.call, event.outcome)
+        case Meddled():
+            look = (event.call, event.kind)
+        case Noted() | Spoiled():
+            look = (event.point, event.kept if isinstance(event, Noted) else event.harm)
+        case Sent() | Notified() | Heard():
+            look = _message_fingerprint(event)
+        case Restarted() | Paused() | Woke():
+            look = event[1:]
+        case Answered():
+            look = (event.step, event.outcome)
+        case Broke():
+            look = (event.system, event.invariant)
+        case Ended(ending=ending):
+            look = (ending.how, ending.claim, tuple(link.call for link in ending.errors))
+        case _:
+            pass
+    return look
+
+
+def _message_fingerprint(event: Sent | Notified | Heard) -> tuple[Hashable, ...]:
+    """Fingerprint the sending, delivery or handling of a system's event."""
+    if isinstance(event, Heard):
+        return (event.point, event.claim, event.error.partition(":")[0])
+    late = event.late if isinstance(event, Notified) else None
+    return (event.__class__.__name__, event.point, event.type, late)
+
+
+def _faulted(history: History) -> set[tuple[int, Point]]:
+    return {(e.call, e.point) for e in history.events if isinstance(e, Called) and e.fault is not None}
+
+
+_POINTS: Final = frozenset({Called, Noted, Sent})
+_LATE: Final = frozenset({Landed, Meddled})
+
+
+def echo(history: History, added: Injection) -> Hashable:
+    """Return how often the call was retried, whether its operation or system was reused, and any crash.
+
+    Ignores calls with a fault of their own and anything after the saga's end. For a fault that led to a
+    crash, return the path to the crash and the number of late effects instead.
+    """
+    at = added.point
+    events: list[Any] = history.events
+    rest = [*dropwhile(lambda event: type(event) not in _POINTS or event.point != at, events)][1:]
+    dies = Died in history.kinds and any(type(event) is Died for event in rest)
+    if dies and (FAULTS[added.fault].may_kill or history.crash_state is not None):
+        way = _arrivals(rest, until=Died)
+        late = sum(type(event) in _LATE for event in rest)
+        return (tuple(one.point.operation for one in way), late, history.crash_state is None)
+    system = at.operation.partition(".")[0] + "."
+    own = added.fault if FAULTS[added.fault].macro else None
+    later = _arrivals(rest, until=Ended)
+    again = sum(one.point[:2] == at[:2] for one in later)
+    others = {one.point.operation for one in later if one.fault in {None, own} and one.point[:2] != at[:2]}
+    return (
+        again,
+        at.operation in others,
+        any(name.startswith(system) for name in others - {at.operation}),
+        dies,
+    )
+
+
+def _arrivals(events: Iterable[Any], *, until: type) -> list[Called | Noted | Sent]:
+    return [
+        event for event in takewhile(lambda one: type(one) is not until, events) if type(event) in _POINTS
+    ]
+
+
+def restarts(history: History) -> int:
+    """Count the restarts of a run, excluding the final one at rest."""
+    return sum(not event.at_rest for event in history.of(Restarted))

@@ -1,0 +1,509 @@
+"""What is left out shows nothing new: each rule leaves something out, is counted, and loses nothing."""
+
+from __future__ import annotations
+
+import gc
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from sagaproof._api.registry import planted, scenario
+from sagaproof._api.subjects import subject_of_scenario
+from sagaproof._checks.builtin.user_assertion import UserAssertion
+from sagaproof._drivers.callable import CallableDriver
+from sagaproof._intercept.direct import ToolError
+from sagaproof._model.faults import FAULTS
+from sagaproof._model.plan import Plan
+from sagaproof._model.script import OPAQUE
+from sagaproof._search.campaign import Campaign
+from sagaproof._search.collector import Collector
+from sagaproof._search.explorer import explore
+from sagaproof._search.frontier import Extension
+from sagaproof._search.pruning.evidence import Evidence
+from sagaproof._search.pruning.fingerprints import echo, signature_since
+from sagaproof._search.pruning.rules import RULES, as_evidence
+from sagaproof._search.results import FaultFingerprints, Job, Record
+from sagaproof._search.scheduler import Progress
+from sagaproof._search.settings import Exclusion, Settings
+from sagaproof._search.subject import Subject, runner_of
+from sagaproof._tally.rows import rows
+from sagaproof._world.system import System
+from sagaproof.stores import sequence
+
+Explored = Callable[..., Campaign]
+
+
+def buys_twice(world: Any) -> str:
+    """Each step is tried twice, with nothing to take back."""
+    for item in ("tea", "cups"):
+        for _ in range(2):
+            try:
+                world.direct.shop.buy(item=item, key=item)
+                break
+            except (ToolError, OSError):
+                pass
+    return "completed"
+
+
+@pytest.fixture
+def explored(shop: System, bank: System) -> Explored:
+    """`explored(saga, ...)`: its campaign without any check, under these settings."""
+
+    def explored(
+        saga: Callable[[Any], object], recover: Callable[[Any], object] | None = None, **settings: Any
+    ) -> Campaign:
+        subject = Subject("toy", CallableDriver(saga, recover), {"shop": shop, "bank": bank}, ())
+        campaign = explore(subject, Settings(**settings))
+        assert campaign.errors == []
+        return campaign
+
+    return explored
+
+
+@pytest.mark.parametrize(
+    ("rule", "families"),
+    [("R1", ("lost answer",)), ("R4", ("slow", "outage")), ("R5", ("outage", "silence"))],
+)
+def test_each_rule_leaves_plans_out_and_the_tally_still_adds_up(
+    explored: Explored, rule: str, families: tuple[str, ...]
+) -> None:
+    full = explored(buys_twice, families=families, faults=3, reduce=False)
+    reduced = explored(buys_twice, families=families, faults=3, audit=1.0)
+    assert [row.reachable for row in rows(reduced)[:4]] == [row.reachable for row in rows(full)[:4]]
+    assert sum(level.pruned_by.get(rule, 0) for level in reduced.levels) > 0
+    assert {name for level in reduced.levels for name in level.pruned_by} <= set(RULES)
+    assert [level.mismatched for level in reduced.levels] == [0] * 5
+    assert all(level.pruned_by == {} for level in full.levels)
+
+
+@pytest.mark.parametrize("faults", [1, 2])
+def test_a_fault_that_nobody_can_tell_is_told_as_inert_however_many_are_combined(
+    explored: Explored, faults: int
+) -> None:
+    campaign = explored(buys_twice, families=("slow",), faults=faults)
+    assert [cell.inert for cell in campaign.cells.values()] == [2]
+
+
+def slow_matters(world: Any, clock: str = "perf_counter") -> str:
+    """Once an answer took its time, the second step is not tried again."""
+    shop = world.direct.shop
+    began = getattr(time, clock)()
+    shop.buy(item="tea", key="a")
+    patient = getattr(time, clock)() - began < 1.0
+    for _ in range(2 if patient else 1):
+        try:
+            shop.buy(item="cups", key="b")
+        except (ToolError, OSError):
+            continue
+        return "completed"
+    return "refused"
+
+
+def test_a_fault_that_matters_later_is_not_inert_once_the_audit_saw_it(explored: Explored) -> None:
+    families = ("slow", "outage")
+    audited = explored(slow_matters, families=families, audit=1.0)
+    assert audited.levels[2].mismatched > 0
+    assert any("wrong for 'shop.buy.1=slow' (taken for '')" in note for note in audited.notes)
+    assert "R4" not in audited.levels[2].pruned_by or audited.levels[2].pruned_by["R4"] < 4
+
+
+@pytest.mark.parametrize("clock", ["monotonic", "time"])
+def test_a_slow_answer_is_something_to_a_saga_that_may_have_a_deadline(
+    explored: Explored, clock: str
+) -> None:
+    campaign = explored(lambda world: slow_matters(world, clock), families=("slow", "outage"), audit=1.0)
+    assert "R4" not in campaign.levels[2].pruned_by
+    assert campaign.levels[2].mismatched == 0
+
+
+def bears_one_rate_limit(world: Any) -> str:
+    statuses = []
+    for item in ("tea", "cups"):
+        try:
+            world.direct.bank.hold(amount=1) if item == "cups" else world.direct.shop.buy(item=item)
+        except (ToolError, OSError) as error:
+            statuses.append(getattr(error, "status", 0))
+    return "refused" if statuses.count(429) > 1 else "completed"
+
+
+def test_a_second_rate_limit_is_not_taken_for_another_error(explored: Explored) -> None:
+    campaign = explored(bears_one_rate_limit, families=("rate limit", "outage"), audit=1.0)
+    assert campaign.levels[2].pruned_by["R5"] > 0
+    assert campaign.levels[2].mismatched == 0
+
+
+def knows_the_day(world: Any) -> str:
+    """Only where the bank refuses, it looks at the date."""
+    world.direct.shop.buy(item="tea", key="tea")
+    try:
+        world.direct.bank.hold(amount=1, key="hold")
+    except (ToolError, OSError):
+        return "completed" if time.time() > world.clock.now() - 60 else "refused"
+    return "completed"
+
+
+def test_a_clock_that_is_set_is_nothing_to_a_saga_that_never_looks_at_it(explored: Explored) -> None:
+    families = ("clock", "outage")
+    timeless = explored(buys_twice, families=families, audit=1.0)
+    assert timeless.levels[2].pruned_by["R4"] > 0
+    assert timeless.levels[2].mismatched == 0
+    dated = explored(knows_the_day, families=families, audit=1.0)
+    assert "R4" not in dated.levels[2].pruned_by
+    assert dated.levels[2].mismatched == 0
+
+
+def buys_cups_without_tea(world: Any) -> str:
+    """Between the two last notes lies a call, but only where the one before was refused."""
+    note = world.durable(str, name="notes.add")
+    note("begun")
+    with suppress(ToolError):
+        world.direct.bank.hold(amount=1, key="hold")
+    try:
+        world.direct.shop.buy(item="tea", key="tea")
+        tea = True
+    except ToolError:
+        tea = False
+    note("asked for tea")
+    if not tea:
+        world.direct.shop.buy(item="cups", key="cups")
+    note("served")
+    return "completed"
+
+
+def buys_cups(world: Any) -> str:
+    world.direct.shop.buy(item="cups", key="cups")
+    return "completed"
+
+
+def test_two_deaths_leave_the_same_only_where_the_saga_goes_the_same_way_between_them(
+    explored: Explored,
+) -> None:
+    campaign = explored(buys_cups_without_tea, buys_cups, families=("crash", "rejection"), audit=1.0)
+    assert campaign.levels[2].pruned_by["R5"] > 0
+    assert campaign.levels[2].mismatched == 0
+
+
+def serves_what_it_got(world: Any) -> str:
+    """The last note is only made if there is tea: without it, nobody dies of the loss of the one before."""
+    lines: list[str] = []
+    note = world.durable(lines.append, name="notes.add", store=sequence(lines))
+    with suppress(ToolError):
+        world.direct.bank.hold(amount=1, key="hold")
+    note("begun")
+    with suppress(ToolError):
+        world.direct.shop.buy(item="tea", key="tea")
+        note("asked for tea")
+        note("served")
+        return "completed"
+    note("asked for tea")
+    return "completed"
+
+
+def test_the_loss_of_a_record_is_taken_for_a_death_only_where_the_saga_goes_on_alike_after_it(
+    explored: Explored,
+) -> None:
+    families = ("crash", "rejection", "store")
+    campaign = explored(serves_what_it_got, buys_cups, families=families, audit=1.0)
+    assert campaign.levels[2].pruned_by["R5"] > 0
+    assert campaign.levels[2].mismatched == 0
+
+
+def comes_again(world: Any) -> str:
+    """Once the bank has answered or not, the shop is tried again: later if that took its time."""
+    shop, bank = world.direct.shop, world.direct.bank
+    for _ in range(2):
+        try:
+            shop.buy(item="tea", key="tea")
+        except (ToolError, OSError):
+            with suppress(ToolError, OSError):
+                bank.hold(amount=1, timeout_s=40.0)
+        else:
+            return "completed"
+    return "refused"
+
+
+def insists(world: Any) -> str:
+    """One call under one key, until it is answered."""
+    for _ in range(4):
+        with suppress(ToolError, OSError):
+            world.direct.shop.buy(item="tea", key="tea")
+            return "completed"
+    return "refused"
+
+
+@pytest.mark.parametrize(
+    ("saga", "families"), [(comes_again, ("outage", "silence")), (insists, ("outage", "keys", "poor answer"))]
+)
+def test_faults_that_end_by_the_clock_or_with_a_key_tell_others_apart(
+    explored: Explored, saga: Callable[[Any], object], families: tuple[str, ...]
+) -> None:
+    quick = Exclusion("shop.*", "timeout", "only the bank takes its time")
+    campaign = explored(saga, families=families, audit=1.0, exclude=(quick,))
+    assert campaign.levels[2].pruned_by["R5"] > 0
+    assert campaign.levels[2].mismatched == 0
+
+
+def begins_anew(world: Any) -> str:
+    """Where the bank refuses, all is asked for once more."""
+    for _ in range(2):
+        with suppress(ToolError):
+            world.direct.shop.buy(item="tea")
+            world.direct.bank.hold(amount=1)
+            return "completed"
+    return "refused"
+
+
+def test_how_long_a_fault_lasts_matters_where_a_saga_begins_anew(explored: Explored) -> None:
+    families, durations = ("poor answer", "rejection"), ("once", "all")
+    campaign = explored(begins_anew, families=families, durations=durations, audit=1.0)
+    assert campaign.levels[2].mismatched == 0
+
+
+def tries_for_tea(world: Any) -> str:
+    """What was refused is let go, but a new process asks for it again."""
+    lines: list[str] = []
+    note = world.durable(lines.append, name="notes.add", store=sequence(lines))
+    for item in ("cups", "tea", "milk"):
+        note(item)
+        with suppress(ToolError):
+            world.direct.shop.buy(item=item, key=item)
+    note("done")
+    return "completed"
+
+
+@pytest.mark.parametrize(
+    "families", [("rejection", "store"), pytest.param(("crash", "outage", "store"), marks=pytest.mark.soak)]
+)
+def test_what_looked_alike_is_told_apart_where_a_process_dies(
+    explored: Explored, families: tuple[str, ...]
+) -> None:
+    """The next one meets a fault that lasts, and may ask before a late effect lands, or in another order."""
+    campaign = explored(tries_for_tea, tries_for_tea, families=families, audit=1.0)
+    assert campaign.levels[2].pruned_by["R5"] > 0
+    assert campaign.levels[2].mismatched == 0
+
+
+@pytest.mark.soak
+def test_a_check_that_is_violated_anyhow_is_no_evidence_that_two_faults_are_alike() -> None:
+    one = scenario("credit-rerun")
+    reads = tuple(Exclusion(writes, "*", "reads do") for writes in ("mail.*", "billing.*", "crm.set_*"))
+    settings = replace(
+        one.settings, faults=2, families=("rejection", "silence", "outage"), audit=1.0, exclude=reads
+    )
+    campaign = explore(subject_of_scenario(one), settings)
+    assert sum(campaign.levels[2].pruned_by.values()) > 0
+    assert campaign.levels[2].mismatched == 0
+
+
+def test_an_agent_that_comes_again_under_a_new_id_has_other_states() -> None:
+    """A call under a new key is taken for the old one only where that was never answered."""
+    (one,) = planted(("A01",))
+    assert one.scenario is not None
+    settings = replace(one.scenario.settings, faults=2, families=("crash", "rejection"), audit=0.3)
+    campaign = explore(subject_of_scenario(one.scenario), settings)
+    assert campaign.levels[2].pruned_by["R2"] > 0
+    assert campaign.levels[2].mismatched == 0
+
+
+@pytest.mark.parametrize(
+    ("bug", "families"),
+    [
+        ("M28", ("outage", "rejection")),
+        pytest.param("M12", ("outage", "lost answer"), marks=pytest.mark.soak),
+    ],
+)
+def test_a_planted_bug_has_the_same_findings_with_and_without(bug: str, families: tuple[str, ...]) -> None:
+    (one,) = planted((bug,))
+    assert one.scenario is not None
+    settings = replace(one.scenario.settings, faults=2, families=families)
+    full, reduced = (
+        explore(subject_of_scenario(one.scenario), replace(settings, reduce=reduce))
+        for reduce in (False, True)
+    )
+    assert {str(f.key) for f in reduced.findings} == {str(f.key) for f in full.findings} != set()
+    assert reduced.runs < full.runs
+
+
+@pytest.mark.parametrize(
+    ("one", "other"),
+    [
+        (
+            "crm.set_order_status.1@1=meddled,journal.append.1=crash-after",
+            "crm.set_order_status.1@1=meddled,journal.append.2=write-fails",
+        ),
+        (
+            "billing.create_invoice.1@1=meddled,journal.append.4=crash-after",
+            "billing.create_invoice.1=crash-before,billing.create_invoice.1:2@1=meddled",
+        ),
+        (
+            "journal.append.6=crash-after,mail.send.1@1=bounced",
+            "mail.send.1=crash-before,mail.send.1:2@1=bounced",
+        ),
+    ],
+)
+def test_a_new_process_looks_alike_whatever_number_of_calls_the_dead_one_made(one: str, other: str) -> None:
+    found = scenario("order-runtime")
+    with runner_of(subject_of_scenario(found), found.settings) as runner:
+        first, second = (runner.run(OPAQUE, Plan.parse(plan)) for plan in (one, other))
+    assert signature_since(first, 1) == signature_since(second, 1)
+    assert signature_since(first, 1) != signature_since(first, 2)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("bug", "faults"),
+    [
+        pytest.param("A05", {"503", "timeout"}, id="a pivot that ends in silence", marks=pytest.mark.soak),
+        pytest.param(
+            "A05", {"crash-before", "crash-after", "422"}, id="a death in the pivot", marks=pytest.mark.soak
+        ),
+        pytest.param("M30", {"refused", "422", "401"}, id="a call that comes again"),
+        pytest.param("M38", {"lost", "no-ref", "503"}, id="a poor answer is no error"),
+        pytest.param("M14", {"crash-before", "crash-after", "422", "meddled"}, id="what a death leaves"),
+        pytest.param(
+            "M16", {"soft-error", "lost", "429"}, id="a step that begins anew", marks=pytest.mark.soak
+        ),
+        pytest.param("M36", {"slow", "503"}, id="a deadline"),
+        pytest.param("M37", {"503", "no-ref", "422", "removed", "lost"}, id="an echo that is new"),
+        pytest.param(
+            "M50", {"503", "timeout", "lost", "torn"}, id="errors with the same words", marks=pytest.mark.soak
+        ),
+        pytest.param("REF-looks", {"lost", "500-applied", "outage-30s"}, id="timeouts during an outage"),
+    ],
+)
+def test_faults_that_checks_tell_apart_are_not_taken_for_each_other(bug: str, faults: set[str]) -> None:
+    story = planted([bug])[0].scenario
+    assert story is not None
+    others = tuple(Exclusion("*", name, "not meant") for name in FAULTS.keys() - faults)
+    campaign = explore(subject_of_scenario(story), Settings(exclude=others, audit=1.0))
+    assert campaign.levels[2].run > 0
+    assert [note for note in campaign.notes if "reduction was wrong" in note] == []
+
+
+def test_what_a_caller_was_told_is_evidence_only_where_a_check_is_violated(shop: System) -> None:
+    with runner_of(Subject("toy", CallableDriver(buys_twice), {"shop": shop}, ()), Settings()) as runner:
+        runs = [runner.run(OPAQUE, Plan.parse(f"shop.buy.1={fault}")) for fault in ("422", "timeout")]
+
+    def looks(*violated: str) -> set[object]:
+        records = [
+            Record(run.plan, run.claim, frozenset(violated), frozenset(), added=run.plan[0]) for run in runs
+        ]
+        return {as_evidence(run, record, 0).shows for run, record in zip(runs, records, strict=True)}
+
+    assert len(looks()) == 1
+    assert len(looks("errors-classified")) == 2
+
+
+def asks_twice_without_cups(world: Any) -> str:
+    """Only where it got no cups does it ask the bank again: there it matters for how long that refuses."""
+    got = []
+    for item in ("tea", "cups"):
+        with suppress(ToolError):
+            world.direct.shop.buy(item=item, key=item)
+            got.append(item)
+    for _ in range(1 if "cups" in got else 2):
+        with suppress(ToolError):
+            world.direct.bank.hold(amount=1, key="hold")
+            return "completed"
+    assert "cups" in got
+    return "refused"
+
+
+def test_where_a_run_goes_on_in_a_new_way_it_stands_for_no_other(shop: System, bank: System) -> None:
+    systems = {"shop": shop, "bank": bank}
+    subject = Subject("toy", CallableDriver(asks_twice_without_cups), systems, (UserAssertion(),))
+    campaign = explore(subject, Settings(families=("rejection",), audit=0.0))
+    assert "bank.hold.1=422/all,shop.buy.2=422" in {str(finding.plan) for finding in campaign.findings}
+    assert campaign.levels[2].complete
+
+
+def test_an_answer_that_is_torn_off_does_not_make_httpx_look_at_the_clock() -> None:
+    story = scenario("credit-rederive")
+    with runner_of(subject_of_scenario(story), story.settings) as runner:
+        assert not runner.run(OPAQUE, Plan.parse("mail.send.1=torn")).dated
+
+
+def never_gives_up(world: Any) -> None:
+    try:
+        world.direct.bank.hold(amount=1)
+    except ToolError:
+        for amount in range(2, 7):
+            world.direct.bank.hold(amount=amount)
+        while True:
+            world.direct.shop.buy(item="tea")
+
+
+def test_a_run_without_an_end_is_extended_in_its_first_rounds_and_that_is_said(explored: Explored) -> None:
+    campaign = explored(never_gives_up, families=("rejection",), durations=("once",))
+    assert campaign.levels[2].reachable == 5 + 3
+    assert ("*", "faults after round 3 of an endless loop") in campaign.excluded
+
+
+def test_no_plan_is_held_for_each_of_the_largest_runs(shop: System) -> None:
+    held: list[int] = []
+
+    def look(progress: Progress) -> None:
+        if progress.runs in {50, 2000}:
+            gc.collect()
+            held.append(sum(type(one) in {Record, Job} for one in gc.get_objects()))
+
+    subject = Subject("toy", CallableDriver(buys_twice), {"shop": shop}, ())
+    campaign = explore(subject, Settings(reduce=False, runs_max=2001), on_progress=look)
+    assert held[1] - held[0] <= campaign.levels[1].run < 200
+
+
+def test_what_a_saga_does_after_its_end_is_no_echo_for_it_meets_no_fault(shop: System) -> None:
+    def notes_once(world: Any) -> str:
+        with suppress(OSError):
+            world.durable(str, name="notes.add")("done")
+        return "completed"
+
+    plan = Plan.parse("notes.add.1=write-fails")
+    runs = []
+    for recover in (notes_once, lambda _: "completed"):
+        with runner_of(
+            Subject("toy", CallableDriver(notes_once, recover), {"shop": shop}, ()), Settings()
+        ) as runner:
+            runs.append(runner.run(OPAQUE, plan))
+    assert len(runs[0].events) > len(runs[1].events)
+    assert echo(runs[0], plan[0]) == echo(runs[1], plan[0])
+
+
+@pytest.mark.parametrize(
+    ("then", "left"), [("notes.add.2=crash-after", {1: 0}), ("desk.events.1=event-late", {})]
+)
+def test_a_lost_record_is_no_death_before_it_where_an_event_comes_next(
+    then: str, left: dict[int, int]
+) -> None:
+    """Also for a script that only adds crashes, of which none is put on an event."""
+    texts = ("notes.add.1=crash-before", "notes.add.1=lost-record", then)
+    run = Record(Plan(), None, frozenset(), frozenset(), extensions=tuple(Plan.parse(t)[0] for t in texts))
+    parents = [replace(run, plan=Plan.parse(f"shop.buy.{n}=503")).until_a_crash() for n in (1, 2, 3)]
+    evidence = Evidence()
+    for parent, numbers in evidence.wanted(parents):
+        for number in numbers:
+            evidence.add(Extension(parent, number), FaultFingerprints(number < 2, number < 2), run)
+    assert evidence.divide(parents, last=True)[-1][1].left == left
+
+
+def test_a_finding_outlives_a_ctrl_c_right_after_it(
+    shop: System, bank: System, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    count = Collector.count
+
+    def interrupted(collector: Collector, *args: Any, number: int) -> None:
+        count(collector, *args, number=number)
+        if collector.findings():
+            raise KeyboardInterrupt
+
+    monkeypatch.setattr(Collector, "count", interrupted)
+    subject = Subject(
+        "toy", CallableDriver(asks_twice_without_cups), {"shop": shop, "bank": bank}, (UserAssertion(),)
+    )
+    campaign = explore(subject, Settings(families=("rejection",)))
+    assert "interrupted" in campaign.incomplete
+    assert [finding.history is not None for finding in campaign.findings] == [True]
