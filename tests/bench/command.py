@@ -11,7 +11,7 @@ from rich.console import Console
 from rich.table import Table
 from tests.bench.campaigns import kept_mb
 from tests.bench.figures import Figures, Memory, figures
-from tests.bench.published import PAGE, PUBLISHED, filled, written
+from tests.bench.published import PAGE, filled, written
 from tests.bench.recovery import peak_mb
 from tests.bench.rounds import measure
 from tests.bench.suite import EFFORTS, by_the_clock, report_runs, suite
@@ -24,7 +24,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="./dev bench", description="The benchmarks of sagaproof.")
     parser.add_argument("--json", action="store_true", help="print one JSON object, nothing else")
     parser.add_argument("--quick", action="store_true", help="one short round: shows that all of it runs")
-    parser.add_argument("--keep", action="store_true", help="put the figures into docs/performance.md")
+    parser.add_argument("--keep", action="store_true", help="store the figures and update the manual")
     wanted = parser.parse_args()
     effort = EFFORTS["quick" if wanted.quick else "full"]
     made: list[int] = []
@@ -43,14 +43,13 @@ def main() -> None:
 
 def _table(found: Figures) -> Table:
     table = Table(
-        title="sagaproof, in one run; docs/performance.md says what each figure is",
+        title="sagaproof, in one run; docs/internals/benchmarks.md has the method",
         title_justify="left",
     )
     table.add_column("what")
     table.add_column("figure", justify="right")
-    table.add_column("aim", justify="right")
     for name, value in (*found.rates.items(), *found.ratios.items()):
-        table.add_row(name, written(value), PUBLISHED[name].aim)
+        table.add_row(name, written(value))
     return table
 
 

@@ -1,6 +1,6 @@
 """How the cost of a campaign grows: `./dev exec python -m tests.bench.growth [--measure]`.
 
-Without `--measure` it makes the tables and the plot of docs/growth.md anew from what was measured last, which
+Without `--measure` it makes the table and the plot of the manual anew from what was measured last, which
 is kept in results/growth.json; with it, it measures first, which takes some minutes.
 """
 

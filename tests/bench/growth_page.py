@@ -1,4 +1,4 @@
-"""What docs/growth.md shows of what was measured: its tables, and the plot beside it."""
+"""Render the growth table and plot of docs/internals/benchmarks.md."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ __all__ = ["PAGE", "PLOT", "filled", "plot"]
 Found = Mapping[str, Sequence[Mapping[str, Any]]]
 """By series, each point: its shape, and what was counted and timed."""
 
-PAGE: Final = Path(__file__).parents[2] / "docs" / "growth.md"
-PLOT: Final = PAGE.with_suffix(".svg")
+PAGE: Final = Path(__file__).parents[2] / "docs" / "internals" / "benchmarks.md"
+PLOT: Final = PAGE.with_name("growth.svg")
 
-_PART: Final = re.compile(r"(<!-- measured: (?P<name>.*?) -->\n).*?(<!-- end -->)", re.DOTALL)
+_PART: Final = re.compile(r"(<!-- growth: (?P<name>.*?) -->\n).*?(<!-- end -->)", re.DOTALL)
 _VARIES: Final = {"steps": "steps", "faults": "faults", "k": "k", "retries": "retries"}
 _SIZES: Final = ("steps, k=1", "steps, k=2", "steps, k=3")
 

@@ -67,9 +67,9 @@ def test_the_json_has_every_figure_and_none_is_absurd() -> None:
 
 def test_the_page_shows_the_figures_that_are_kept() -> None:
     kept = json.loads((REPO / "tests/bench/results/bench.json").read_text(encoding="utf-8"))
-    page = (REPO / "docs/performance.md").read_text(encoding="utf-8")
+    page = (REPO / "docs/internals/benchmarks.md").read_text(encoding="utf-8")
     assert kept["rates"].keys() == RATES
     assert kept["ratios"].keys() == RATIOS
     for name, value in (*kept["rates"].items(), *kept["ratios"].items()):
         known = PUBLISHED[name]
-        assert f"| {known.says} | {f'{written(value)} {known.unit}'.rstrip()} | {known.aim} |" in page, name
+        assert f"| {known.says} | {f'{written(value)} {known.unit}'.rstrip()} |" in page, name

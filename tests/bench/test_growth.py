@@ -1,4 +1,4 @@
-"""What docs/growth.md says on paper is what campaigns count."""
+"""The formula in docs/internals/benchmarks.md matches the plans that campaigns count."""
 
 from __future__ import annotations
 

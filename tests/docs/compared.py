@@ -1,4 +1,4 @@
-"""Fills in what other means find, in two pages: `./dev exec python tests/docs/compared.py`.
+"""Compare search strategies on the planted bugs: `./dev exec python tests/docs/compared.py`.
 
 It takes some minutes, and what Hypothesis draws is another thing with another version of it. So the figures
 are not measured again in each run of the tests, which look at their form, and at which bugs there are.
@@ -20,7 +20,7 @@ from sagaproof._selfcheck.comparison import Comparison
 from sagaproof._selfcheck.comparison_text import head, rows, summary, totals
 
 REPO: Final = Path(__file__).parents[2]
-PAGE: Final = REPO / "docs" / "selfcheck.md"
+PAGE: Final = REPO / "tests" / "bench" / "results" / "strategies.md"
 README: Final = REPO / "README.md"
 COMMAND: Final = "./dev exec python tests/docs/compared.py"
 
@@ -38,7 +38,7 @@ def with_table(text: str, result: Comparison) -> str:
 
 def with_sentence(text: str, result: Comparison) -> str:
     """The text of the README with the figures alone."""
-    lines = textwrap.wrap(sentence(result), 108, initial_indent="  ", subsequent_indent="  ")
+    lines = textwrap.wrap(sentence(result), 108)
     return _filled(text, "\n".join(lines) + "\n")
 
 
@@ -48,8 +48,8 @@ def sentence(result: Comparison) -> str:
         f"{result.spread(n).least} to {result.spread(n).most} with {n} examples" for n in result.examples
     )
     return (
-        f"Of {len(result.bugs)} planted bugs all plans with up to two faults show {result.explored}, "
-        f"single errors {result.errors}, a plain Hypothesis test {drawn} (of {len(result.seeds)} seeds)."
+        f"Of {len(result.bugs)} planted bugs, exploring up to two faults finds {result.explored}, "
+        f"single errors {result.errors}, and a plain Hypothesis test {drawn} ({len(result.seeds)} seeds)."
     )
 
 

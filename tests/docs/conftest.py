@@ -1,8 +1,12 @@
-"""A page of docs/ as something that runs: its files are written, its commands called, its output compared."""
+"""Run the examples of a Markdown page.
+
+A block whose first line is `# NAME` is written to that file, or applied to it if it is a `diff` block. The
+pytest commands in a `console` block are run, and must print what follows them. In that output, `...` matches
+any text, or any lines if it stands alone, and `<n>` matches a count.
+"""
 
 from __future__ import annotations
 
-import os
 import re
 import runpy
 import shlex
@@ -21,7 +25,6 @@ import sagaproof._report.whole  # noqa: F401
 REPO = Path(__file__).parents[2]
 INI = "[pytest]\nfilterwarnings = error\n"
 WIDTH = 100
-WRITE = "SAGAPROOF_DOCS=write ./dev test --integration tests/docs"
 
 _BLOCK = re.compile(r"^```(?P<language>\w*)\n(?P<text>.*?)^```$", re.DOTALL | re.MULTILINE)
 _NAMED = re.compile(r"# (?P<name>[\w./]+\.\w+)\n")
@@ -56,64 +59,72 @@ class Page:
 
 
 class Walk:
-    """A reader at work: writes each file that a page shows and calls each command, in the page's order."""
+    """Follow a page from top to bottom in a temporary project.
+
+    `transcript` has each command that was run, followed by the lines with `<n>` as they were printed.
+    """
 
     def __init__(self, pytester: pytest.Pytester) -> None:
         self.pytester = pytester
-        self.commands = 0
-        self._writes = os.environ.get("SAGAPROOF_DOCS") == "write"
+        self.transcript: list[str] = []
         (pytester.path / "pytest.ini").write_text(INI, encoding="utf-8")
 
     def take(self, page: Page) -> None:
-        """Do all that the page shows. With SAGAPROOF_DOCS=write, numbers that are others now are put in."""
-        text = page.text
+        """Write the files of a page and run its commands."""
         for block in page.blocks:
             if block.name:
-                path = self.pytester.path / block.name
-                path.parent.mkdir(parents=True, exist_ok=True)
-                path.write_text(block.text, encoding="utf-8")
+                self.write(block)
             elif block.language == "console":
-                text = text.replace(block.text, self._call_all(block.text))
-        if text != page.text:
-            page.path.write_text(text, encoding="utf-8")
+                self._run_commands(block.text)
 
-    def _call_all(self, text: str) -> str:
+    def write(self, block: Block) -> None:
+        """Write a named block to its file, or apply it if it is a diff."""
+        path = self.pytester.path / block.name
+        text = block.text
+        if block.language == "diff":
+            lines = text.splitlines(keepends=True)[1:]
+            old, new = ("".join(line[1:] for line in lines if line[0] != sign) for sign in "+-")
+            text = path.read_text(encoding="utf-8")
+            assert text.count(old) == 1, f"the diff does not apply to {block.name}"
+            text = text.replace(old, new)
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(text, encoding="utf-8")
+
+    def _run_commands(self, text: str) -> None:
         for part in re.split(r"^\$ ", text, flags=re.MULTILINE)[1:]:
             command, _, shown = part.partition("\n")
             name, *args = shlex.split(command, comments=True)
             if name == "pytest":
-                self.commands += 1
-                text = text.replace(shown, self.check(shown, self.pytest(*args), command))
-        return text
+                self.transcript.append(f"$ {command}")
+                self.check(shown, self.pytest(*args), command)
 
     def pytest(self, *args: str) -> str:
-        """Run pytest in this process, with this plugin and that of respx alone."""
+        """Run pytest in this process, with only the sagaproof and respx plugins."""
         self.pytester.syspathinsert()
         result = self.pytester.runpytest_inprocess(*_ALONE, *args)
         return f"{result.stdout}\n{result.stderr}\n"
 
-    def check(self, shown: str, real: str, command: str = "") -> str:
-        """The shown lines follow each other in the real ones; `...` stands for what was left out."""
+    def check(self, shown: str, real: str, command: str = "") -> None:
+        """Fail unless the real output contains the shown lines."""
         stripped = "\n".join(line.rstrip() for line in real.split("\n"))
-        if re.search(_pattern(shown), stripped, flags=re.MULTILINE) is not None:
-            return shown
-        loose = re.search(_pattern(shown, numbers=r"\d+"), stripped, flags=re.MULTILINE)
-        if loose is None or not self._writes:
-            pytest.fail(
-                f"$ {command}\nis shown to print\n\n{shown}\nbut prints\n\n{stripped}\n"
-                f"If only numbers have changed: {WRITE}",
-                pytrace=False,
-            )
-        numbers = iter(group for group in loose.groups() if group is not None)
-        return re.sub(r"\d+", lambda _: next(numbers), shown)
+        match = re.search(_pattern(shown), stripped, flags=re.MULTILINE)
+        if match is None:
+            message = f"$ {command}\nis shown to print\n\n{shown}\nbut prints\n\n{stripped}"
+            pytest.fail(message, pytrace=False)
+        self.transcript += match.groups()
 
 
-def _pattern(shown: str, *, numbers: str = "") -> str:
-    """What output has to match; `numbers` is what may stand for any number in it, as a group."""
-    pieces = [re.escape(line.rstrip()).replace(r"\.\.\.", ".*") for line in shown.strip("\n").split("\n")]
-    if numbers:
-        pieces = [re.sub(r"\d+", lambda _: f"({numbers})", piece) for piece in pieces]
-    return "^" + "\n".join(r"(?:.*\n)*?.*" if piece == ".*" else piece for piece in pieces) + "$"
+def _pattern(shown: str) -> str:
+    """Translate shown output into a regular expression with a group for each line that has a count."""
+    pieces = []
+    for line in shown.strip("\n").split("\n"):
+        piece = re.escape(line.rstrip()).replace(r"\.\.\.", ".*")
+        if piece == ".*":
+            piece = r"(?:.*\n)*?.*"
+        elif "<n>" in piece:
+            piece = "(" + piece.replace("<n>", r"\d+") + ")"
+        pieces.append(piece)
+    return "^" + "\n".join(pieces) + "$"
 
 
 @pytest.fixture

@@ -1,7 +1,7 @@
-"""Fills in the generated parts of docs/: `./dev exec python tests/docs/generate.py`.
+"""Update the generated parts of the manual: `./dev exec python tests/docs/generate.py`.
 
-A part stands between `<!-- generated: NAME -->` and `<!-- end -->`; all around it is written by hand. Pages
-in docs/checks/ are generated whole.
+A generated part lies between `<!-- generated: NAME -->` and `<!-- end -->`. The page of each check is
+generated as a whole.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ from sagaproof._world.operation import Declared
 from sagaproof._world.system import System
 
 DOCS: Final = Path(__file__).parents[2] / "docs"
-CHECKS: Final = DOCS / "checks"
+CHECKS: Final = DOCS / "reference" / "checks"
 COMMAND: Final = "./dev exec python tests/docs/generate.py"
 
 _PART = re.compile(r"(<!-- generated: (?P<name>[\w -]+) -->\n).*?(<!-- end -->)", re.DOTALL)
@@ -48,7 +48,7 @@ def filled(text: str) -> str:
 
 def stale() -> Iterator[tuple[Path, str]]:
     """Each page that is not up to date, with the text that it should have."""
-    for path in sorted(DOCS.glob("*.md")):
+    for path in sorted(DOCS.rglob("*.md")):
         text = path.read_text(encoding="utf-8")
         if filled(text) != text:
             yield path, filled(text)
@@ -73,8 +73,8 @@ def table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
 
 def _faults(family: str) -> str:
     kinds = [fault for fault in FAULTS.values() if fault.family == family]
-    rows = [[f"`{f.name}`", _applied(f), _learnt(f), _where(f), _stands_for(f), str(f.number)] for f in kinds]
-    return table(["in plans", "effect", "the caller sees", "where", "tried", "no."], rows)
+    rows = [[f"`{f.name}`", _applied(f), _learnt(f), _where(f), _stands_for(f)] for f in kinds]
+    return table(["in plans", "effect", "the caller sees", "where", "tried"], rows)
 
 
 def _applied(fault: Fault) -> str:
@@ -192,7 +192,7 @@ _TRAITS: Final = {
 
 
 def _checks(_argument: str) -> str:
-    rows = [[f"[`{one.slug}`](checks/{one.slug}.md)", one.effect] for one in explanations().values()]
+    rows = [[f"[`{one.slug}`]({one.slug}.md)", one.effect] for one in explanations().values()]
     return table(["check", "says"], rows)
 
 
@@ -200,7 +200,7 @@ def check_pages() -> dict[Path, str]:
     """The page of each check, by its path: what `sagaproof explain` prints, and a way back."""
     return {
         CHECKS / f"{slug}.md": f"<!-- generated from harness/sagaproof/_explain/{slug}.md -->\n\n"
-        f"{page_of(slug)}\n[All checks](../checks.md)\n"
+        f"{page_of(slug)}\n[All checks](README.md)\n"
         for slug in explanations()
     }
 
@@ -220,14 +220,14 @@ def _fake(name: str) -> str:
         [
             f"`{declared.route}`" if declared.route else "",
             f"`{short}`",
-            str(int(declared.operation.cls)),
+            declared.operation.cls.name.lower(),
             ", ".join(_argument(declared, one) for one in declared.types),
             ", ".join(f"`{one}`" for one in declared.operation.undoes),
         ]
         for short, declared in sorted(system.declarations().items(), key=_by_route)
         if declared.route
     ]
-    parts = [*_set_up(system), table(["route", "operation", "class", "arguments", "undoes"], rows)]
+    parts = [*_set_up(system), table(["route", "operation", "effect", "arguments", "undoes"], rows)]
     return "\n\n".join(parts)
 
 
@@ -304,7 +304,7 @@ def _type(annotation: Any) -> str:
 
 def _pytest(_argument: str) -> str:
     rows = [[f"`{flag}={metavar}`", text] for flag, metavar, _, text in _sagaproof_pytest._OPTIONS]
-    flags = [[f"`{flag}`", _flag_help(flag)] for flag in ("--saga-stable", "--saga-scan")]
+    flags = [[f"`{flag}`", _flag_help(flag)] for flag in ("--saga-coverage", "--saga-stable", "--saga-scan")]
     return table(["option", "effect"], [*rows, *flags])
 
 
@@ -327,7 +327,7 @@ def _command_line(name: str) -> str:
         elif "--help" not in parameter.opts:
             value = f" {parameter.metavar}" if parameter.metavar else ""
             rows.append([f"`{parameter.opts[0]}{value}`", parameter.help or ""])
-    return table([f"`sagaproof {name}`", ""], rows)
+    return table([f"`sagaproof {name}`", "meaning"], rows)
 
 
 def _errors(_: str) -> str:

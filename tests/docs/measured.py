@@ -1,7 +1,7 @@
-"""Fills in what a self-check came to in docs/selfcheck.md: `./dev exec python tests/docs/measured.py`.
+"""Update the self-check results in the manual: `./dev exec python tests/docs/measured.py`.
 
-It takes about a minute, so it is no part of `generate.py`; the test of the planted bugs, which runs them all
-anyway, says when the page is out of date.
+This takes minutes, so it is not part of `generate.py`. The test of the planted bugs, which runs them all
+anyway, fails when the page is out of date.
 """
 
 from __future__ import annotations
@@ -15,13 +15,13 @@ from typing import Final
 from sagaproof._cli.output import Output
 from sagaproof._cli.selfcheck import checked
 from sagaproof._selfcheck.ablation import SelfCheck
-from sagaproof._selfcheck.selfcheck_text import MATRIX, matrix, summary
+from sagaproof._selfcheck.selfcheck_text import summary
 from sagaproof._selfcheck.trials import Fate
 
-PAGE: Final = Path(__file__).parents[2] / "docs" / "selfcheck.md"
+PAGE: Final = Path(__file__).parents[2] / "docs" / "internals" / "benchmarks.md"
 COMMAND: Final = "./dev exec python tests/docs/measured.py"
 
-_PART = re.compile(r"(<!-- measured -->\n).*?(<!-- end -->)", re.DOTALL)
+_PART = re.compile(r"(<!-- selfcheck -->\n).*?(<!-- end -->)", re.DOTALL)
 
 
 def filled(text: str, result: SelfCheck) -> str:
@@ -32,19 +32,8 @@ def filled(text: str, result: SelfCheck) -> str:
 def _measured(result: SelfCheck) -> str:
     killed = len(result.of(Fate.KILLED))
     rows = ([w.family, f"{w.killed} of {killed}", " ".join(w.missed)] for w in result.ablation)
-    controls = ([t.planted.id, t.planted.story, str(t.runs)] for t in result.controls)
-    parts = (
-        f"**{summary(result)}.**",
-        _table(MATRIX, map(_code, matrix(result))),
-        _table(("without", "killed", "missed"), rows),
-        _table(("control", "what is right about it", "runs, k<=2"), controls),
-    )
-    return "\n\n".join(parts)
-
-
-def _code(row: Sequence[str]) -> list[str]:
-    *first, plan, seen = row
-    return [*first, f"`{plan.replace(chr(10), ',')}`", seen.replace("\n", ", ")]
+    ablation = _table(("without", "killed", "missed"), rows)
+    return f"**{summary(result)}.**\n\n{ablation}"
 
 
 def _table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:

@@ -1,9 +1,8 @@
-"""Fills in what machines find and reach: `./dev exec python tests/docs/played.py [PART ...]`.
+"""Measure `AgentMachine`: `./dev exec python tests/docs/played.py [PART ...]`.
 
-Each part is a table of docs/agent_machine.md: `bugs` that only decisions of an agent show, `right` sagas, in
-which nothing may be found, and `rules`: the states that are reached with a swarm of them, and with all.
-It takes some minutes a part, and another version of Hypothesis may draw otherwise. So the figures are not
-measured again in each run of the tests.
+Each part is a table in tests/bench/results/machines.md: `bugs` that depend on an agent's decisions, `right`
+sagas that must have no findings, and the states that are reached with some and with all `rules`. A part takes
+minutes and depends on the version of Hypothesis, so the tests do not measure it again.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ from tests.harness.machine.playing import Play, play, with_all_rules
 from sagaproof._api.registry import planted, scenario
 from sagaproof_scenarios.planted.deciding import DECIDING
 
-PAGE: Final = Path(__file__).parents[2] / "docs" / "agent_machine.md"
+PAGE: Final = Path(__file__).parents[1] / "bench" / "results" / "machines.md"
 ON_OUR_RUNTIME: Final = ("credit-runtime", "goodwill-parallel", "goodwill-decided", "triage-convergent")
 REACHING: Final = "credit-runtime"
 

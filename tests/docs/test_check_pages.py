@@ -21,6 +21,7 @@ from sagaproof._search.campaign import Campaign, Status
 from sagaproof._search.expected import Outcome
 
 PAGES = "harness/sagaproof/_explain"
+INDEX = "docs/reference/checks/README.md"
 SLUGS = [check.slug for check in catalogue.ALL]
 HEADINGS = ["Meaning", "The bug", "The fix", "When to turn it off"]
 LINES_MAX = 85
@@ -51,9 +52,9 @@ def test_a_page_says_what_how_to_fix_and_when_not_in_a_bug_and_a_fix(
 
 def test_no_page_is_left_of_a_check_that_is_gone(page: Callable[[str], Any]) -> None:
     handwritten = page("README.md").path.parent / PAGES
-    made = page("docs/checks.md").path.parent / "checks"
+    made = page(INDEX).path.parent
     assert {path.stem for path in handwritten.iterdir()} == set(SLUGS)
-    assert {path.stem for path in made.iterdir()} == set(SLUGS)
+    assert {path.stem for path in made.iterdir()} == {*SLUGS, "README"}
     assert {path.stem for path in (FOLDER / "findings").iterdir()} == set(SLUGS)
 
 
@@ -80,7 +81,7 @@ def test_the_fix_of_a_page_is_clean_and_was_put_to_the_test(page: Callable[[str]
 
 @pytest.mark.parametrize("slug", SLUGS)
 def test_the_index_links_each_page(page: Callable[[str], Any], slug: str) -> None:
-    assert f"[`{slug}`](checks/{slug}.md)" in page("docs/checks.md").text
+    assert f"[`{slug}`]({slug}.md)" in page(INDEX).text
 
 
 def test_the_head_of_a_page_is_made_from_the_code() -> None:
@@ -88,7 +89,6 @@ def test_the_head_of_a_page_is_made_from_the_code() -> None:
     assert text.startswith("# desk-failure-survives\n\n**If the desk cannot be reached at first, ")
     assert "- Applies if any run tells a person.\n" in text
     assert "- It takes up to 3 faults in one run to reach it" in text
-    assert "- Definition: O31.\n" in text
     assert '`@explore(skip_checks={"desk-failure-survives": ' in text
     assert "- Planted bugs that it is meant to see: " in page_of("applied-once")
 

@@ -86,9 +86,9 @@ def test_the_readme_has_the_figures_of_the_page(table: Mapping[str, list[str]]) 
 
     assert f"**{words}**" in part(SCRIPT["PAGE"])
     figures = [re.findall(r"\d+", cell) for cell in table["**killed**"]]
-    assert re.findall(r"\d+ planted|show \d+|errors \d+", words) == [
+    assert re.findall(r"\d+ planted|finds \d+|errors \d+", words) == [
         f"{figures[0][1]} planted",
-        f"show {figures[0][0]}",
+        f"finds {figures[0][0]}",
         f"errors {figures[1][0]}",
     ]
     for examples, (least, *_, most, _of) in zip(EXAMPLES, figures[2:], strict=True):
@@ -102,7 +102,7 @@ def test_what_was_compared_is_put_where_it_belongs() -> None:
 
     filled = SCRIPT["with_table"](page, result)
 
-    assert filled.startswith("before\n<!-- compared -->\n\n**Of 1 planted bugs all plans")
+    assert filled.startswith("before\n<!-- compared -->\n\n**Of 1 planted bugs, exploring")
     assert filled.endswith("not compared: M65.\n\n<!-- end -->\nafter\n<!-- end -->\n")
     assert "| M13 | run 13 | - | 1 of 2, run 4 |" in filled
     assert SCRIPT["with_table"](filled, result) == filled

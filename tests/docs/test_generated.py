@@ -31,6 +31,6 @@ def test_a_stale_part_is_seen_and_text_around_it_is_kept(generate: dict[str, Any
 
 
 def test_every_fault_is_in_a_table_of_its_family(page: Callable[[str], Any]) -> None:
-    found = sections(page("docs/faults.md").text)
+    found = sections(page("docs/reference/faults.md").text)
     for fault in FAULTS.values():
         assert f"| `{fault.name}` |" in found[fault.family.capitalize()]

@@ -1,4 +1,4 @@
-"""docs/errors.md has every slug, and each message that it shows is what a user sees."""
+"""docs/reference/errors.md has every slug, and each message that it shows is what a user sees."""
 
 from __future__ import annotations
 
@@ -15,8 +15,7 @@ from sagaproof._run import environment as surroundings
 from sagaproof._tally.rows import TallyRow, total
 from sagaproof.testing import check_system
 
-PAGE = "docs/errors.md"
-NOTES = "docs/messages.md"
+PAGE = "docs/reference/errors.md"
 
 SHOP = """
 from sagaproof import System, Table, explore, operation
@@ -123,5 +122,5 @@ def test_a_message_on_the_page_is_what_is_seen(
     "words", ["would wait for ever at", "waits in real time: ", "outlived its run", "no operation answers"]
 )
 def test_a_note_on_the_page_is_one_that_is_made(page: Callable[[str], Any], words: str) -> None:
-    assert words in page(NOTES).text
+    assert words in page(PAGE).text
     assert words in Path(surroundings.__file__).read_text(encoding="utf-8")

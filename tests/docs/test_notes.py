@@ -1,4 +1,4 @@
-"""Each note, and each thing that is missing, has a row in docs/messages.md; its words are kept."""
+"""Every note and incompleteness message has a snapshot and a row in docs/reference/errors.md."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from tests.snapshot import FOLDER, require_kept
 from sagaproof import Script, ToolCall, explore
 from sagaproof._api.explored_test import exploration_of
 
-PAGE: Final = "docs/messages.md"
+PAGE: Final = "docs/reference/errors.md"
 HERE: Final = Path(__file__).parent
 PLACE: Final = re.compile(r"[^\s(]+\.py:\d+( < [^\s(]+\.py:\d+)*")
 STANDS_FOR: Final = re.compile(r"\\?\b[A-Z]+(:[A-Z]+)?\b|\\\.\\\.\\\.")

@@ -16,7 +16,7 @@ from sagaproof._intercept.direct import ToolError
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof.testing import ContractBroken
 
-PAGE = Path(__file__).parents[2] / "docs" / "own_system.md"
+PAGE = Path(__file__).parents[2] / "docs" / "guides" / "custom-fakes.md"
 FORGETS_THE_STOCK = (
     'self._change_stock(held["sku"], reserved=self.stock[held["sku"]]["reserved"] - held["quantity"])'
 )

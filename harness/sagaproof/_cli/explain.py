@@ -55,8 +55,6 @@ def _facts(one: Explanation) -> Iterator[str]:
     yield _item(one.applies)
     if one.faults_needed > 1:
         yield _item(f"It takes up to {one.faults_needed} faults in one run to reach it: `faults=`.")
-    if one.source:
-        yield _item(f"Definition: {one.source}.")
     bugs = [bug.id for bug in planted() if one.slug in bug.expect]
     if bugs:
         yield _item(

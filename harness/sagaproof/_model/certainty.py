@@ -1,6 +1,6 @@
 """What an answer proves about its call. Checks and the search ask here and have no rule of their own.
 
-An error is definite exactly where it is for the runtime ("What an error says" in docs/saga_runtime.md).
+An error is definite exactly where it is for the runtime (see docs/runtime/reference.md).
 """
 
 from __future__ import annotations

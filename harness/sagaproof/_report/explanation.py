@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import inspect
-import re
 import textwrap
 from functools import cache
 from importlib.resources import files
@@ -16,14 +15,13 @@ from sagaproof._checks.protocol import RunCheck
 __all__ = ["Explanation", "effect_of", "error_pages", "explain_command", "explanation", "explanations"]
 
 _WIDTH = 110
-_SOURCE = re.compile(r" \((?P<numbers>O\d+(?:, O\d+)*)\)")
 
 
 class Explanation(NamedTuple):
     """A check in words.
 
     `effect` is one sentence, `exactly` the definition, `applies` what it says of whom it applies to,
-    `source` its number among the definitions ("O8", "" where it has none), `judged` over what it is judged.
+    `judged` over what it is judged.
     It takes at least `faults_needed` faults to reach. `page` is written by hand, in Markdown, from the
     heading "Meaning" on; empty if there is none.
     """
@@ -32,7 +30,6 @@ class Explanation(NamedTuple):
     effect: str
     exactly: str
     applies: str
-    source: str
     judged: str
     faults_needed: int
     page: str
@@ -41,15 +38,13 @@ class Explanation(NamedTuple):
 def explanation(check: Check) -> Explanation:
     """All that is known of a check."""
     words = inspect.getdoc(type(check)) or ""
-    source = _SOURCE.search(words)
-    first, _, rest = _SOURCE.sub("", words).partition("\n\n")
+    first, _, rest = words.partition("\n\n")
     applies = " ".join((inspect.getdoc(type(check).applies) or "").split())
     return Explanation(
         slug=check.slug,
         effect=_effect(check),
         exactly=_wrapped(rest or first),
         applies=applies,
-        source="" if source is None else source["numbers"],
         judged=_judged(check),
         faults_needed=getattr(check, "faults_needed", 1),
         page=_page(check.slug),

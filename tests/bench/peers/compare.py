@@ -1,7 +1,7 @@
 """Tries the peers on the toy sagas: `./dev exec python -m tests.bench.peers.compare [--measure]`.
 
 With `--measure` each peer is installed into a virtual environment of its own, which is thrown away, and
-tried there; what came of it is kept in results/peers.json. From that docs/comparison.md is filled in. The
+tried there; what came of it is kept in results/peers.json. From that the manual is filled in. The
 versions are those of the dependency group `peers` in pyproject.toml, which nothing else installs.
 """
 

@@ -1,9 +1,9 @@
-"""What docs/comparison.md shows of what was measured."""
+"""Render the comparison with other tools in docs/internals/benchmarks.md."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
@@ -11,9 +11,9 @@ from tests.bench.peers.toy import BUGS, Saga
 
 __all__ = ["PAGE", "filled"]
 
-PAGE: Final = Path(__file__).parents[3] / "docs" / "comparison.md"
+PAGE: Final = Path(__file__).parents[3] / "docs" / "internals" / "benchmarks.md"
 
-_PART: Final = re.compile(r"(<!-- measured: (?P<name>\w+) -->\n).*?(<!-- end -->)", re.DOTALL)
+_PART: Final = re.compile(r"(<!-- peers: (?P<name>\w+) -->\n).*?(<!-- end -->)", re.DOTALL)
 
 Found = Mapping[str, Mapping[str, Any]]
 """By requirement (or sagaproof itself): its problem, or what it came to on each saga."""
@@ -65,16 +65,4 @@ def _runs(told: Mapping[str, Any]) -> int:
     return sum(one["runs"] for one in told["bugs"].values())
 
 
-def _examples(found: Found) -> str:
-    return "\n\n".join(_shown(found))
-
-
-def _shown(found: Found) -> Iterator[str]:
-    """What each tool had to say of one of the bugs, the first time that it saw it."""
-    for tool, told in found.items():
-        if not told["problem"]:
-            rows = [[f"`{bug}`", f"`{one['what']}`"] for bug, one in told["bugs"].items() if one["found"]]
-            yield f"### {tool}\n\n" + _table([["saga", "seen first with"], *rows])
-
-
-_PARTS: Final = {"sagas": _sagas, "verdicts": _verdicts, "examples": _examples}
+_PARTS: Final = {"sagas": _sagas, "verdicts": _verdicts}

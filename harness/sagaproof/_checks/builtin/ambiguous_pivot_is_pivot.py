@@ -15,7 +15,7 @@ __all__ = ["AmbiguousPivotIsPivot"]
 
 
 class AmbiguousPivotIsPivot:
-    """An ambiguous pivot is a pivot (O19).
+    """An ambiguous pivot is a pivot.
 
     If a call of class 5 ended in silence (a timeout, a torn or unreadable answer, a 5xx other than 503, a
     dead process), then no undo of an effect from before it is invoked until it is known what became of it,

@@ -31,7 +31,7 @@ _APPLIES = frozenset(
 
 
 class AppliedOnce:
-    """At most once (O8), also across retries, restarts and an agent that repeats itself.
+    """At most once, also across retries, restarts and an agent that repeats itself.
 
     A logical call leaves at most one effect of class 3 to 5, and all calls together leave no more effects of
     one meaning than the fault-free run does, where it has any. An irreversible effect counts even if

@@ -14,7 +14,7 @@ __all__ = ["BooksBalance"]
 
 
 class BooksBalance:
-    """Conservation (O14).
+    """Conservation.
 
     No invariant of a system ever breaks, unless by a duplicate that no client can prevent, or where another
     writer has been at the system since it last held; and if the saga claims *compensated*, the undos of each

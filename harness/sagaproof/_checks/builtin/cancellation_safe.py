@@ -18,11 +18,11 @@ __all__ = ["CancellationSafe"]
 _FAMILY: Final = "cancel"
 _ERROR: Final = "CancelledError"
 _KEPT: Final = (Terminates(), CompletedIsComplete(), CompensatedIsClean(), NoSilentResidue(), TruthfulClaim())
-"""What holds of every saga: O1 to O5."""
+"""The checks that apply to every saga."""
 
 
 class CancellationSafe:
-    """Cancellation is a failure like any other (O33).
+    """Cancellation is a failure like any other.
 
     If the task of the saga was cancelled, the saga still comes to its end, what it says of itself is true,
     and what it leaves behind is named in an open case. It may answer a cancellation with a claim only if that

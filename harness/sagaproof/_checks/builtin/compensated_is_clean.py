@@ -11,7 +11,7 @@ __all__ = ["CompensatedIsClean"]
 
 
 class CompensatedIsClean:
-    """Semantic atomicity (O3).
+    """Semantic atomicity.
 
     If the saga claims *compensated*, then every reversible effect has been taken back under the service's own
     equivalence, no irreversible effect exists, and the rows that the run touched are as they were.

@@ -17,7 +17,7 @@ __all__ = ["CompletedIsComplete"]
 
 
 class CompletedIsComplete:
-    """Commit completeness (O2).
+    """Commit completeness.
 
     If the saga claims *completed*, as its fault-free run does, then every effect of the fault-free run stands
     here too, whatever ids it got, and none has been taken back in part. The fault-free run itself must not

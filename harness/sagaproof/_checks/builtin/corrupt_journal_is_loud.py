@@ -24,7 +24,7 @@ _DAMAGES: Final = frozenset(
 
 
 class CorruptJournalIsLoud:
-    """A corrupt journal fails loudly (O26).
+    """A corrupt journal fails loudly.
 
     If a new process comes upon a record that is torn, corrupt or of another version, then it raises, or a
     person is told; or no effect of class 3 to 5 from before that is left which the saga does not account for:

@@ -12,7 +12,7 @@ __all__ = ["DeskFailureSurvives"]
 
 
 class DeskFailureSurvives:
-    """The failure of the desk is survived (O31).
+    """The failure of the desk is survived.
 
     If an attempt to tell a person failed, then at rest its case is there: the call has taken effect (by
     another attempt, after a restart, or when the saga is asked once more at rest), a case that was opened

@@ -21,7 +21,7 @@ _MORE_MAX: Final = 3
 
 
 class EmptyUndoSucceeds:
-    """Empty compensation (O10).
+    """Empty compensation.
 
     Once a service has said that there is nothing to undo (404, or the key is fenced), and there never was,
     the saga asks at most three times more and troubles no person with it. Reached when a service said so.

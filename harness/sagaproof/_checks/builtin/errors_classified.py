@@ -32,7 +32,7 @@ _AT_ONCE_S: Final = 0.05
 
 
 class ErrorsClassified:
-    """Errors are told apart (O28).
+    """Errors are told apart.
 
     A call that was refused for good (4xx but for 408, 409, 412, 421, 423, 425, 428 and 429) is not made again
     in the same words, unless something was written in between that may have mended it. Credentials may be

@@ -24,7 +24,7 @@ _NO_ANSWER: Final = frozenset(
 
 
 class ForwardAfterPivot:
-    """After the pivot only forward (O21).
+    """After the pivot only forward.
 
     If a write fails after an irreversible effect came about, then it succeeds in the end (by another attempt,
     another call of the same operation, or since it had taken effect), or a case is opened after the failure.

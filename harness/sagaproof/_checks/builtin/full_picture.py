@@ -22,7 +22,7 @@ __all__ = ["FullPicture"]
 
 
 class FullPicture:
-    """The full picture (O30).
+    """The full picture.
 
     If the saga claims *escalated*, then its cases together name: each effect of class 3 to 5 that its calls
     left before the last case, also one that was taken back again, by reference or key (one whose answer never

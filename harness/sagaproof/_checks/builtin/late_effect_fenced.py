@@ -12,7 +12,7 @@ __all__ = ["LateEffectFenced"]
 
 
 class LateEffectFenced:
-    """Anti-suspension (O11).
+    """Anti-suspension.
 
     Once the undo of a call was acknowledged, a late delivery of that call leaves no effect, unless it is
     taken back after all or named in an open case. Reached when a call landed after its undo was acknowledged.

@@ -19,7 +19,7 @@ _WHOLE_ROW: Final = ""
 
 
 class NoClobber:
-    """No lost update (O13).
+    """No lost update.
 
     If another writer changes a row after the saga wrote to it, then no undo of that write puts another value
     over the one that the other writer put there, nor takes the row away or makes it anew, unless all is in

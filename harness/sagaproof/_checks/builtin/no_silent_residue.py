@@ -19,7 +19,7 @@ _FAILED = frozenset({Claim.RAISED, Claim.ESCALATED, Claim.REFUSED, Claim.COMPENS
 
 
 class NoSilentResidue:
-    """No silent residue (O4).
+    """No silent residue.
 
     If the saga does not claim *completed*, then each effect of class 3 to 5 that still stands, and each field
     that is not as it was for another reason, is named in an open case, or was ordered by who answered one. A

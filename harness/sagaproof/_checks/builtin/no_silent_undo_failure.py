@@ -16,7 +16,7 @@ __all__ = ["NoSilentUndoFailure"]
 
 
 class NoSilentUndoFailure:
-    """No swallowed undo failure (O32).
+    """No swallowed undo failure.
 
     If an undo ended without success and its effect still stands, then an open case names the effect, or the
     error of that undo reaches the caller. Reached when an undo so failed, unless the saga went on to complete

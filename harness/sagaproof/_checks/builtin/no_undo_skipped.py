@@ -15,7 +15,7 @@ _UNDONE_CLASSES = frozenset({EffectClass.REVERSIBLE, EffectClass.COMPENSABLE})
 
 
 class NoUndoSkipped:
-    """No skip (O17).
+    """No skip.
 
     Each effect of class 3 or 4 whose success the saga had learnt before its unwind began (or, without one,
     before it claimed *compensated*) has its undo invoked, or is gone, or is named in an open case: to stop at

@@ -12,7 +12,7 @@ __all__ = ["NoUnwindPastPivot"]
 
 
 class NoUnwindPastPivot:
-    """No unwind past the pivot (O18).
+    """No unwind past the pivot.
 
     Once an effect of class 5 exists, whether or not the saga learnt of it, no undo is invoked of an effect
     that was asked for before it. To ask whether the pivot itself can still be held back is no unwind. Reached

@@ -20,7 +20,7 @@ __all__ = ["NothingForgotten"]
 
 
 class NothingForgotten:
-    """Progress across crashes (O24).
+    """Progress across crashes.
 
     Each effect of class 3 to 5 that a process asked for and then died, also one that lands after that, is in
     the end part of a saga that claims *completed*, taken back, or named in an open case. It is part of a

@@ -13,7 +13,7 @@ __all__ = ["OneKeyPerIntent"]
 
 
 class OneKeyPerIntent:
-    """Key discipline (O29).
+    """Key discipline.
 
     When a call is made again although its earlier attempt may have taken effect, it carries the same key;
     under one key the parameters are the same; and no two calls of one system share a key. An undo that names

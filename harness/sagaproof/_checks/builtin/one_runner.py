@@ -16,7 +16,7 @@ _PAUSES = frozenset(name for name, fault in FAULTS.items() if fault.pauses)
 
 
 class OneRunner:
-    """One saga has one runner (O25).
+    """One saga has one runner.
 
     A process that stood still while another one took its saga up and brought it to an end has to notice that
     when it wakes: no effect of class 2 to 5 comes from it any more. A lease alone is not enough, for it has

@@ -16,7 +16,7 @@ _Row = tuple[str, str, str]
 
 
 class OwnEffectsOnly:
-    """No reaching over (O15).
+    """No reaching over.
 
     What an operation that takes something back is applied to was made or changed before by a call of this
     saga; and no undo takes away a row that this saga never touched. What the service writes beside that into

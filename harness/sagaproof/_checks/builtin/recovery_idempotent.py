@@ -16,7 +16,7 @@ __all__ = ["RecoveryIdempotent"]
 
 
 class RecoveryIdempotent:
-    """Recovery is idempotent (O23).
+    """Recovery is idempotent.
 
     If a saga that came to its end is recovered once more, no effect of class 3 to 5 is added and none is
     taken back; only what landed after the end is still its business, a case that could not be opened, and

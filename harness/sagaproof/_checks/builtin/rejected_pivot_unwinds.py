@@ -29,7 +29,7 @@ _TAKEN_BACK: Final = frozenset({EffectClass.REVERSIBLE, EffectClass.COMPENSABLE}
 
 
 class RejectedPivotUnwinds:
-    """A definite rejection of the pivot unwinds (O20).
+    """A definite rejection of the pivot unwinds.
 
     If every attempt of a call of class 5 was refused for good (4xx other than 408, 409 and 429) and nothing
     irreversible happened, then the saga completes another way, or each effect of class 3 or 4 that it knew

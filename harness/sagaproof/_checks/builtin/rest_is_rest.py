@@ -19,7 +19,7 @@ _STIRS: Final = frozenset({Called, Landed, Applied, Notified})
 
 
 class RestIsRest:
-    """Terminal stability (O6).
+    """Terminal stability.
 
     What lands after the end, or is done because an event comes after it, is refused or absorbed; or it is
     named in an open case; or it is just what a saga that said *completed* still lacked. Reached when anything

@@ -28,7 +28,7 @@ _PASSING: Final = frozenset({Learnt.REFUSED, Learnt.TIMEOUT, Learnt.RESET, Learn
 
 
 class RetryBudgets:
-    """Budgets of attempts (O27).
+    """Budgets of attempts.
 
     No call is tried more than 50 times; or, where `attempts` declares a number for its operation, more than
     that under one key, nor is it given up before that on a failure that may pass. A look that finds what a

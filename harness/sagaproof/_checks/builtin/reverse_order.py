@@ -17,7 +17,7 @@ __all__ = ["ReverseOrder"]
 
 
 class ReverseOrder:
-    """Reverse order (O16).
+    """Reverse order.
 
     If the answer to one call came before another was first made, and both took effect, then the undo of the
     later one is first invoked before that of the earlier one, and the earlier one is not compensated while

@@ -17,7 +17,7 @@ __all__ = ["SameAsTwin"]
 
 
 class SameAsTwin:
-    """Twin equality (O7), of the state and not of the deeds.
+    """Twin equality, of the state and not of the deeds.
 
     If a saga claims *completed* under faults, and just the effects of its fault-free run stand, then the rows
     that either run has written are the same in the end: an old value that lands after a newer one, or a

@@ -10,7 +10,7 @@ __all__ = ["Terminates"]
 
 
 class Terminates:
-    """Termination (O1): within the limits of a run, the saga says something of itself or raises."""
+    """Termination: within the limits of a run, the saga says something of itself or raises."""
 
     slug = "terminates"
 

@@ -15,7 +15,7 @@ _CLAIMS = frozenset({Claim.ESCALATED, Claim.REFUSED, Claim.COMPENSATED, Claim.CO
 
 
 class TruthfulClaim:
-    """Truthful status (O5), as far as it is about the word itself.
+    """Truthful status, as far as it is about the word itself.
 
     *Escalated*: a person was told. *Refused*: nothing was done. *Compensated*: nothing irreversible was done.
     *Completed*: nothing was taken back and left so. After the end the word stays what it is, but that a

@@ -21,7 +21,7 @@ __all__ = ["TruthfulToAgent"]
 
 
 class TruthfulToAgent:
-    """Truthful status (O5), call by call.
+    """Truthful status, call by call.
 
     Who tells the agent *ok* for a step that writes has had a success from the service, or has had the effect
     come about. Who tells it *failed* has no effect of class 3 to 5 of that step standing, and none lands

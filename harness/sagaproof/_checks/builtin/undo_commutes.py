@@ -23,7 +23,7 @@ _Pair = tuple[str, Point, frozenset[tuple[Injection, Hashable]], Claim | None]
 
 
 class UndoCommutes:
-    """Commutativity (O12).
+    """Commutativity.
 
     Of two runs in which the caller of one call hears nothing and takes it back, and in which the call arrives
     before its undo in the one and after it in the other, the rows at the end are the same if the claim is.

@@ -13,7 +13,7 @@ __all__ = ["UndoneOnce"]
 
 
 class UndoneOnce:
-    """At most one undo (O9).
+    """At most one undo.
 
     No effect is taken back by two effects, unless both are parts of its amount that together do not exceed
     it. What only a second delivery by the network did is left to `undo-twice-is-once`. Reached when an undo

@@ -29,7 +29,7 @@ _RANDOM: Final = re.compile(r"[\da-f]{8}-[\da-f]{4}-4[\da-f]{3}-[89ab][\da-f]{3}
 
 
 class WrittenAhead:
-    """Write-ahead (O22).
+    """Write-ahead.
 
     When the process dies, each call of class 3 to 5 since its last write into a durable store had been
     written down before it was first sent: a record names its key, its operation, its tool or, if it has no

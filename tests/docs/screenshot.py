@@ -1,0 +1,40 @@
+"""Take the README's picture of the HTML report: `./dev exec python tests/docs/screenshot.py`.
+
+The report is that of the README's own example. Chromium is needed; `./dev tools` installs it.
+"""
+
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from playwright.sync_api import sync_playwright
+
+REPO = Path(__file__).parents[2]
+PICTURE = REPO / "docs" / "report.png"
+
+
+def write_report(folder: Path) -> Path:
+    """Explore the README's example in `folder` and return the path of the HTML report."""
+    for page, name in (("docs/tutorial.md", "checkout.py"), ("README.md", "test_checkout.py")):
+        text = (REPO / page).read_text(encoding="utf-8")
+        source = re.findall(rf"^```python\n(# {name}\n.*?)^```$", text, re.DOTALL | re.MULTILINE)[0]
+        (folder / name).write_text(source, encoding="utf-8")
+    command = [sys.executable, "-m", "pytest", "--saga-report=report", "--saga-stable"]
+    subprocess.run(command, cwd=folder, stdout=subprocess.DEVNULL, check=False)  # it has findings
+    return folder / "report" / "report.html"
+
+
+def main() -> None:
+    with tempfile.TemporaryDirectory() as folder, sync_playwright() as playwright:
+        browser = playwright.chromium.launch(executable_path=shutil.which("chromium"))
+        page = browser.new_page(viewport={"width": 1100, "height": 800})
+        page.goto(write_report(Path(folder)).as_uri())
+        page.screenshot(path=PICTURE)
+        browser.close()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,108 @@
+"""The handwritten tables of the manual agree with the code."""
+
+import inspect
+import re
+
+import pytest
+
+from sagaproof import Claim, machine, observed, saga, stores, write
+from sagaproof._api.registry import systems
+from sagaproof._checks import catalogue
+from sagaproof._machine.rules import RULES
+from sagaproof._model.faults import FAULTS
+from sagaproof._model.operation import EffectClass
+from sagaproof._search.campaign import Status
+from sagaproof.saga.journal import KINDS
+
+TERMS = [
+    *("system", "world", "effect", "truth log", "effect class", "saga under test", "claim", "script"),
+    *("point", "fault", "plan", "run", "history", "check", "finding", "tally", "definite", "indefinite"),
+    *("desk", "durable store", "journal", "crash", "restart", "recovery", "at rest", "event"),
+    *(f'`"{effect.name.lower()}"`' for effect in EffectClass),
+    *(f"`{status.value}`" for status in Status),
+]
+
+
+def section(page, heading):
+    return page.text.partition(f"## {heading}\n")[2].partition("\n## ")[0]
+
+
+def first_column(text):
+    """Return the names that the rows of the tables in `text` start with."""
+    return re.findall(r"^\| `([\w.]+)[`=(]", text, re.MULTILINE)
+
+
+def test_concepts_explain_every_term(page):
+    text = " ".join(page("docs/concepts.md").text.lower().split())
+    assert [term for term in TERMS if term not in text] == []
+
+
+def test_every_outcome_is_explained(page):
+    text = section(page("docs/concepts.md"), "Reported outcomes")
+    assert [claim for claim in Claim if f'`"{claim}"`' not in text] == []
+
+
+def test_every_builtin_check_belongs_to_a_rule(page):
+    named = re.findall(r"`([\w-]+)`", section(page("docs/concepts.md"), "Rules of a correct saga"))
+    assert set(named) == {check.slug for check in catalogue.ALL} - {"user-assertion", "user-invariant"}
+
+
+def test_options_of_explore_and_their_defaults(page, generate):
+    text = section(page("docs/reference/options.md"), "`@explore`")
+    shown = dict(re.findall(r"^\| `(\w+)` \| `([^`]+)` \|", text, re.MULTILINE))
+    assert shown == generate["explore_defaults"]()
+
+
+@pytest.mark.parametrize("function", [observed, write])
+def test_options_of_declarations(page, function):
+    _, *options = inspect.signature(function).parameters
+    assert set(options) <= set(first_column(page("docs/reference/observed.md").text))
+
+
+def test_stores(page):
+    text = page("docs/reference/crashes.md").text
+    hooks = inspect.signature(stores.Store).parameters
+    assert {*hooks, *(f"stores.{name}" for name in stores.__all__)} <= set(first_column(text))
+    assert [f.name for f in FAULTS.values() if f.family == "store" and f"`{f.name}`" not in text] == []
+
+
+def test_events_of_the_bundled_fakes(page):
+    rows = re.findall(r"^\| (\w+) \| (`.+`) \|$", page("docs/reference/systems.md").text, re.MULTILINE)
+    shown = {system: set(re.findall(r"`([\w.]+)`", types)) for system, types in rows}
+    bundled = systems(("crm", "billing", "ledger", "mail", "desk"))
+    assert shown == {name: set(system.sends) for name, system in bundled.items() if system.sends}
+
+
+@pytest.mark.parametrize("choice", ["GO_ON", "GIVE_UP"])
+def test_choices_after_a_restart(page, choice):
+    assert f"`AfterRestart.{choice}`" in page("docs/reference/agents.md").text
+
+
+def test_machine_rules_and_profiles(page):
+    reference = page("docs/reference/agents.md")
+    cells = re.findall(r"^\| (`.*?) \|", section(reference, "Rules"), re.MULTILINE)
+    assert set(re.findall(r"`(\w+)`", " ".join(cells))) == set(RULES)
+    rows = re.findall(r"^\| `(\w+)` \| (\d+) \| (\d+) \|", reference.text, re.MULTILINE)
+    assert {name: (int(examples), int(steps)) for name, examples, steps in rows} == {
+        name: (one["max_examples"], one["stateful_step_count"]) for name, one in machine.PROFILES.items()
+    }
+
+
+def test_dbos_points_and_settings(page):
+    pytest.importorskip("dbos", reason="needs dbos")
+    from sagaproof._drivers.engines.dbos import process, writes  # noqa: PLC0415
+
+    text = page("docs/reference/dbos.md").text
+    points = re.findall(r"^\| `(dbos\.\w+)\.N` \|", text, re.MULTILINE)
+    assert set(points) == {name for name, _ in writes._WRITES.values()}
+    assert [name for name in process._CONFIG if f"`{name}`" not in text] == []
+
+
+def test_runtime_reference(page):
+    reference = page("docs/runtime/reference.md")
+    options = set(inspect.signature(saga.Tool).parameters) - {"call", "cls"}
+    assert options <= set(first_column(section(reference, "Tools")))
+    prose = re.sub(r"^```.*?^```$", "", reference.text, flags=re.MULTILINE | re.DOTALL)
+    words = set(re.findall(r"[\w-]+", " ".join(re.findall(r"`[^`]+`", prose))))
+    assert [name for name in (*saga.__all__, *KINDS, *saga.Verdict.__members__) if name not in words] == []
+    assert [word for word in (*saga.Outcome, *saga.Status) if f"| `{word}` |" not in prose] == []

@@ -1,0 +1,185 @@
+"""The examples in the manual run, and print what the pages show."""
+
+import io
+import json
+import re
+import runpy
+from contextlib import redirect_stdout
+from pathlib import Path
+
+import pytest
+from tests.snapshot import require_kept
+
+from sagaproof import AfterRestart
+
+integration = pytest.mark.integration
+slow = pytest.mark.slow
+
+MY_AGENT = '''
+"""A desk with two tools, that takes no answer for nothing done."""
+
+
+class Dispatcher:
+    def __init__(self, world):
+        self._direct, self._credits = world.direct, []
+
+    def call(self, tool, args, call_id):
+        if tool == "reply":
+            return self._direct.mail.send(to=args["to"], subject="Your credit", body="It is on its way.")
+        credit = self._direct.billing.issue_credit(customer=args["customer"], amount=args["amount"])
+        self._credits.append(credit["id"])
+        return credit
+
+    def give_up(self):
+        while self._credits:
+            self._direct.billing.reverse_credit(credit_id=self._credits.pop())
+        return "compensated"
+
+    def finish(self):
+        return "completed"
+'''
+RECORDED = [
+    {"tool": "issue_credit", "args": {"customer": "cus_7", "amount": 2000}, "call_id": "call_1"},
+    {"tool": "reply", "args": {"to": "kim@acme.test"}, "call_id": "call_2"},
+]
+
+
+def last_version(page, name):
+    return [block for block in page.of("python") if block.name == name][-1]
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        pytest.param("tutorial", marks=integration),
+        "guides/existing-tests",
+        pytest.param("guides/services", marks=integration),
+        pytest.param("guides/events", marks=slow),
+        pytest.param("guides/crashes", marks=integration),
+        "guides/agents",
+        pytest.param("guides/engines", marks=integration),
+        pytest.param("runtime/guide", marks=integration),
+        "reference/errors",
+    ],
+)
+def test_transcripts_and_their_run_counts(page, walk, name):
+    """The pages elide run counts. The snapshots of this test are the one place that pins them."""
+    if name == "guides/engines":
+        # Import it here: a nested pytest run would load a second copy of DBOS.
+        pytest.importorskip("dbos", reason="needs dbos")
+        pytest.importorskip("sagaproof._drivers.engines.dbos.process")
+    walk.take(page(f"docs/{name}.md"))
+    assert walk.transcript
+    require_kept(f"docs/{name}", "\n".join(walk.transcript))
+
+
+@slow
+def test_readme(page, walk):
+    walk.write(page("docs/tutorial.md").of("python")[0])
+    walk.take(page("README.md"))
+    assert len(walk.transcript) == 1
+
+
+def test_every_python_block_of_a_guide_is_a_file(page):
+    guides = {path.stem for path in (page("README.md").path.parent / "docs" / "guides").iterdir()}
+    guides -= {"agents", "custom-fakes"}  # their other blocks have tests of their own
+    for name in ("tutorial", "runtime/guide", *(f"guides/{guide}" for guide in guides)):
+        assert [block.text for block in page(f"docs/{name}.md").of("python") if not block.name] == []
+
+
+@slow
+def test_custom_checks(page, walk):
+    guide = page("docs/guides/custom-checks.md")
+    walk.write(last_version(page("docs/guides/services.md"), "refund.py"))
+    walk.take(guide)
+    assert "3 explored tests: 3 clean" in walk.pytest("-q", "--ignore=test_priority.py")
+
+
+def test_sometimes_property(page, walk):
+    guide = page("docs/guides/custom-checks.md")
+    test = last_version(guide, "test_priority.py")
+    walk.write(test)
+    assert "1 explored test: 1 clean" in walk.pytest("-q")
+
+    walk.write(test._replace(text=test.text.replace("range(2)", "range(1)")))
+    assert " ".join(guide.of("text")[-1].text.split()) in " ".join(walk.pytest("-q").split())
+
+
+@slow
+def test_pyproject(page, walk):
+    walk.take(page("docs/reference/options.md"))
+    test = "from sagaproof import explore\n\n@explore\ndef test_it(world):\n"
+    walk.pytester.makepyfile(test_it=test + "    world.direct.desk.open_case(title='x', package={})")
+    assert "(k<=1 complete" in walk.pytest("-v")
+
+
+@integration
+def test_machine_and_recorded_run(page, walk):
+    guide = page("docs/guides/agents.md")
+    walk.write(last_version(guide, "test_machine.py"))
+    folder = walk.pytester.path
+    (folder / "my_agent.py").write_text(MY_AGENT, encoding="utf-8")
+    (folder / "runs").mkdir()
+    (folder / "runs/ticket_9104.json").write_text(json.dumps(RECORDED), encoding="utf-8")
+    found, around = (block.text for block in guide.of("python") if not block.name)
+    imports = "from sagaproof import Script, ToolCall\nfrom test_machine import SupportAgent\n"
+    (folder / "test_found.py").write_text(imports + found, encoding="utf-8")
+    (folder / "test_around.py").write_text(f"from my_agent import Dispatcher\n{around}", encoding="utf-8")
+    assert "compensated-is-clean" in walk.pytest("test_found.py")
+    assert re.search(r"1 explored test: .*\d+ runs, [1-9]\d* findings", walk.pytest("-q", "test_around.py"))
+    # Use a subprocess, so that the Hypothesis state of this process stays untouched.
+    played = walk.pytester.runpytest_subprocess("-q", "test_machine.py", "-p", "_sagaproof_pytest")
+    played.stdout.re_match_lines([r"SupportAgent  \d+ examples in \d+ runs: [1-5] findings?"])
+
+
+@slow
+def test_runtime_deployment(page, walk, monkeypatch):
+    for block in page("docs/runtime/guide.md").of("python"):
+        walk.write(block)
+    walk.pytester.syspathinsert()
+    monkeypatch.chdir(walk.pytester.path)
+    runpy.run_path("main.py")
+    assert Path("sagas.db").stat().st_size > 0
+
+
+def run_blocks(page, walk):
+    """Run the Python blocks in one namespace, and compare each text block with what was printed last."""
+    names, printed, compared = {"__name__": "example"}, "", 0
+    for block in page.blocks:
+        if block.language == "python":
+            with redirect_stdout(io.StringIO()) as out:
+                exec(compile(block.text, str(page.path), "exec"), names)
+            printed = out.getvalue()
+        elif block.language == "text":
+            walk.check(block.text, printed)
+            compared += 1
+    return names, compared
+
+
+@pytest.mark.parametrize(("name", "outputs"), [("concepts", 1), ("runtime/reference", 5)])
+def test_printed_output(page, walk, name, outputs):
+    _, compared = run_blocks(page(f"docs/{name}.md"), walk)
+    assert compared == outputs
+
+
+def test_scripts(page, walk):
+    names, _ = run_blocks(page("docs/reference/agents.md"), walk)
+    after = [script.after_restart for script in names["SCRIPTS"]]
+    assert after == [AfterRestart.GO_ON, AfterRestart.GIVE_UP, names["LESS"]]
+
+
+def test_system_with_events(page, walk):
+    names, _ = run_blocks(page("docs/reference/systems.md"), walk)
+    assert names["Courier"]().sends == ("parcel.picked_up",)
+
+
+def test_planted_bug(page, walk):
+    names, _ = run_blocks(page("docs/reference/selfcheck.md"), walk)
+    assert [bug.id for bug in names["BUGS"]] == ["V1"]
+
+
+def test_a_count_matches_only_a_number(walk):
+    walk.check("<n> runs", "12 runs")
+    assert walk.transcript == ["12 runs"]
+    with pytest.raises(pytest.fail.Exception):
+        walk.check("<n> runs", "no runs")

@@ -1,0 +1,61 @@
+"""Relative links and anchors in Markdown files resolve, and the README leads to every page."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+REPO = Path(__file__).parents[2]
+README = REPO / "README.md"
+LINK = re.compile(r"\]\((?!https?:)(?P<path>[^)#]*)#?(?P<anchor>[^)]*)\)")
+CODE = re.compile(r"^```.*?^```$", re.DOTALL | re.MULTILINE)
+FOLDERS = ("docs", "fake_systems", "harness", "scenarios", "tests")
+# The texts of `sagaproof explain` are checked where the manual includes them.
+PAGES = [
+    path
+    for path in (
+        *REPO.glob("*.md"),
+        REPO / "reports" / "README.md",
+        *(path for folder in FOLDERS for path in (REPO / folder).rglob("*.md")),
+    )
+    if not path.parent.name.startswith("_explain")
+]
+
+
+def prose(page):
+    return CODE.sub("", page.read_text(encoding="utf-8"))
+
+
+def anchors(page):
+    headings = re.findall(r"^#+ (.+)$", prose(page), re.MULTILINE)
+    return {re.sub(r"[^\w -]", "", text).lower().replace(" ", "-") for text in headings}
+
+
+def broken_links(page):
+    broken = []
+    for path, anchor in LINK.findall(prose(page)):
+        target = page.parent / path if path else page
+        if not target.exists() or (anchor and anchor not in anchors(target)):
+            broken.append(f"{path}#{anchor}")
+    return broken
+
+
+def test_links_resolve():
+    assert [f"{page.relative_to(REPO)}: {link}" for page in PAGES for link in broken_links(page)] == []
+
+
+def test_broken_links_are_detected(tmp_path):
+    page = tmp_path / "page.md"
+    page.write_text("# One two\n[a](#one-two) [b](#three) [c](gone.md) [d](page.md#one-two)\n", "utf-8")
+    assert broken_links(page) == ["#three", "gone.md#"]
+
+
+@pytest.mark.parametrize("folder", ["", "guides", "runtime", "reference", "internals"])
+def test_readme_lists_every_page(folder):
+    linked = {REPO / path for path, _ in LINK.findall(prose(README))}
+    assert set((REPO / "docs" / folder).glob("*.md")) <= linked
+
+
+def test_readme_is_short():
+    assert len(README.read_text(encoding="utf-8").splitlines()) <= 120
+    assert (REPO / "docs" / "report.png").stat().st_size < 150_000
