@@ -49,7 +49,7 @@ def listed(path: Path) -> list[SagaOverview]:
 def shown(path: Path, saga: str) -> SagaOverview:
     """One saga. Raises `UsageError` if there is none."""
     with JournalReader(path) as journal:
-        found = overview_of(journal, saga, time.time(), journal.reasons())
+        found = overview_of(journal, saga, time.time(), journal.parking_reasons())
     if found is None:
         raise UsageError(f"there is no saga {saga!r} in {path}", advice=f"See sagaproof saga list {path}.")
     return found

@@ -1,4 +1,4 @@
-"""The runtime for production: a saga of tool calls that is undone, finished or handed to a person."""
+"""The production runtime: run tool calls as a saga that completes, is compensated or is escalated."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""How each saga of a journal stands, and what is due: for a person who looks, without any tools."""
+"""Summarize the sagas in a journal for `sagaproof saga`, which has no runtime or tools."""
 
 from __future__ import annotations
 
@@ -19,9 +19,10 @@ __all__ = ["SagaOverview", "overview_of", "unsettled_overviews"]
 
 @dataclass(frozen=True, slots=True)
 class SagaOverview:
-    """One saga: its `state` in words, the age in seconds, the pivot as a call id, and what is due.
+    """The state of one saga, for display.
 
-    `case` is the one that is open, or the question; `lines` are its records, one line each.
+    `pivot` is a call id, `due` lists the outstanding work, `case` is the open escalation or approval request,
+    and `lines` has one line for each record.
     """
 
     saga: str
@@ -36,11 +37,11 @@ class SagaOverview:
 
     @property
     def is_settled(self) -> bool:
-        """Whether nobody has anything to do about it."""
+        """Whether the saga needs no further action."""
         return self.state in {"completed", "compensated"} or self.state.startswith("settled")
 
     def to_json(self) -> dict[str, Any]:
-        """The standing as plain JSON."""
+        """Return the overview as plain JSON."""
         told = {"saga": self.saga, "state": self.state, "goal": self.goal, "age_s": self.age_s}
         case = None if self.case is None else self.case.to_json()
         choices = [] if self.case is None else [one.line for one in self.case.choices]
@@ -49,16 +50,16 @@ class SagaOverview:
 
 
 def unsettled_overviews(journal: JournalReader, now: float) -> Iterator[SagaOverview]:
-    """All sagas that are not settled, oldest first."""
-    parked = journal.reasons()
-    for saga in journal.watched():
+    """Yield an overview of each saga that is not settled, oldest first."""
+    parked = journal.parking_reasons()
+    for saga in journal.open_or_escalated():
         found = overview_of(journal, saga, now, parked)
         if found is not None and not found.is_settled:
             yield found
 
 
 def overview_of(journal: JournalReader, saga: str, now: float, parked: dict[str, str]) -> SagaOverview | None:
-    """One saga, settled or not; None if there is none. One that cannot be read is parked or damaged."""
+    """Return the overview of a saga, or None if there is none. An unreadable one is parked or damaged."""
     try:
         records = journal.read(saga)
         state = SagaState.of(saga, records)
@@ -66,7 +67,9 @@ def overview_of(journal: JournalReader, saga: str, now: float, parked: dict[str,
         return _unreadable_overview(journal, saga, error, parked)
     if not records:
         gone = UnreadableJournal(f"none of the records of saga {saga!r} is left")
-        return _unreadable_overview(journal, saga, gone, parked) if saga in journal.bare() else None
+        return (
+            _unreadable_overview(journal, saga, gone, parked) if saga in journal.without_records() else None
+        )
     began = records[0].body.get("at")
     age = None if began is None else max(0.0, now - began)
     named, due = _state_and_todo(state, parked.get(saga))
@@ -143,7 +146,7 @@ def _record_lines(records: Sequence[Record], redactor: Redactor) -> tuple[str, .
 
 
 def _record_line(number: int, record: Record, redactor: Redactor) -> str:
-    """A record for reading; packages are left out."""
+    """Format a record as one line, omitting case packages."""
     body = redactor.fields(record.body)
     shown = [f"{name}={body[name]!r}" for name in _SHOWN if body.get(name) not in (None, "", False, {})]
     return " ".join([f"{number:>4}  {record.kind:<13}", *shown]).rstrip()

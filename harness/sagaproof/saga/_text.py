@@ -1,4 +1,4 @@
-"""Texts of others (a goal, an error, an id) as they may stand between lines of ours, and in a message."""
+"""Make untrusted text (a goal, an error, an id) safe to embed in messages."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\u200e\u200f\u202a-\u202e\u206
 
 
 def on_one_line(text: str) -> str:
-    """The text without line breaks, colours and reversed writing: it cannot pass for more than one line."""
+    """Replace line breaks, and escape control and bidirectional characters, so text cannot forge lines."""
     return _CONTROL.sub(_visible, _BREAK.sub(" ", text))
 
 
 def encodable(text: str) -> str:
-    """The text as UTF-8 can hold it: half a character is shown as such."""
+    """Escape lone surrogates, so that the text can be encoded as UTF-8."""
     return text if text.isascii() else text.encode("utf-8", "backslashreplace").decode()
 
 

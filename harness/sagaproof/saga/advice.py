@@ -1,4 +1,4 @@
-"""When not to use a saga: what the tools of one say about whether something simpler would do."""
+"""Suggest simpler alternatives when a set of tools does not need a saga."""
 
 from __future__ import annotations
 
@@ -30,9 +30,10 @@ NO_LAST_WORD: Final = (
 
 
 def advice(tools: Iterable[tuple[int, str | None]]) -> list[str]:
-    """What speaks against a saga of these tools; empty where nothing does.
+    """Return the reasons not to use a saga for these tools; empty if there are none.
 
-    Each is the effect class of a tool and the name of the system that it writes to, None if it is not known.
+    Args:
+        tools: For each tool, its effect class and the name of the system that it writes to (None if unknown).
     """
     writes = [(int(cls), system) for cls, system in tools if cls > 1]
     systems = {system for _, system in writes}

@@ -1,4 +1,4 @@
-"""The same runtime for async code: the same core, over an event loop."""
+"""The asyncio API: `AsyncRuntime` and `AsyncSaga`."""
 
 from __future__ import annotations
 
@@ -25,10 +25,10 @@ __all__ = ["AsyncRuntime", "AsyncSaga"]
 
 
 class AsyncSaga:
-    """`Saga` for async code: the same methods with `await`, used with `async with`.
+    """The async counterpart of `Saga`, used with `await` and `async with`.
 
-    A cancellation inside the block gives the saga up like any exception. An ending that has begun is
-    carried through: a cancellation is raised when it is done, so that it never stops an unwind half-way.
+    A cancellation inside the block gives the saga up, like any exception. Once the saga is ending, a
+    cancellation is deferred until it has ended, so that compensation is never left half done.
     """
 
     def __init__(self, core: Core) -> None:
@@ -36,36 +36,36 @@ class AsyncSaga:
 
     @property
     def id(self) -> str:
-        """The id under which it was started."""
+        """The id with which the saga was started."""
         return self._core.state.id
 
     @property
     def tools(self) -> tuple[Tool, ...]:
-        """The tools that it can be asked for."""
+        """The tools that the saga can call."""
         return tuple(self._core.config.tools.values())
 
     @property
     def ending(self) -> Ending | None:
-        """How it ended; None while it runs."""
+        """How the saga ended; None while it is running."""
         return ending_of(self._core)
 
     async def call(
         self, tool: str, args: Mapping[str, Any] | None = None, call_id: str | None = None
     ) -> Result:
-        """Make one call of the agent; see `Saga.call`. If it is cancelled, its outcome is unknown."""
+        """Call a tool; see `Saga.call`. A call that is cancelled after it was sent has an unknown outcome."""
         return await engine.call(self._core, Call(tool, args or {}, call_id))
 
     async def call_all(self, calls: Sequence[Call]) -> list[Result]:
-        """Make the calls of one turn at the same time; results in the order of the calls."""
+        """Make the calls of one turn concurrently, as tasks; see `Saga.call_all`."""
         return await engine.call_all(self._core, calls)
 
     async def give_up(self, cause: BaseException | str | None = None) -> Ending:
-        """Undo what was done, newest first, or escalate; see `Saga.give_up`."""
+        """Undo the applied calls, newest first, or escalate; see `Saga.give_up`."""
         await shielded(ending.give_up(self._core, cause))
         return require_ending(self._core)
 
     async def finish(self) -> Ending:
-        """End well, or escalate what is unknown; see `Saga.finish`."""
+        """Complete the saga, or escalate it; see `Saga.finish`."""
         await shielded(ending.finish(self._core))
         return require_ending(self._core)
 
@@ -86,7 +86,10 @@ class AsyncSaga:
 
 
 class AsyncRuntime:
-    """`Runtime` for async code. Tools and hooks may be async; sync ones run in a thread each."""
+    """The async counterpart of `Runtime`, with the same parameters.
+
+    Tools, hooks and the desk may be async. Sync ones run in a worker thread.
+    """
 
     def __init__(
         self,
@@ -123,23 +126,23 @@ class AsyncRuntime:
 
     @property
     def tools(self) -> tuple[Tool, ...]:
-        """The tools, for handing them to a model."""
+        """The registered tools, to pass to a model."""
         return tuple(self._coordinator.config.tools.values())
 
     def start(self, saga: str, *, goal: str | None = None) -> AsyncSaga:
-        """Begin a saga; see `Runtime.start`."""
+        """Start a new saga; see `Runtime.start`."""
         return AsyncSaga(self._coordinator.start(saga, goal))
 
     def saga(self, saga: str) -> AsyncSaga:
-        """A saga as it stands; see `Runtime.saga`."""
+        """Return a saga without resuming it; see `Runtime.saga`."""
         return AsyncSaga(self._coordinator.find(saga))
 
     async def resume(self, saga: str, *, goal: str | None = None) -> AsyncSaga:
-        """A saga taken up where its journal ends, or a new one; see `Runtime.resume`."""
+        """Resume a saga, or start it if it does not exist; see `Runtime.resume`."""
         return AsyncSaga(await self._coordinator.resume(saga, goal))
 
     async def recover(self) -> list[AsyncSaga]:
-        """Take up what an earlier process left; see `Runtime.recover`."""
+        """Recover open sagas; see `Runtime.recover`."""
         cores = await self._coordinator.recover()
         return [AsyncSaga(core) for core in cores if core.state.status is None]
 
@@ -149,24 +152,24 @@ class AsyncRuntime:
         decision: Decision,
         *,
         by: str,
-        id: str | None = None,  # noqa: A002 - what people call it
+        id: str | None = None,  # noqa: A002 - the natural name
         case: int | None = None,
     ) -> AsyncSaga:
-        """Carry out what a person decided; see `Runtime.decide`. A cancellation is raised when it is done."""
+        """Apply a person's decision; see `Runtime.decide`. A cancellation is deferred until it is done."""
         return AsyncSaga(await shielded(self._coordinator.decide(saga, decision, by, id, case)))
 
     def parked(self) -> list[ParkedSaga]:
-        """The sagas that are left alone; see `Runtime.parked`."""
+        """Return the parked sagas; see `Runtime.parked`."""
         return self._coordinator.parked()
 
     async def retry(self, saga: str) -> AsyncSaga:
-        """Take up a saga that is parked; see `Runtime.retry`."""
+        """Resume a parked saga; see `Runtime.retry`."""
         return AsyncSaga(await self._coordinator.retry(saga))
 
     def close(self) -> None:
-        """Give its sagas back; see `Runtime.close`."""
+        """Release the leases of idle sagas; see `Runtime.close`."""
         self._coordinator.close()
 
     async def send_cases(self) -> int:
-        """Send the cases that the desk has not taken so far; how many are still waiting."""
+        """Send pending cases, and return how many remain unsent; see `Runtime.send_cases`."""
         return await self._coordinator.send_cases()

@@ -1,4 +1,4 @@
-"""Which decisions a case leaves open, and why not the others."""
+"""Decisions that a person makes about a case, and the choices that a case offers."""
 
 from __future__ import annotations
 
@@ -27,11 +27,12 @@ Reason: TypeAlias = Literal["late", "double", "contradictory", "impossible"]
 
 
 class DecisionRefused(SagaError):
-    """A decision was not taken: nothing was written down, nothing done.
+    """A decision was refused. Nothing was journalled or done.
 
-    `reason`: late (the saga is settled or has ended, or the case was followed by another one), double (the
-    id is that of a decision that said something else), contradictory (another decision about this case or
-    question is under way or done), impossible (it does not fit how the saga stands).
+    Attributes:
+        reason: "late" (the saga is settled or has ended, or the approval has expired), "double" (the id
+            belongs to a different decision), "contradictory" (another decision about this case is in progress
+            or done) or "impossible" (it does not fit the state of the saga).
     """
 
     def __init__(self, reason: Reason, text: str) -> None:
@@ -41,7 +42,15 @@ class DecisionRefused(SagaError):
 
 @dataclass(frozen=True, slots=True)
 class Decision:
-    """One of six answers; make it with the method of its name. `why` is kept in the journal as it is."""
+    """A person's response to a case, for `Runtime.decide`. Create it with one of the class methods.
+
+    Attributes:
+        choice: "retry", "go on", "accept", "handled", "approve" or "reject".
+        why: The explanation, journalled verbatim.
+        anyway: For "retry": undo even though the pivot has passed.
+        steps: For "handled": what was done manually, by call id.
+        call_id: For "approve" and "reject": the call in question.
+    """
 
     choice: ChoiceName
     why: str = ""
@@ -51,28 +60,36 @@ class Decision:
 
     @classmethod
     def retry(cls, why: str = "", *, anyway: bool = False) -> Self:
-        """Undo what is not undone, newest first, each undo with all its attempts.
+        """Retry the outstanding undos, newest first, each with its full retry policy.
 
-        `anyway`: also what stands before a pivot that was passed, which itself cannot be taken back.
+        Args:
+            why: The explanation.
+            anyway: Undo the calls before the pivot even though the pivot has passed. The pivot itself
+                remains.
         """
         return cls("retry", why, anyway)
 
     @classmethod
     def go_on(cls, why: str = "") -> Self:
-        """Make the calls that are still to be done: what is unknown under its key, what is not there anew."""
+        """Make the outstanding calls: unknown ones with their original key, failed ones with a new key."""
         return cls("go on", why)
 
     @classmethod
     def accept(cls, why: str) -> Self:
-        """Leave all as it is, for this reason. Raises `SagaMisuse` without one."""
+        """Accept the current state without further action. Raise `SagaMisuse` if `why` is blank."""
         return cls("accept", _require_explanation(why, "accept"))
 
     @classmethod
     def handled(cls, what: str = "", *, steps: Mapping[str, str] | None = None) -> Self:
-        """It was settled by hand: `what` was done, or what for which call id.
+        """Record that the saga, or some of its calls, was settled manually.
 
-        With `steps` only those are settled; for what is left then, a new case is opened. Raises `SagaMisuse`
-        if nothing is said.
+        Args:
+            what: What was done. Required unless `steps` is given.
+            steps: What was done, by call id. Only these calls are settled; a new case is opened for any
+                others.
+
+        Raises:
+            SagaMisuse: If a required description is blank.
         """
         done = {
             call_id: _require_explanation(text, f"handled of {call_id}")
@@ -82,21 +99,21 @@ class Decision:
 
     @classmethod
     def approve(cls, call_id: str | None = None, *, why: str = "") -> Self:
-        """Let one call pass, once: the one that waits, or that with this id where several do."""
+        """Allow a waiting call to be made once. `call_id` is required if several are waiting."""
         return cls("approve", why, call_id=call_id)
 
     @classmethod
     def reject(cls, why: str = "", *, call_id: str | None = None) -> Self:
-        """Have one call refused: the one that waits, or that with this id where several do."""
+        """Refuse a waiting call. `call_id` is required if several are waiting."""
         return cls("reject", why, call_id=call_id)
 
     @property
     def is_answer(self) -> bool:
-        """Whether it answers the question for an approval, and not a case of an escalated saga."""
+        """Whether this answers an approval request rather than an escalation."""
         return self.choice in {"approve", "reject"}
 
     def says(self, decided: Decided) -> bool:
-        """Whether that decision said the same; who said it, and why, does not matter."""
+        """Return whether a journalled decision is the same as this one, ignoring author and explanation."""
         mine = (self.choice, self.anyway, dict(self.steps))
         same = mine == (decided.choice, decided.anyway, decided.steps)
         return same and (self.call_id is None or self.call_id == decided.call_id)
@@ -110,7 +127,14 @@ def _require_explanation(text: str, what: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Choice:
-    """One decision. `note` is what it would do, or why it cannot be taken; `needs_anyway` holds for retry."""
+    """A decision that a case offers or rules out.
+
+    Attributes:
+        name: The `Decision.choice` that selects it.
+        is_possible: Whether it would be accepted.
+        note: What it would do, or why it is not possible.
+        needs_anyway: Whether it requires `Decision.retry(anyway=True)`.
+    """
 
     name: ChoiceName
     is_possible: bool
@@ -119,7 +143,7 @@ class Choice:
 
     @property
     def line(self) -> str:
-        """The choice for reading."""
+        """The choice as one line of text."""
         if not self.is_possible:
             return f"{self.name}: not possible, {self.note}"
         return f"{self.name}{' (only with anyway)' if self.needs_anyway else ''}: {self.note}"
@@ -128,7 +152,7 @@ class Choice:
 def escalation_choices(
     steps: Sequence[CaseStep], pivot: CaseStep | None, missed: Sequence[str]
 ) -> tuple[Choice, ...]:
-    """The four decisions about an escalated saga, those that are not possible included."""
+    """Return the four choices for an escalated saga, including those that are not possible."""
     return (
         _retry_choice(steps, pivot),
         _go_on_choice(steps, pivot, missed),
@@ -138,7 +162,7 @@ def escalation_choices(
 
 
 def approval_choices() -> tuple[Choice, ...]:
-    """The two answers to a question."""
+    """Return the two choices for an approval request."""
     return (
         Choice("approve", True, "this call may be made, once"),  # noqa: FBT003
         Choice("reject", True, "it is refused"),  # noqa: FBT003

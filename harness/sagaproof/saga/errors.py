@@ -1,4 +1,4 @@
-"""What tools raise to say more than an error can, and what the runtime raises at its caller."""
+"""Exceptions that the runtime raises, and exceptions that tools raise to report their outcome."""
 
 from __future__ import annotations
 
@@ -6,26 +6,30 @@ __all__ = ["NotApplied", "NothingToUndo", "PartialEffect", "SagaError", "SagaMis
 
 
 class SagaError(Exception):
-    """Base of what the runtime raises at its caller; how calls went is told in results instead."""
+    """Base class of the runtime's usage errors. A failed tool call is reported as a `Result` instead."""
 
 
 class ToolMistake(SagaError):
-    """A tool is declared in a way that cannot work."""
+    """A tool or a retry policy is declared incorrectly."""
 
 
 class SagaMisuse(SagaError):
-    """The runtime is used in a way that cannot work: an id in use, an async tool in a sync runtime."""
+    """The runtime is used incorrectly, such as with a duplicate id or an async tool in a sync runtime."""
 
 
 class NotApplied(Exception):
-    """Raise it in a tool to say: this call was refused for good and has changed nothing."""
+    """Raise this in a tool when the call was permanently rejected and changed nothing."""
 
 
 class PartialEffect(Exception):
-    """Raise it in a tool to say: a part of the work is done and the rest is not.
+    """Raise this in a tool when only part of the work was done.
 
-    The agent is told that the outcome is unknown. What is done counts as an effect and is undone in an
-    unwind. `answer` is kept like the answer of a call that went well, so put the reference into it.
+    The agent is told that the outcome is unknown. The completed part counts as an effect and is undone if the
+    saga is compensated.
+
+    Args:
+        answer: Journalled like the response of a successful call. Include the reference that the undo needs.
+        text: The error message.
     """
 
     def __init__(self, answer: object = None, text: str = "only a part of the work was done") -> None:
@@ -34,4 +38,4 @@ class PartialEffect(Exception):
 
 
 class NothingToUndo(Exception):
-    """Raise it in an undo to say: the effect is not there, be it undone already or never made."""
+    """Raise this in an undo when the effect does not exist: it was already undone or never applied."""

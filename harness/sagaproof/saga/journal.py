@@ -1,4 +1,4 @@
-"""What the runtime asks of a journal, and the errors with which one answers."""
+"""The journal protocol, its records and its errors. Only journalled records survive a crash."""
 
 from __future__ import annotations
 
@@ -26,40 +26,45 @@ __all__ = [
 Kind: TypeAlias = Literal[
     "started",  # a saga and its goal
     "intent",  # a call that is about to be sent, and how it would be undone
-    "outcome",  # what is known of that call afterwards
-    "unwinding",  # from here on only undos, and why
+    "outcome",  # the outcome of that call
+    "unwinding",  # compensation begins, with its cause
     "undoing",  # an undo that is about to be sent
-    "undone",  # it is undone, and how that is known
-    "undo-failed",  # it was given up: the audit trail
-    "note",  # something to be told in a case
-    "case",  # the package for the person on duty
-    "case-sent",  # the desk has it
+    "undone",  # the undo succeeded, and how that is known
+    "undo-failed",  # the undo was abandoned
+    "note",  # a refused call, or the id under which a call was repeated
+    "case",  # an escalation
+    "case-sent",  # the desk has accepted it
     "ended",  # how the saga ended
     "closed",  # nothing is left to do, unless a person decides otherwise
-    "decision",  # what a person decided, before anything is done on the strength of it
-    "question",  # a call that waits for the approval of a person
-    "question-sent",  # the desk has it
+    "decision",  # a person's decision, journalled before it is applied
+    "question",  # an approval request
+    "question-sent",  # the desk has accepted it
 ]
 
 KINDS: Final[tuple[Kind, ...]] = get_args(Kind)
-"""All kinds, in the order in which a saga may meet them."""
+"""All record kinds."""
 
 _encode = json.JSONEncoder(separators=(",", ":"), allow_nan=False).encode
 
 
 class NotJson(ValueError):
-    """A value has no place in a journal: JSON would refuse it."""
+    """A value cannot be journalled because it is not JSON-serializable."""
 
 
 class Record(NamedTuple):
-    """One entry of the journal. `body` is a JSON object; it is not to be changed once appended."""
+    """One journal entry.
+
+    Attributes:
+        kind: The type of the entry, such as "intent" or "outcome".
+        body: A JSON object. Do not modify it after it has been appended.
+    """
 
     kind: Kind
     body: dict[str, Any]
 
 
 def to_text(value: object) -> str:
-    """A value as JSON text on one line, in ASCII; raises `NotJson` where it has none (NaN included)."""
+    """Serialize a value as one line of ASCII JSON. Raise `NotJson` if that fails, as for NaN."""
     try:
         return _encode(value)
     except (TypeError, ValueError, RecursionError) as error:
@@ -67,9 +72,9 @@ def to_text(value: object) -> str:
 
 
 def as_json(value: object) -> Any:
-    """The value as it will be read back from the journal: tuples are lists, the keys of objects text.
+    """Return a value as it would be read back from the journal: tuples become lists, keys strings.
 
-    Raises `NotJson`. Who goes on with this value behaves the same before and after a restart.
+    Code that continues with this value behaves the same before and after a restart. Raises `NotJson`.
     """
     return json.loads(to_text(value))
 
@@ -77,20 +82,22 @@ def as_json(value: object) -> Any:
 def _short_repr(value: object, longest: int = 80) -> str:
     try:
         text = repr(value)
-    except Exception:  # noqa: BLE001 - a caller's object, whose repr may do anything
+    except Exception:  # noqa: BLE001 - a user's `__repr__` may raise
         text = f"a {type(value).__name__}"
     return text if len(text) <= longest else text[: longest - 3] + "..."
 
 
 class JournalError(Exception):
-    """The journal did not take a record, or cannot be asked: nothing may be sent on its strength."""
+    """The journal could not be written or read. No call may be sent that depends on the failed write."""
 
 
 class UnreadableJournal(JournalError):
-    """What is stored is no journal, or not a whole one. It is never read as an empty one.
+    """The stored data is corrupt, incomplete or not a journal. It is never treated as empty.
 
-    The sagas in it may have effects that nobody knows of: a person has to look before anything goes on.
-    `readable` are the records of one saga that come before what is broken, if it is one that is broken.
+    Its sagas may have effects that are no longer recorded, so a person must inspect it.
+
+    Attributes:
+        readable: If a single saga is damaged, its records before the damage.
     """
 
     def __init__(self, text: str, readable: Sequence[Record] = ()) -> None:
@@ -99,9 +106,11 @@ class UnreadableJournal(JournalError):
 
 
 class Superseded(JournalError):
-    """Another runner has taken the saga up: this one must stop, it works on old state.
+    """Another runner has taken over the saga. This runner's state is stale and it must stop.
 
-    `number` is the record that was not written; None if the runner was stopped before it sent a call.
+    Attributes:
+        saga: The id of the saga.
+        number: The record that was not written; None if the runner was stopped before sending a call.
     """
 
     def __init__(self, saga: str, number: int | None = None) -> None:
@@ -118,7 +127,13 @@ class Superseded(JournalError):
 
 
 class Leased(JournalError):
-    """Another runner holds the saga, is alive as far as can be told, and has `left_s` seconds left."""
+    """Another runner, which appears to be alive, holds the saga.
+
+    Attributes:
+        saga: The id of the saga.
+        runner: The name of the process that holds it.
+        left_s: The seconds until the lease expires, unless it is renewed.
+    """
 
     def __init__(self, saga: str, runner: str, left_s: float) -> None:
         self.saga = saga
@@ -134,7 +149,12 @@ class Leased(JournalError):
 
 
 class Parked(JournalError):
-    """The saga was parked, and is left alone until it is asked for with `retry`."""
+    """The saga is parked, and is skipped until `Runtime.retry` is called for it.
+
+    Attributes:
+        saga: The id of the saga.
+        reason: Why it was parked.
+    """
 
     def __init__(self, saga: str, reason: str) -> None:
         self.saga = saga
@@ -148,7 +168,7 @@ class Parked(JournalError):
 
 
 class WrittenOff(Parked):
-    """The saga cannot be read, and a person has settled it all the same: nothing more is done about it."""
+    """The saga is unreadable and a person has settled it manually. It is never resumed."""
 
     def __str__(self) -> str:
         return (
@@ -159,21 +179,30 @@ class WrittenOff(Parked):
 
 @runtime_checkable
 class Journal(Protocol):
-    """An append-only list of records for each saga. Called from any thread."""
+    """An append-only list of records for each saga. Implementations must be thread-safe.
+
+    Implement `LeasedJournal` as well if several runners share the journal.
+    """
 
     def append(self, saga: str, number: int, record: Record) -> None:
-        """Keep a record for good: it is durable when this returns.
+        """Append a record. It must be durable on return; after an error, nothing of it may be stored.
 
-        Numbers of a saga count from 1. Raises `Superseded` if the number is in use, `NotJson` for a body
-        that JSON cannot hold, `JournalError` if it could not be written; then nothing of it is kept.
+        Args:
+            saga: The id of the saga.
+            number: The position of the record in the saga, from 1.
+            record: The record.
+
+        Raises:
+            Superseded: If the number is already in use.
+            NotJson: If the body is not JSON-serializable.
+            JournalError: If the record could not be written.
         """
 
     def read(self, saga: str) -> list[Record]:
-        """The records of a saga in the order of their numbers; none for a saga that is not known."""
+        """Return the records of a saga in order; an empty list if the saga is unknown."""
 
     def open_sagas(self) -> list[str]:
-        """The sagas of which the last record is not `closed`, oldest first.
+        """Return the ids of the sagas whose last record is not `closed`, oldest first.
 
-        A person may decide about one that was closed: then records follow, and it is open until it is closed
-        again.
+        A decision about a closed saga appends records, which reopens it until it is closed again.
         """

@@ -63,7 +63,7 @@ _VALUE_MIN: Final = 6
 
 
 def is_secret(name: str, names: Collection[str] = ()) -> bool:
-    """Whether a field, header or parameter of this name holds a credential."""
+    """Return whether a field, header or parameter of this name holds a credential."""
     snake = _snake(name)
     if any(snake == own or snake.endswith(f"_{own}") for own in map(_snake, names)):
         return True
@@ -140,7 +140,7 @@ def _holds_secret(name: object, value: object, names: Collection[str]) -> bool:
 
 
 def _is_secret_pair(item: object, names: Collection[str]) -> bool:
-    """Whether a list item is a `(name, value)` pair with a credential, as in a list of headers."""
+    """Return whether a list item is a `(name, value)` pair with a credential, as in a list of headers."""
     return isinstance(item, list | tuple) and len(item) == 2 and _holds_secret(item[0], item[1], names)
 
 

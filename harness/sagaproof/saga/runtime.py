@@ -1,4 +1,4 @@
-"""The runtime for sync code: tools, a journal and a desk, and the sagas that use them."""
+"""The synchronous API: `Runtime` and `Saga`."""
 
 from __future__ import annotations
 
@@ -26,10 +26,14 @@ __all__ = ["Runtime", "Saga"]
 
 
 class Saga:
-    """The calls of one task, which stand or fall together. May be used from several threads.
+    """The tool calls of one task, which complete or are compensated together. Thread-safe.
 
-    As a context manager it is finished on leaving; an exception gives it up, and goes on to the caller.
-    Whatever is no `Exception`, Ctrl-C or exit leaves it as it is, for `recover()` of the next process.
+    Get one from `Runtime.start`, `Runtime.resume` or `Runtime.recover`.
+
+    As a context manager, it calls `finish` when the block ends normally. On an `Exception`,
+    `KeyboardInterrupt`, `SystemExit` or cancellation, or when a generator around the block is closed, it
+    calls `give_up` and lets the exception propagate. Any other `BaseException` counts as a crash and leaves
+    the saga to `Runtime.recover`.
     """
 
     def __init__(self, core: Core) -> None:
@@ -37,37 +41,56 @@ class Saga:
 
     @property
     def id(self) -> str:
-        """The id under which it was started."""
+        """The id with which the saga was started."""
         return self._core.state.id
 
     @property
     def tools(self) -> tuple[Tool, ...]:
-        """The tools that it can be asked for."""
+        """The tools that the saga can call."""
         return tuple(self._core.config.tools.values())
 
     @property
     def ending(self) -> Ending | None:
-        """How it ended; None while it runs."""
+        """How the saga ended; None while it is running."""
         return ending_of(self._core)
 
     def call(self, tool: str, args: Mapping[str, Any] | None = None, call_id: str | None = None) -> Result:
-        """Make one call of the agent. Raises only if the journal cannot be written: no call fails otherwise.
+        """Call a tool and return its result. A failure of the tool is reported in the result.
 
-        The same `call_id` again gives the recorded result and calls nothing. Without one, calls are counted.
+        Args:
+            tool: The name of the tool.
+            args: Its arguments, which are validated against its schema.
+            call_id: An id that is unique within the saga. Repeating the id of a finished write returns the
+                recorded result without calling the tool. Defaults to "call_1", "call_2" and so on.
+
+        Raises:
+            JournalError: If the journal cannot be written, or another runner has taken the saga over.
         """
         return run_sync(engine.call(self._core, Call(tool, args or {}, call_id)))
 
     def call_all(self, calls: Sequence[Call]) -> list[Result]:
-        """Make the calls of one turn at once, each in a thread; results in the order of the calls."""
+        """Make the calls of one turn concurrently, in threads, and return their results in order.
+
+        An irreversible call is refused if the turn contains another write.
+        """
         return run_sync(engine.call_all(self._core, calls))
 
     def give_up(self, cause: BaseException | str | None = None) -> Ending:
-        """Undo what was done, newest first, or escalate. A second call gives the ending that there is."""
+        """Undo the applied calls, newest first, or escalate if that is not possible.
+
+        If the saga has already ended, return its ending.
+
+        Args:
+            cause: The reason, as an exception or text. Defaults to the error of the last failed call.
+        """
         run_sync(ending.give_up(self._core, cause))
         return require_ending(self._core)
 
     def finish(self) -> Ending:
-        """End well, or escalate what is unknown. A second call gives the ending that there is."""
+        """Complete the saga, or escalate it if a call is still unknown or still has to be made.
+
+        If the saga has already ended, return its ending. If compensation has begun, continue that.
+        """
         run_sync(ending.finish(self._core))
         return require_ending(self._core)
 
@@ -88,17 +111,26 @@ class Saga:
 
 
 class Runtime:
-    """Starts sagas and takes them up again after a restart: call `recover()` first thing in a new process.
+    """Starts sagas and recovers them after a restart. Call `recover` first in each new process.
 
-    `before_pivot(view)` is asked before the first irreversible call and each one after it: it returns None
-    to let it pass, or the reason why not. `clock` gives seconds since the epoch. Cases go to `desk`, by
-    default to the log. With `approval` each irreversible call waits until a person has approved it (a
-    function of the same view says which), and what was approved can be used for `approval_lifetime_s`.
+    Args:
+        tools: The tools, with unique names. For async tools or hooks, use `AsyncRuntime`.
+        journal: Where sagas are recorded, usually a `SqliteJournal`.
+        desk: Receives escalations and approval requests. Defaults to a `LogDesk`.
+        desk_retry: The retry policy for the desk. After that, a case waits for `send_cases` or `recover`.
+        before_pivot: Called with a `PivotView` before each irreversible call. It returns None to allow the
+            call, or the reason to refuse it.
+        clock: Returns seconds since the epoch. The default ignores changes to the system clock.
+        approval: Whether a person must approve each irreversible call, or a function that decides this from a
+            `PivotView`.
+        approval_lifetime_s: How long an approval can be used; None for no limit.
+        lease_s: How long a live runner may be inactive before others can take over its sagas.
+        attempts_max: How many consecutive recoveries of a saga may fail before it is parked.
+        redact: Field names to hide from the model, cases and logs, in addition to the usual credentials.
 
-    `lease_s` is how long a runner may stand still before others take its sagas, `attempts_max` how often a
-    saga is taken up in vain before it is parked.
-
-    `redact` names further fields to hide, like the usual credentials, from the model, in cases and in logs.
+    Raises:
+        ToolMistake: If a tool is not a `Tool`, or two have the same name.
+        SagaMisuse: If a tool is async, or another argument is invalid.
     """
 
     def __init__(
@@ -137,32 +169,52 @@ class Runtime:
 
     @property
     def tools(self) -> tuple[Tool, ...]:
-        """The tools, for handing them to a model."""
+        """The registered tools, to pass to a model."""
         return tuple(self._coordinator.config.tools.values())
 
     def start(self, saga: str, *, goal: str | None = None) -> Saga:
-        """Begin a saga. Raises `SagaMisuse` if the id is in use, be it by one that has ended."""
+        """Start a new saga.
+
+        Args:
+            saga: Its id, unique within the journal. Idempotency keys are derived from it.
+            goal: A description of the task, shown in cases.
+
+        Raises:
+            SagaMisuse: If the id is in use, even by a saga that has ended.
+        """
         return Saga(self._coordinator.start(saga, goal))
 
     def saga(self, saga: str) -> Saga:
-        """A saga as it stands, ended or not; it is not taken up. Raises `SagaMisuse` if there is none."""
+        """Return a running or ended saga without resuming it. Raise `SagaMisuse` if there is none."""
         return Saga(self._coordinator.find(saga))
 
     def resume(self, saga: str, *, goal: str | None = None) -> Saga:
-        """Take one saga up where its journal ends, or begin it if there is none: for work that is restarted.
+        """Resume a saga from its journal, or start it if it does not exist. Use this in restartable jobs.
 
-        It may be ending or have ended: then calls are refused, and `finish` gives the ending. Raises `Leased`
-        if another runner holds it, `Parked` if it is left alone until `retry`.
+        If the saga is ending or has ended, its calls are refused and `finish` returns the ending.
+
+        Args:
+            saga: The id of the saga.
+            goal: Used only if the saga is started.
+
+        Raises:
+            Leased: If another runner holds the saga.
+            Parked: If the saga is parked; see `retry`.
         """
         return Saga(run_sync(self._coordinator.resume(saga, goal)))
 
     def recover(self) -> list[Saga]:
-        """Take up what an earlier process left: unwind on, send cases, look what became of open calls.
+        """Recover open sagas: continue compensation, send cases and look up unknown calls.
 
-        Gives the sagas that were running, to be gone on with (same call ids), finished or given up. May be
-        called again, and may crash. Sagas that somebody has in hand, in this runtime or another, and those
-        that are parked are left alone. Raises an `ExceptionGroup`, after all others were taken up, if some
-        could not be, and `UnreadableJournal` if none can: the desk is told of that.
+        It is safe to repeat and to interrupt. Sagas that are parked, or held by this or another runtime, are
+        skipped.
+
+        Returns:
+            The sagas that are still running. Continue each with the same call ids, finish it, or give it up.
+
+        Raises:
+            ExceptionGroup: If some sagas could not be recovered. The others are recovered first.
+            UnreadableJournal: If the journal as a whole cannot be read. This is also reported to the desk.
         """
         cores = run_sync(self._coordinator.recover())
         return [Saga(core) for core in cores if core.state.status is None]
@@ -173,42 +225,53 @@ class Runtime:
         decision: Decision,
         *,
         by: str,
-        id: str | None = None,  # noqa: A002 - what people call it
+        id: str | None = None,  # noqa: A002 - the natural name
         case: int | None = None,
     ) -> Saga:
-        """Carry out what a person decided about a saga: its case, or a call that waits for approval.
+        """Apply a person's decision about an escalated saga or a call that awaits approval.
 
-        The decision is in the journal before anything is done. Once it is there, the same `id`, or the same
-        decision about the same case, does nothing more. `case` is the number of the case that was read, by
-        default the last one. Raises `DecisionRefused` if it cannot be taken. If what was decided cannot be
-        carried out, the ending is `escalated` with a new case.
+        The decision is journalled before it is acted on. If it cannot be carried out, the saga ends as
+        escalated with a new case.
+
+        Args:
+            saga: The id of the saga.
+            decision: The decision. Repeating it for the same case has no further effect.
+            by: Who decided, for the audit trail.
+            id: An idempotency id for the decision. Repeating it has no further effect.
+            case: The number of the case that the person read. Defaults to the latest.
+
+        Raises:
+            DecisionRefused: If the decision does not fit the state of the saga.
         """
         return Saga(run_sync(self._coordinator.decide(saga, decision, by, id, case)))
 
     def parked(self) -> list[ParkedSaga]:
-        """The sagas that are left alone, since they cannot be read or were taken up in vain too often.
+        """Return the sagas that are set aside because they are unreadable or repeatedly fail to recover.
 
-        The desk has a case of each. They are open until `retry` brings them on.
+        Each is reported to the desk and stays parked until `retry` is called.
         """
         return self._coordinator.parked()
 
     def retry(self, saga: str) -> Saga:
-        """Take up a saga that is parked, when what was in its way is mended: it gets all its attempts anew.
+        """Resume a parked saga, with a fresh count of attempts, after the cause has been fixed.
 
-        Raises `Parked`, and the desk has a new case, if it still cannot be read. One that is not parked is
-        taken up as by `resume`.
+        A saga that is not parked is resumed as by `resume`.
+
+        Raises:
+            Parked: If the saga is still unreadable. The desk receives a new case.
+            SagaMisuse: If there is no such saga.
         """
         return Saga(run_sync(self._coordinator.retry(saga)))
 
     def close(self) -> None:
-        """Give back the sagas that are not at work, so that other runners may take them at once.
+        """Release the leases of idle sagas, so that other runners can take them immediately.
 
-        A process that ends, however, need not do this. A saga that is used again afterwards is claimed anew.
+        A process that exits does not need to call this. A saga that is used afterwards is claimed again.
         """
         self._coordinator.close()
 
     def send_cases(self) -> int:
-        """Send the cases that the desk has not taken so far; how many are still waiting."""
+        """Send the cases that the desk has not accepted yet, and return how many remain unsent."""
         return run_sync(self._coordinator.send_cases())
 
 

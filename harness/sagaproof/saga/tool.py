@@ -1,4 +1,4 @@
-"""Tools: what an agent can call, with all that is needed to try again, to find out and to undo."""
+"""Declare tools: their effect class, retry policy, undo and other hooks."""
 
 from __future__ import annotations
 
@@ -31,52 +31,69 @@ __all__ = [
 
 
 class EffectClass(IntEnum):
-    """How much a call of a tool matters. `effect="compensable"` and `cls=4` are the same."""
+    """The kind of effect that a tool has, which determines whether it is retried and undone.
+
+    `effect="compensable"`, `effect=EffectClass.COMPENSABLE` and `cls=4` are equivalent.
+    """
 
     READ = 1
-    """Changes nothing: repeated at will, not journalled."""
+    """Changes nothing. It is retried freely and not journalled."""
     CONVERGENT = 2
-    """Sets a desired state: repeated until it holds, never undone."""
+    """Sets a desired state. It is safe to repeat and is never undone."""
     REVERSIBLE = 3
-    """Can be put back as it was."""
+    """Can be restored to the previous state."""
     COMPENSABLE = 4
-    """Is made good by a visible counter-entry: a refund, a reversal."""
+    """Is offset by a visible counter-entry, such as a refund."""
     IRREVERSIBLE = 5
-    """Cannot be taken back, as a mail that went out. The first one that happens is the pivot."""
+    """Cannot be undone, such as a sent email. The first such call that is applied is the pivot."""
 
     @property
     def is_undone(self) -> bool:
-        """Whether an unwind has to undo calls of this class."""
+        """Whether calls of this class are undone when the saga is compensated."""
         return self in {EffectClass.REVERSIBLE, EffectClass.COMPENSABLE}
 
 
 @dataclass(frozen=True, slots=True)
 class Found:
-    """The call was applied, and this is the answer that it gave or would have given."""
+    """Returned by a `lookup` or `fence` hook when the call was applied.
+
+    Attributes:
+        answer: The response that the call returned, or would have returned.
+    """
 
     answer: Any = None
 
 
 class Unseen(Enum):
-    """Two ways of not seeing an effect. Neither says that it will not come."""
+    """Returned by a `lookup` hook that finds no effect. Neither value rules out a later one."""
 
     ABSENT = "absent"
     IN_FLIGHT = "in-flight"
 
 
 ABSENT: Final[Literal[Unseen.ABSENT]] = Unseen.ABSENT
-"""Nothing is known under this key so far. The call may still arrive, unless it is fenced off."""
+"""The service does not know the key yet. The call may still arrive unless it is fenced."""
 
 IN_FLIGHT: Final[Literal[Unseen.IN_FLIGHT]] = Unseen.IN_FLIGHT
-"""The call has arrived and is not done yet."""
+"""The service has received the call and is still processing it."""
 
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """One call of a tool in one saga, as the journal has it: plain JSON, the same before and after a crash.
+    """A journalled call, as passed to the `undo`, `lookup`, `fence` and `still_stands` hooks.
 
-    `ref` is the reference that the forward call returned, None if it is not known; `key` the key under which
-    the call was sent, `undo_key` the one for its undo; `before` what the tool's `before` has read.
+    All values are plain JSON, so a hook sees the same step before and after a restart.
+
+    Attributes:
+        saga: The id of the saga.
+        call_id: The id of the call within the saga.
+        tool: The name of the tool.
+        args: The validated arguments, including defaults.
+        key: The idempotency key of the call.
+        undo_key: The idempotency key for its undo.
+        before: The value that the tool's `before` hook returned.
+        answer: The response of the call; None if there was none.
+        ref: The field of the response that the tool's `ref` names; None if it is not known.
     """
 
     saga: str
@@ -91,16 +108,25 @@ class Step:
 
 
 UNDO_ATTEMPTS_MIN: Final = 6
-"""What an undo gets where nothing else is said: it matters more than the call that it takes back."""
+"""The default minimum of attempts for an undo, whose failure matters more than that of its call."""
 
 
 @dataclass(frozen=True, slots=True)
 class Retry:
-    """Attempts in all, the first included, with waits that grow by `factor` from `wait_s` to `wait_max_s`.
+    """A retry policy with exponential backoff. All times are in seconds.
 
-    A service that asks for more time with Retry-After is given it, up to `wait_max_s`; if it asks for more
-    than that, no further attempt is made. `jitter_s` is the most that is added to a wait at random, so that
-    many sagas do not come back in step. All in seconds.
+    A Retry-After of up to `wait_max_s` is honoured. If the service asks for longer, no further attempt is
+    made.
+
+    Attributes:
+        attempts: The total number of attempts, including the first.
+        wait_s: The wait before the second attempt.
+        factor: The multiplier for each further wait; at least 1.
+        wait_max_s: The longest wait, before jitter.
+        jitter_s: The maximum random time added to each wait, so that sagas do not retry in lockstep.
+
+    Raises:
+        ToolMistake: If `attempts` or `factor` is below 1, or a time is negative.
     """
 
     attempts: int = 4
@@ -116,15 +142,15 @@ class Retry:
             raise ToolMistake(f"{self} has a negative wait or one that shrinks: waits >= 0, factor >= 1")
 
     def for_undo(self) -> Retry:
-        """The policy for the undo of a call that has this one: never fewer attempts."""
+        """Return the default policy for the undo: this one, with at least six attempts."""
         return replace(self, attempts=max(self.attempts, UNDO_ATTEMPTS_MIN))
 
 
 DAY_S: Final = 24 * 3600.0
-"""How long a key can be relied on where nothing else is said: what Stripe documents for its v1 API."""
+"""The default lifetime of an idempotency key, as Stripe documents it for its v1 API."""
 
 Hook: TypeAlias = Callable[..., Any]
-"""A function of a `Step`, sync or async as the tool is."""
+"""A function that takes a `Step`. It may be async in an `AsyncRuntime`."""
 
 EffectName: TypeAlias = Literal["read", "convergent", "reversible", "compensable", "irreversible"]
 
@@ -132,24 +158,41 @@ _EFFECTS: Final = {effect.name.lower(): effect for effect in EffectClass}
 
 
 class Tool:
-    """One operation that the agent can call.
+    """An operation that the agent can call, with the hooks to retry, verify and undo it.
 
-    `effect` is "read", "convergent", "reversible", "compensable" or "irreversible"; `cls` says the same as a
-    number from 1 to 5. Exactly one of the two is required.
+    Args:
+        call: The function. If it has a keyword-only parameter `key`, that receives the idempotency key.
+        effect: "read", "convergent", "reversible", "compensable" or "irreversible", or an `EffectClass`.
+        cls: The effect class as a number from 1 to 5. Pass exactly one of `effect` and `cls`.
+        name: The name by which the agent calls the tool. Defaults to the name of the function.
+        schema: A pydantic model of the arguments. Defaults to one derived from the signature.
+        undo: `undo(step)` undoes the effect. Required for reversible and compensable tools, and not allowed
+            for others. A keyword-only parameter `key` receives `step.undo_key`.
+        lookup: `lookup(step)` finds out whether a call was applied. It returns `Found(answer)`, `ABSENT` or
+            `IN_FLIGHT`.
+        fence: `fence(step)` makes the service reject the call should it still arrive. It returns None on
+            success, or `Found(answer)` if the call was already applied.
+        still_stands: `still_stands(step)` returns whether the effect exists. If given, an undo counts as
+            successful only once this returns False. It is also called when `step.ref` is None.
+        before: `before(args)` runs before the call and returns what the undo will need, as `step.before`.
+        ref: The field of the response that identifies the effect, available as `step.ref`.
+        retry: The retry policy of the call. Defaults to `Retry()`.
+        undo_retry: The retry policy of the undo, with at least as many attempts. Defaults to
+            `retry.for_undo()`.
+        keyed: Whether the service applies calls with the same key only once. Defaults to whether the function
+            takes `key`.
+        key_lifetime_s: How long the service remembers a key; None for no limit. After that, a call that may
+            have been applied is not sent again.
+        undo_by_key: Whether the undo needs only the key, and also fences a call that has not arrived.
+        undo_repeatable: Whether sending the undo twice acts only once. Defaults to True, except for a
+            compensable tool that has neither `undo_by_key` nor an undo that takes `key`.
+        forward_only: Allow the tool after the pivot, because it will never need to be undone.
+        approval: Whether a person must approve each call of this irreversible tool. None uses the runtime's
+            setting.
+        errors: `errors(error)` returns a `Verdict`, or None to use the default classification.
 
-    `undo(step)` is required for reversible and compensable tools. `lookup(step)` returns `Found(answer)`,
-    `ABSENT` or `IN_FLIGHT`. `fence(step)` makes the service refuse a call that has not arrived: it returns
-    None if so, `Found(answer)` if the call had been applied. `still_stands(step)` reads whether the effect
-    is there: with it an undo is believed only once that says no; it is asked too where `step.ref` is not
-    known. `before(args)` reads what the undo will need. `ref` names the field of the answer that holds the
-    reference.
-
-    `keyed`: the service applies calls with one key once (default: the function takes `key`), and remembers a
-    key for `key_lifetime_s` (None: for good); a call is not sent again after that. `undo_by_key`:
-    the undo needs the key alone and fences a call that has not arrived. `undo_repeatable`: an undo that is
-    sent twice acts once. `forward_only`: allowed past the pivot, since nobody will want it undone.
-    `approval`: whether a person has to let each call pass (irreversible tools; None: as the runtime says).
-    `errors(error)` returns a `Verdict`, or None for the usual one. Raises `ToolMistake` for what cannot work.
+    Raises:
+        ToolMistake: If the declaration is incomplete or inconsistent.
     """
 
     def __init__(
@@ -201,23 +244,23 @@ class Tool:
         _validate(self)
 
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
-        """Call the bare function, outside any saga: nothing is journalled or retried."""
+        """Call the function directly, outside any saga. Nothing is journalled or retried."""
         return self.call(*args, **kwargs)
 
     def __repr__(self) -> str:
         return f"Tool({self.name}, effect={self.cls.name.lower()!r})"
 
     def json_schema(self) -> dict[str, Any]:
-        """What the tool takes, as JSON schema, for handing to a model."""
+        """Return the JSON schema of the arguments, to pass to a model."""
         return self.schema.json()
 
     @property
     def description(self) -> str:
-        """The docstring of the function, for handing to a model."""
+        """The docstring of the function, to pass to a model."""
         return inspect.getdoc(self.call) or ""
 
     def named(self, what: str) -> str | None:
-        """What to call the undo or another hook before a person; None if there is none."""
+        """Return the display name of the hook `what`, such as "undo"; None if the tool lacks it."""
         hook = getattr(self, what)
         if hook is None:
             return None
@@ -225,7 +268,7 @@ class Tool:
         return f"{what} of {self.name}" if name.startswith("<") else name
 
     def hooks(self) -> dict[str, Callable[..., Any]]:
-        """The functions of this tool that there are, by what they are for."""
+        """Return the tool's function and the hooks that it has, by parameter name."""
         names = ("call", "undo", "lookup", "fence", "still_stands", "before")
         return {name: found for name in names if (found := getattr(self, name)) is not None}
 
@@ -233,7 +276,7 @@ class Tool:
 def tool(
     *, effect: EffectName | EffectClass | None = None, cls: int | None = None, **options: Any
 ) -> Callable[[Callable[..., Any]], Tool]:
-    """Make a `Tool` of the decorated function; the options are those of `Tool`."""
+    """Return a decorator that turns a function into a `Tool`. See `Tool` for the parameters."""
 
     def make(call: Callable[..., Any]) -> Tool:
         return Tool(call, effect=effect, cls=cls, **options)
@@ -263,11 +306,11 @@ def _effect_class(name: str, effect: object, cls: int | None) -> EffectClass:
 
 
 def _accepts_one_argument(hook: Callable[..., Any]) -> bool:
-    """Whether a hook can be called with one value, and with a key where it names one."""
+    """Return whether a hook accepts one positional argument, plus `key` if it declares one."""
     try:
         signature = inspect.signature(hook)
     except (TypeError, ValueError):
-        return True  # nothing can be said of it
+        return True  # no signature is available
     try:
         signature.bind(None, **({KEY: ""} if takes_key(hook) else {}))
     except TypeError:

@@ -166,7 +166,7 @@ def test_a_person_who_looks_sees_that_it_is_settled_and_by_whom(damaged: Shop) -
         runtime.decide("b", ACCEPT, by="anna")
     with JournalReader(damaged.path) as reader:
         assert [one.saga for one in unsettled_overviews(reader, 0.0)] == ["a"]
-        seen = overview_of(reader, "b", 0.0, reader.reasons())
+        seen = overview_of(reader, "b", 0.0, reader.parking_reasons())
     assert seen is not None
     assert seen.state == "settled: accepted, though it cannot be read"
     assert seen.decisions == ("anna decided: accept (too small to chase)",)

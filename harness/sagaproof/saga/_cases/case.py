@@ -1,4 +1,4 @@
-"""Desks: where a case goes so that a person gets to know."""
+"""Cases, which hold what a person needs to settle a saga, and the desks that receive them."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ __all__ = ["CallableDesk", "Case", "CaseStep", "Desk", "LogDesk", "Opened", "Und
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class UndoFailure:
-    """An undo that was given up: one line of the audit trail."""
+    """An undo that was abandoned: one entry in the audit trail."""
 
     call_id: str
     undo: str
@@ -35,22 +35,30 @@ class UndoFailure:
 
     @property
     def line(self) -> str:
-        """The undo, how often it was tried, and its last error."""
+        """The name of the undo, the number of attempts and the last error."""
         return undo_failure_line(self.undo, self.error, self.attempts)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Case:
-    """One saga that a person has to settle, as it stood when it was handed over.
+    """A request for a person's attention, with a snapshot of the saga. Credentials are redacted.
 
-    `cause` is the original error; `pivot` the call id of the first irreversible call that happened or may
-    have; `gave_up` whether the saga was to be undone (else it was to be finished). `steps` are in the order
-    in which they were called; `todo` in the order in which to work through them. `number` counts the cases of
-    the saga from 1: one more is opened when what was decided could not be carried out. `decisions` are the
-    lines of those that were taken; `missed` the calls that were refused past the pivot and never made.
-
-    One of the kind "approval" is a question instead: whether the call in `question` may be made. One of the
-    kind "parked" is of a saga about which nothing can be decided until it is taken up again.
+    Attributes:
+        saga: The id of the saga.
+        goal: The goal with which it was started.
+        cause: The original error.
+        gave_up: True if the saga was being compensated, False if it was being completed.
+        pivot: The id of the first irreversible call that was, or may have been, applied.
+        steps: The journalled calls, in call order.
+        todo: Instructions for the person, in the order in which to follow them.
+        undo_failures: The undos that were abandoned.
+        notes: The reasons for which calls were refused, and other remarks.
+        number: Counts the cases of the saga from 1. A decision that cannot be carried out opens a new one.
+        decisions: The earlier decisions, one line each.
+        missed: The calls that were refused after the pivot and never made.
+        kind: "escalation"; "approval" for an approval request; "parked" for a saga that must be retried
+            before its calls can be decided on.
+        question: For an approval request, the `call_id`, `tool`, `args` and `key` of the call.
     """
 
     saga: str
@@ -70,7 +78,7 @@ class Case:
 
     @property
     def choices(self) -> tuple[Choice, ...]:
-        """What can be decided, and what cannot, with the reason."""
+        """The decisions that are possible, and those that are not, with the reason."""
         if self.kind == "approval":
             return approval_choices()
         if self.kind == "parked":
@@ -83,7 +91,7 @@ class Case:
 
     @property
     def title(self) -> str:
-        """One line that is the same whenever this case is sent again."""
+        """A one-line summary that is the same each time the case is sent."""
         return on_one_line(self._title)
 
     @property
@@ -109,15 +117,15 @@ class Case:
         return f"Saga {self.saga}{again}: " + (", ".join([*reasons, *passed]) or "needs a person")
 
     def to_json(self) -> dict[str, Any]:
-        """The case as plain JSON; `from_json` reads it back."""
+        """Return the case as plain JSON, which `from_json` reads back."""
         whole = json.dumps(as_json({"title": self.title, **asdict(self)}), ensure_ascii=False)
-        # Half a character, which an error or an answer may have, would keep a desk from being told at all.
+        # Replace lone surrogates from errors or responses, which would make delivery to the desk fail.
         found: dict[str, Any] = json.loads(whole.encode("utf-8", "replace"))
         return found
 
     @classmethod
     def from_json(cls, package: Mapping[str, Any]) -> Self:
-        """The case that `to_json` gave, as a journal or a desk has kept it."""
+        """Rebuild a case from the output of `to_json`."""
         fields = {name: value for name, value in package.items() if name != "title"}
         fields["steps"] = tuple(CaseStep(**step) for step in package["steps"])
         fields["undo_failures"] = tuple(UndoFailure(**failure) for failure in package["undo_failures"])
@@ -126,7 +134,7 @@ class Case:
         return cls(**fields)
 
     def text(self) -> str:
-        """The case for reading: what happened, what stands, what to do; ends without a line break."""
+        """Return the case as readable text, without a trailing newline."""
         head = [
             self.title,
             "",
@@ -159,10 +167,10 @@ def build_case(
     decisions: Iterable[str] = (),
     missed: Sequence[Mapping[str, Any]] = (),
 ) -> Case:
-    """The case of these steps, in the order of their calls, with what is to be done next.
+    """Build a case, including its to-do list, from steps in call order.
 
-    `pivot` is the call id of the first irreversible call that was not refused for good. `missed` are the
-    calls that were refused past it, each with its `call_id`, `tool`, `args` and the `text` of its refusal.
+    `pivot` is the id of the first irreversible call that was not definitely rejected. `missed` are the calls
+    refused after it, each with its `call_id`, `tool`, `args` and the `text` of the refusal.
     """
     told = tuple(steps)
     passed = next((step for step in told if step.call_id == pivot), None)
@@ -183,37 +191,54 @@ def build_case(
 
 
 Opened: TypeAlias = str | Awaitable[str | None] | None
-"""The desk's own reference for the case, if it has one; an awaitable of it where the desk is async."""
+"""The desk's own reference for a case, if it has one; an awaitable of that for an async desk."""
 
 _LOG: Final = logging.getLogger("sagaproof.saga.desk")
 
 
 @runtime_checkable
 class Desk(Protocol):
-    """Takes cases. It is asked again, with the same key, until it has answered once without an error."""
+    """Receives cases and notifies a person, for example through a ticket system.
+
+    A case is sent again, with the same key, until `open` has returned without an error.
+    """
 
     def open(self, case: Case, key: str) -> Opened:
-        """Tell a person; with a key that is known already, do nothing. Raises if nobody was told."""
+        """Notify a person of a case. Raise an exception if nobody was notified.
+
+        Args:
+            case: The case.
+            key: An idempotency key. Do nothing if it has been seen before.
+
+        Returns:
+            The desk's own reference for the case, such as a ticket number, or None.
+        """
 
 
 class CallableDesk:
-    """A desk made of a function of case and key, sync or async as the runtime is."""
+    """Adapts a function to the `Desk` protocol.
+
+    Args:
+        fn: Called as `fn(case, key)`; see `Desk.open`. It may be async in an `AsyncRuntime`.
+    """
 
     def __init__(self, fn: Callable[[Case, str], Opened]) -> None:
-        # Kept as it is: an async function is to be seen as one, and not sent to a thread.
+        # Not wrapped, so that an async function is recognized as one and not run in a thread.
         self.open = fn
 
 
 class LogDesk:
-    """Write cases to a log as errors: a start, until a person is really told.
+    """Logs cases as errors. It is the default desk; replace it with one that notifies a person.
 
-    The default logger is "sagaproof.saga.desk", which without any logging set up writes to stderr. A case
-    that is sent again is written again, with its key.
+    A case that is sent again is logged again, with the same key.
+
+    Args:
+        logger: Defaults to "sagaproof.saga.desk", which writes to stderr if logging is not configured.
     """
 
     def __init__(self, logger: logging.Logger | None = None) -> None:
         self._logger = logger or _LOG
 
     def open(self, case: Case, key: str) -> None:
-        """Write the whole text; see `Desk.open`."""
+        """Log the full text of the case; see `Desk.open`."""
         self._logger.error("case %s\n%s", key, case.text())

@@ -1,4 +1,4 @@
-"""Redact what is shown of one saga: by its runtime's names, and by the credentials in its arguments."""
+"""Redact the output of one saga, using the configured field names and the secrets in its arguments."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class Redactor:
 
     @property
     def names(self) -> tuple[str, ...]:
-        """The user's names: those of the runtime, and those with which the saga was started."""
+        """The user's field names: those of this runtime and those with which the saga was started."""
         return (*self._names, *self._state.redact)
 
     def text(self, text: str, args: object = None) -> str:

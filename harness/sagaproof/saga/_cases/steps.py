@@ -1,4 +1,4 @@
-"""What a person has to do next, one line for each call that is not settled."""
+"""The steps of a case, and the report sections and to-do list that are derived from them."""
 
 from __future__ import annotations
 
@@ -27,20 +27,38 @@ StepOutcome: TypeAlias = Literal["ok", "failed, not applied", "unknown", "partia
 
 UndoOutcome: TypeAlias = Literal[
     "undone",
-    "failed",  # given up: the effect stands
+    "failed",  # abandoned: the effect remains
     "unknown",  # it was sent, and may or may not have worked
-    "not needed",  # of class 2 or 5, or nothing was applied
-    "not tried",  # of class 3 or 4, and nobody has begun to undo it
+    "not needed",  # convergent or irreversible, or nothing was applied
+    "not tried",  # reversible or compensable, and no undo has started
 ]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CaseStep:
-    """One call. `undo_name` and `lookup_name` are what the tool calls its undo and its lookup.
+    """One call, as shown in a `Case` or an `Ending`.
 
-    `owed` says that the saga is past its pivot, or wanted to finish, and this call still has to be made good.
-    `note` says why an undo was not tried, where it is not the pivot: "no tool". `handled` is what a person
-    has done about it by hand: then nothing is left to do.
+    Attributes:
+        call_id: The id of the call.
+        tool: The name of the tool.
+        cls: Its effect class, as a number.
+        args: The arguments.
+        key: The idempotency key.
+        outcome: "ok", "failed, not applied", "unknown" or "partial".
+        ref: The reference of the effect, if known.
+        before: The value that the tool's `before` hook returned.
+        answer: The response.
+        error: The error of the call.
+        undo: "undone", "failed", "unknown", "not needed" or "not tried".
+        undo_name: The name of the tool's undo.
+        undo_key: The idempotency key of the undo.
+        undo_error: The last error of the undo.
+        undo_attempts: How often the undo was attempted.
+        undo_how: How the effect is known to be gone.
+        lookup_name: The name of the tool's lookup.
+        owed: Whether the call must still be completed, because the saga passed its pivot or tried to finish.
+        note: Why the undo was not tried, unless the reason is the pivot: "no tool".
+        handled: What a person did about the call manually. If set, nothing is left to do.
     """
 
     call_id: str
@@ -66,34 +84,34 @@ class CaseStep:
 
     @property
     def call(self) -> str:
-        """The call as it would be written down: `issue_credit(customer="c_1", amount=250000)`."""
+        """The call in Python syntax, such as `issue_credit(customer="c_1", amount=250000)`."""
         return f"{self.tool}({shortened(arguments_text(self.args))})"
 
     @property
     def effect(self) -> str:
-        """What to look for in the system: the reference, or the key where none is known."""
+        """How to find the effect in the service: its reference, if known, and its key."""
         return f"key {self.key}" if self.ref is None else f"{_plain(self.ref)} (key {self.key})"
 
     @property
     def is_applied(self) -> bool:
-        """Whether it is known to have changed something."""
+        """Whether the call is known to have changed something."""
         return self.outcome in {"ok", "partial"}
 
     @property
     def stands(self) -> bool:
-        """Whether its effect is known to be there still."""
+        """Whether its effect is known to still exist."""
         return self.is_applied and self.undo in {"failed", "not needed", "not tried"}
 
     @property
     def is_unknown(self) -> bool:
-        """Whether nobody knows if its effect is there."""
+        """Whether it is unknown if its effect exists."""
         if self.handled:
             return False
         return self.undo == "unknown" or (self.outcome == "unknown" and self.undo != "undone")
 
     @property
     def undo_order(self) -> str:
-        """How to undo it by hand, as the end of a sentence."""
+        """Instructions for undoing it manually, as the end of a sentence."""
         if self.undo_name is None:
             return f"take back {self.effect} by hand, there is no undo for it"
         key = f", with the undo key {self.undo_key}" if self.undo_key else ""
@@ -102,12 +120,12 @@ class CaseStep:
 
 
 def arguments_text(args: Mapping[str, Any]) -> str:
-    """Arguments as they would be written down: `customer="c_1", amount=250000`."""
+    """Format arguments as in a call: `customer="c_1", amount=250000`."""
     return ", ".join(f"{name}={to_text(value)}" for name, value in args.items())
 
 
 def shortened(text: str, longest: int = 200) -> str:
-    """A text on one line, cut off where it is very long; the JSON of a case has the whole of it."""
+    """Put text on one line and truncate it. The JSON form of a case keeps the full text."""
     line = on_one_line(" ".join(text.split()))
     return line if len(line) <= longest else line[: longest - 3] + "..."
 
@@ -117,7 +135,7 @@ def _plain(ref: object) -> str:
 
 
 def sections(steps: Sequence[CaseStep]) -> list[tuple[str, list[str]]]:
-    """Titles and lines: what happened, what stands, was undone, could not be undone, and is unknown."""
+    """Return the title and lines of each report section about the steps."""
     failed = [step for step in steps if step.undo == "failed" or (step.undo == "not tried" and step.note)]
     return [
         ("What happened, in order", [line for step in steps for line in _history_lines(step)]),
@@ -133,7 +151,7 @@ def sections(steps: Sequence[CaseStep]) -> list[tuple[str, list[str]]]:
 
 
 def pivot_line(pivot: CaseStep | None, *, is_parked: bool) -> str:
-    """One line on the irreversible call: none, passed, or perhaps passed; a parked saga may hide one."""
+    """Describe the pivot: not reached, passed or possibly passed. A parked saga may have an unseen one."""
     if pivot is None:
         if is_parked:
             return "none that is known of"
@@ -143,12 +161,12 @@ def pivot_line(pivot: CaseStep | None, *, is_parked: bool) -> str:
 
 
 def numbered(lines: Iterable[str]) -> list[str]:
-    """The lines with their numbers from 1."""
+    """Number lines from 1."""
     return [f"{number}. {line}" for number, line in enumerate(lines, start=1)]
 
 
 def undo_failure_line(undo: str, error: str, attempts: int) -> str:
-    """An undo that was given up, with its last error."""
+    """Describe an abandoned undo and its last error."""
     if not attempts:
         return f"{undo} was not sent: {shortened(error)}"
     times = "one attempt" if attempts == 1 else f"{attempts} attempts, the last"
@@ -200,9 +218,9 @@ def _unknown_line(step: CaseStep) -> str:
 def todo_lines(
     steps: Sequence[CaseStep], pivot: CaseStep | None, missed: Sequence[Mapping[str, Any]], *, gave_up: bool
 ) -> tuple[str, ...]:
-    """The lines in the order in which to work through them: the pivot, what is owed, then undos, last first.
+    """Return the to-do list in working order: the pivot, owed calls, then undos, newest first.
 
-    What has to be undone depends on whether the pivot was passed, so an unknown pivot comes before all else.
+    An unknown pivot comes first, because what must be undone depends on it.
     """
     lines = []
     if pivot is not None and pivot.outcome == "unknown" and not pivot.handled:
@@ -218,7 +236,7 @@ def todo_lines(
 
 
 def _needs_attention(step: CaseStep, pivot: CaseStep | None) -> bool:
-    """Whether there is, or may be, an effect that somebody has to decide on."""
+    """Return whether the step has, or may have, an effect that a person must decide on."""
     if step is pivot or step.owed or step.undo == "undone" or step.handled:
         return False
     if step.undo == "not needed":
@@ -240,13 +258,13 @@ def _owed_todo(step: CaseStep) -> str:
 
 
 def _superseded_warning(step: CaseStep, steps: Sequence[CaseStep]) -> str:
-    """A warning where the agent has since done otherwise with the same tool: it may have changed its mind."""
+    """Warn if the agent later called the same tool successfully: it may have changed its mind."""
     later = [one for one in steps[steps.index(step) + 1 :] if one.tool == step.tool and one.outcome == "ok"]
     return f" Unless {later[-1].call_id}, done since, has taken its place: {later[-1].call}." if later else ""
 
 
 def _missed_todo(call: Mapping[str, Any]) -> str:
-    """With all of its arguments: nothing else in the case has them, and who says 'go on' has it made."""
+    """Describe a missed call with all its arguments: they appear nowhere else, and "go on" sends them."""
     wanted = f"{call['tool']}({arguments_text(call['args'])})"
     return f"{call['call_id']}: refused and never sent ({call['text']}). If it is wanted, once: {wanted}."
 

@@ -1,4 +1,4 @@
-"""Before a call is sent: is it fit, is it new, is it allowed, and then its intent is written down."""
+"""Admit a call: validate it, detect repeats, apply the pivot rules and journal its intent."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ __all__ = [
 
 @dataclass(slots=True)
 class AdmittedCall:
-    """A call that may be sent. A read has no step; a resumed one may have been sent before."""
+    """A call that may be sent. A read has no step; a resumed call may have been sent before."""
 
     tool: Tool
     kwargs: dict[str, Any]
@@ -43,7 +43,7 @@ class AdmittedCall:
 
 
 def recorded_result(step: StepState) -> Result:
-    """What the agent is told of a step: what the journal says, and nothing else."""
+    """Return the result of a step, based only on what the journal records."""
     outcome = step.outcome or Outcome.UNKNOWN
     error = step.error or (None if outcome is Outcome.OK else "nothing was heard of it")
     return Result(outcome, step.answer, error)
@@ -52,10 +52,10 @@ def recorded_result(step: StepState) -> Result:
 def match_call_id(
     core: Core, call_id: str, tool: Tool, args: dict[str, Any], kwargs: dict[str, Any]
 ) -> AdmittedCall | Result | None:
-    """What to do with a call id that is known: its recorded result. None: the call id is new.
+    """Handle a call id that was used before, as by a restarted agent. Return None for a new id.
 
-    A call of which nothing at all was heard, since the process died, is sent again under its key if the
-    service honours keys, else looked up.
+    A finished call returns its recorded result. A call that was interrupted by a crash is resumed: it is sent
+    again with its key if the service deduplicates by key, and looked up otherwise.
     """
     with core.lock:
         step = core.state.step(call_id)
@@ -69,7 +69,7 @@ def match_call_id(
         if step.call_id in core.in_flight:
             return Result(Outcome.UNKNOWN, error=f"{call_id} is in flight")
         if step.outcome is not None or core.is_over:
-            core.unheard.discard(step.call_id)
+            core.unreported.discard(step.call_id)
             return recorded_result(step)
         core.in_flight.add(step.call_id)
         return AdmittedCall(tool, kwargs, step, is_resumed=True)
@@ -78,13 +78,13 @@ def match_call_id(
 def match_arguments(
     core: Core, call_id: str, tool: Tool, args: dict[str, Any], kwargs: dict[str, Any]
 ) -> AdmittedCall | Result | None:
-    """Go on with a call that is asked for again under a new id. None: it is a new one.
+    """Handle a call that repeats an earlier one under a new id. Return None if it is a new call.
 
-    The earlier one is of unknown outcome, or done and the agent was not told so. It is one intent, so it
-    keeps its first key: sent anew it might have a second effect. What was done in part is not sent again,
-    unless it only sets a state.
+    It is a repeat if the earlier call's outcome is unknown, or its success was never reported to the agent.
+    The original key is kept, since a new one could cause a second effect. A partially applied call is not
+    sent again unless it is convergent.
     """
-    if not core.state.unsettled and not core.unheard:
+    if not core.state.unsettled and not core.unreported:
         return None
     with core.lock:
         step = next((s for s in _unconfirmed_steps(core) if _is_same_call(core, s, tool, args)), None)
@@ -92,7 +92,7 @@ def match_arguments(
             return None
         core.write("note", {"call_id": call_id, "same_as": step.call_id})
         if not step.is_unsettled:
-            core.unheard.discard(step.call_id)
+            core.unreported.discard(step.call_id)
             return recorded_result(step)
         if step.partial and step.cls > EffectClass.CONVERGENT:
             return recorded_result(step)
@@ -101,9 +101,9 @@ def match_arguments(
 
 
 def _unconfirmed_steps(core: Core) -> Iterator[StepState]:
-    """The steps of which the agent cannot know what came of them, or may not; none that was taken back."""
+    """Yield the steps whose outcome the agent may not know, except those undone or replaced."""
     yield from core.state.unsettled.values()
-    for call_id in sorted(core.unheard):
+    for call_id in sorted(core.unreported):
         step = core.state.steps[call_id]
         if step.undo_state is UndoState.NONE and not step.handled and not step.is_replaced:
             yield step
@@ -119,7 +119,13 @@ def _is_same_call(core: Core, step: StepState, tool: Tool, args: dict[str, Any])
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """A call that the agent asks for. Without a `call_id` the calls of the saga are counted."""
+    """A requested tool call, for `Saga.call_all`.
+
+    Attributes:
+        tool: The name of the tool.
+        args: Its arguments.
+        call_id: An id that is unique within the saga. Defaults to "call_1", "call_2" and so on.
+    """
 
     tool: str
     args: Mapping[str, Any] = field(default_factory=dict)
@@ -127,9 +133,9 @@ class Call:
 
 
 async def admit(core: Core, call: Call, *, alone: bool) -> AdmittedCall | Result:
-    """A flight whose intent is in the journal, or what to tell the agent instead.
+    """Journal the intent of a call and return it, or return the result to give the agent instead.
 
-    `alone`: no other write was asked for in the same turn.
+    `alone` is true if no other write was requested in the same turn.
     """
     call_id = core.next_call_id() if call.call_id is None else call.call_id
     tool = core.config.tools.get(call.tool)
@@ -165,7 +171,7 @@ async def admit(core: Core, call: Call, *, alone: bool) -> AdmittedCall | Result
 async def _authorize_irreversible(
     core: Core, tool: Tool, args: dict[str, Any], call_id: str, *, alone: bool
 ) -> str | Result:
-    """The id under which an irreversible call may be made now; or its refusal."""
+    """Return the id under which an irreversible call may be made now, or its refusal."""
     objection = await pivot_refusal(core, tool, args, alone=alone)
     if objection is not None:
         return _record_refusal(core, tool, args, call_id, objection)
@@ -206,27 +212,27 @@ def _record_refusal(core: Core, tool: Tool, args: dict[str, Any], call_id: str, 
 
 
 async def _prepare(
-    core: Core, flight: AdmittedCall, args: dict[str, Any], call_id: str
+    core: Core, admitted: AdmittedCall, args: dict[str, Any], call_id: str
 ) -> AdmittedCall | Result:
-    """Read what the undo will need, then write the intent: from here on a crash leaves a trace."""
-    tool = flight.tool
+    """Run the `before` hook, then journal the intent, so that a later crash leaves a record."""
+    tool = admitted.tool
     before, unread = await read_before(core, tool, args)
     if unread is not None:
         return unread
     with core.lock:
-        # Another thread may have written since the rules were looked at.
-        again = match_call_id(core, call_id, tool, args, flight.kwargs) or _refuse_by_rules(
+        # Another thread may have written since the rules were checked.
+        again = match_call_id(core, call_id, tool, args, admitted.kwargs) or _refuse_by_rules(
             core, tool, args, call_id
         )
         if again is None and tool.cls is EffectClass.IRREVERSIBLE and (reason := unsettled_reason(core)):
             again = _record_refusal(core, tool, args, call_id, reason)
         return again or write_intent(
-            core, flight, args, call_id, before=before, more=approval_fields(core, call_id)
+            core, admitted, args, call_id, before=before, more=approval_fields(core, call_id)
         )
 
 
 async def read_before(core: Core, tool: Tool, args: dict[str, Any]) -> tuple[Any, Result | None]:
-    """What the undo of a call will need; or the refusal of the call, since that cannot be read."""
+    """Run the tool's `before` hook. Return its value, or a refusal of the call if it fails."""
     if tool.before is None:
         return None, None
     attempt = partial(core.config.port.call, tool.before, json_copy(args))
@@ -245,12 +251,18 @@ async def read_before(core: Core, tool: Tool, args: dict[str, Any]) -> tuple[Any
 
 
 def write_intent(
-    core: Core, flight: AdmittedCall, args: dict[str, Any], call_id: str, *, before: Any, more: dict[str, Any]
+    core: Core,
+    admitted: AdmittedCall,
+    args: dict[str, Any],
+    call_id: str,
+    *,
+    before: Any,
+    more: dict[str, Any],
 ) -> AdmittedCall | Result:
-    """Write the intent of a call, with what `more` there is to say, and take it for in flight."""
-    tool = flight.tool
+    """Journal the intent of a call, with the extra fields `more`, and mark it as in flight."""
+    tool = admitted.tool
     key = key_of(core.state.id, call_id)
-    if "approval" in more:  # the key that the person was shown
+    if "approval" in more:  # use the key that was approved
         key = core.state.questions[more["approval"]].package["question"]["key"]
     body = {
         "call_id": call_id,
@@ -263,12 +275,12 @@ def write_intent(
         "at": core.config.clock(),
         **more,
     }
-    if core.unheard:
-        body["unheard"] = sorted(core.unheard)
+    if core.unreported:
+        body["unheard"] = sorted(core.unreported)
     try:
         core.write("intent", body)
     except NotJson as error:
         return refused(f"{tool.name} was not called: {error}")
     core.in_flight.add(call_id)
-    flight.step = core.state.steps[call_id]
-    return flight
+    admitted.step = core.state.steps[call_id]
+    return admitted

@@ -1,4 +1,4 @@
-"""The gate before an irreversible call: a person lets exactly this call pass, once."""
+"""Hold an irreversible call until a person approves exactly that call, for one use."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ __all__ = ["approval_fields", "approval_package", "require_approval", "send_ques
 
 
 def approval_package(core: Core, tool: Tool, args: dict[str, Any], call_id: str) -> dict[str, Any]:
-    """The question as the package of a case: the tool, the arguments and the key to which a yes is bound."""
+    """Build the case for an approval request. An approval is bound to its tool, arguments and key."""
     state, redactor = core.state, core.redactor
     args = redactor.data(args)
     key = key_of(state.id, call_id)
@@ -43,9 +43,9 @@ def approval_package(core: Core, tool: Tool, args: dict[str, Any], call_id: str)
 
 
 async def require_approval(core: Core, tool: Tool, args: dict[str, Any], call_id: str) -> str | Result:
-    """The id under which the call may be made; or what to tell the agent, while nobody has approved it.
+    """Return the id under which the call may be made, or the result to report while it is unapproved.
 
-    A call that is repeated under another id keeps the first one, and with it the key that was approved.
+    A call that is repeated under another id keeps its first id, and so the key that was approved.
     """
     if not await _needs_approval(core, tool, args):
         return call_id
@@ -68,7 +68,7 @@ async def require_approval(core: Core, tool: Tool, args: dict[str, Any], call_id
 
 
 def approval_fields(core: Core, call_id: str) -> dict[str, Any]:
-    """What the intent of a call has to say of its approval, which is used up by it; under the lock."""
+    """Return the intent fields that consume the call's approval. The caller must hold the lock."""
     now = core.config.clock()
     for index, question in enumerate(core.state.questions):
         if question.call_id == call_id and question.is_granted(now):
@@ -77,7 +77,7 @@ def approval_fields(core: Core, call_id: str) -> dict[str, Any]:
 
 
 async def send_questions(core: Core) -> bool:
-    """Give the desk what is not answered and not sent; False if it cannot be reached for now."""
+    """Send the open, unsent approval requests. Return False if the desk could not be reached."""
     is_sent = True
     for index, question in enumerate(core.state.questions):
         if question.is_open and not question.is_sent and not core.is_over:
@@ -106,13 +106,13 @@ async def _needs_approval(core: Core, tool: Tool, args: dict[str, Any]) -> bool:
         return asks
     try:
         return bool(await core.config.port.call(asks, pivot_view(core, tool, args)))
-    except Exception:  # noqa: BLE001 - a caller's function; one that fails has not said that nobody is needed
+    except Exception:  # noqa: BLE001 - if the callback fails, require approval
         core.log_error(f"approval= failed on {tool.name}; a person is asked", trace=True)
         return True
 
 
 def _find_or_ask(core: Core, tool: Tool, args: dict[str, Any], call_id: str) -> Question | Result:
-    """The question about just this call, asked now if need be."""
+    """Return the approval request for exactly this call, creating it if necessary."""
     _read_new_decisions(core)
     now = core.config.clock()
     unused = [q for q in core.state.questions if not q.is_used and not q.is_over(now)]
@@ -131,7 +131,7 @@ def _find_or_ask(core: Core, tool: Tool, args: dict[str, Any], call_id: str) -> 
 
 
 def _read_new_decisions(core: Core) -> None:
-    """Take in what a person has answered through another process, if nothing else is new in the journal."""
+    """Apply decisions that another process has journalled, if they are the only new records."""
     state = core.state
     if not any(question.is_open for question in state.questions):
         return

@@ -1,4 +1,4 @@
-"""Attempts at one thing under a retry policy, and what they leave known."""
+"""Run an operation under a retry policy, honouring Retry-After (RFC 9110, 10.2.3)."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ __all__ = ["Attempts", "RateLimits"]
 
 
 class RateLimits:
-    """Times of the clock, by what was asked for. They are kept in memory, and not longer than they matter.
+    """The Retry-After deadlines of operations, kept in memory until they pass.
 
-    What was given up may be wanted again at once: by the agent, or by a person who answers its case.
+    An abandoned operation may be requested again at once, by the agent or by a person's decision.
     """
 
     def __init__(self) -> None:
@@ -27,11 +27,11 @@ class RateLimits:
         self._lock = threading.Lock()
 
     def until(self, what: Hashable) -> float:
-        """The time before which it is not to be asked for; 0 if there is none."""
+        """Return the time before which the operation must not be sent; 0 if there is none."""
         return self._until.get(what, 0.0)
 
     def note(self, what: Hashable, until: float, now: float) -> None:
-        """Keep such a time, and forget those that are over."""
+        """Record a deadline, and drop those that have passed."""
         with self._lock:
             self._until = {one: at for one, at in self._until.items() if at > now} | {what: until}
 
@@ -41,11 +41,11 @@ def _always() -> bool:
 
 
 class Attempts:
-    """Tries something until it succeeds, is refused, must not be repeated or has been tried often enough.
+    """Retries an operation until it succeeds, is rejected, is unsafe to repeat or runs out of attempts.
 
-    Afterwards `error` is that of the last attempt, None after a success with its `answer`. `doubtful` says
-    that some attempt may have been applied although it failed: a refusal after that one proves nothing, and
-    it is repeated only as long as `remembered` says that the service still knows the key.
+    Afterwards `error` is that of the last attempt, or None with `answer` set. `maybe_applied` means that a
+    failed attempt may have been applied. A later rejection then proves nothing, and the operation is repeated
+    only while `is_key_valid` says that the service still remembers its key.
     """
 
     __slots__ = (
@@ -87,10 +87,7 @@ class Attempts:
         self.retry_after_s: float | None = None
 
     async def run(self, port: Port, *, not_before: float = 0.0) -> Attempts:
-        """Make the first attempt, and the others if they are called for.
-
-        `not_before`: what was asked for when the same thing was tried last, as a time of the clock.
-        """
+        """Make the attempts. `not_before` is the Retry-After deadline from an earlier run, if any."""
         wait = not_before and not_before - self._clock()
         if 0 < wait <= self._retry.wait_max_s:
             await port.sleep(wait)
@@ -98,20 +95,20 @@ class Attempts:
                 self.error = TimeoutError("not sent again: its key ran out while a rate limit was waited for")
                 return self
         if await self._once() and self._retry.attempts > 1:
-            await self._go_on(port)
+            await self._retry_loop(port)
         return self
 
     @property
     def retry_at(self) -> float:
-        """The time before which the service does not want to be asked again; 0 if it has not said so."""
+        """The Retry-After deadline of the last error; 0 if there is none."""
         return 0.0 if self.retry_after_s is None or self.error is None else self._clock() + self.retry_after_s
 
     async def _once(self) -> bool:
-        """One attempt: whether another one makes sense."""
+        """Make one attempt, and return whether to retry."""
         self.count += 1
         try:
             self.answer = await self._attempt()
-        except Exception as error:  # noqa: BLE001 - whatever a tool raises is judged; a crash passes through
+        except Exception as error:  # noqa: BLE001 - any tool error is classified; a crash propagates
             return self._failed(error)
         self.error = self.verdict = None
         return False
@@ -128,8 +125,8 @@ class Attempts:
             return False
         return self._repeatable or self.verdict is Verdict.TRANSIENT
 
-    async def _go_on(self, port: Port) -> None:
-        """The attempts after the first: it counts as made, so that the waits begin where they should."""
+    async def _retry_loop(self, port: Port) -> None:
+        """Make the remaining attempts. The first is replayed as a no-op so that the backoff counts it."""
         made = 0
 
         async def attempt() -> bool:
@@ -155,4 +152,4 @@ class Attempts:
 
 
 def _ignore_exhaustion(_state: RetryCallState) -> None:
-    """The attempts itself holds what is known."""
+    """Suppress tenacity's `RetryError`; `Attempts` holds the outcome."""

@@ -1,4 +1,4 @@
-"""One turn of the agent: a call, or several at once."""
+"""Execute the agent's calls, singly or concurrently, and record their outcomes."""
 
 from __future__ import annotations
 
@@ -19,38 +19,38 @@ from sagaproof.saga.tool import EffectClass, Tool
 __all__ = ["call", "call_all", "execute"]
 
 
-async def execute(core: Core, flight: AdmittedCall) -> Result:
-    """Send an admitted call. A crash or cancellation passes through and leaves its outcome unknown."""
-    step = flight.step
+async def execute(core: Core, admitted: AdmittedCall) -> Result:
+    """Send an admitted call. A crash or cancellation propagates and leaves the outcome unknown."""
+    step = admitted.step
     if step is None:
-        return await _execute_read(core, flight)
+        return await _execute_read(core, admitted)
     inside = CALLING_SAGA.set(core.state.id)
     try:
-        await _execute_write(core, flight, step)
-        core.unheard.discard(step.call_id)
+        await _execute_write(core, admitted, step)
+        core.unreported.discard(step.call_id)
     finally:
         CALLING_SAGA.reset(inside)
-        core.in_flight.remove(step.call_id)  # only that nobody waits for it any more: nothing is written here
+        core.in_flight.remove(step.call_id)  # only wakes waiters; nothing is journalled
     result = recorded_result(step)
-    if isinstance(result.value, dict | list):  # the agent may do with it as it likes
+    if isinstance(result.value, dict | list):  # copy it, since the agent may modify it
         return Result(result.outcome, json_copy(result.value), result.error)
     return result
 
 
-async def _execute_read(core: Core, flight: AdmittedCall) -> Result:
-    attempts = await core.run(_attempts_for(core, flight), "call", flight.tool.name)
+async def _execute_read(core: Core, admitted: AdmittedCall) -> Result:
+    attempts = await core.run(_attempts_for(core, admitted), "call", admitted.tool.name)
     if attempts.error is not None:
         return Result(Outcome.FAILED, error=describe_error(attempts.error))
     return Result(Outcome.OK, attempts.answer)
 
 
-async def _execute_write(core: Core, flight: AdmittedCall, step: StepState) -> None:
-    """Make the call and write down what came of it, also if that is no more than that it was cancelled."""
-    attempts = _attempts_for(core, flight, step)
+async def _execute_write(core: Core, admitted: AdmittedCall, step: StepState) -> None:
+    """Send a write and journal its outcome, even if it is cancelled."""
+    attempts = _attempts_for(core, admitted, step)
     try:
-        await _send_and_record(core, flight, step, attempts)
+        await _send_and_record(core, admitted, step, attempts)
     except CancelledError:
-        if not attempts.count and not flight.is_resumed:
+        if not attempts.count and not admitted.is_resumed:
             record_outcome(core, step, Outcome.FAILED, error="it was cancelled before it was sent")
         elif step.outcome is None:
             error = (
@@ -62,8 +62,8 @@ async def _execute_write(core: Core, flight: AdmittedCall, step: StepState) -> N
         raise
 
 
-async def _send_and_record(core: Core, flight: AdmittedCall, step: StepState, attempts: Attempts) -> None:
-    if flight.is_resumed and not _may_send_again(core, flight, step):
+async def _send_and_record(core: Core, admitted: AdmittedCall, step: StepState, attempts: Attempts) -> None:
+    if admitted.is_resumed and not _may_send_again(core, admitted, step):
         return await resolve(core, step, fence=True, error=step.error or "its answer was lost")
     await core.run(attempts, "call", step.tool)
     if attempts.error is None:
@@ -76,27 +76,27 @@ async def _send_and_record(core: Core, flight: AdmittedCall, step: StepState, at
     return record_outcome(core, step, Outcome.FAILED, error=error)
 
 
-def _may_send_again(core: Core, flight: AdmittedCall, step: StepState) -> bool:
-    """Whether a call that may have arrived can be sent again without a second effect."""
-    tool = flight.tool
+def _may_send_again(core: Core, admitted: AdmittedCall, step: StepState) -> bool:
+    """Return whether a call that may have arrived can be sent again without a second effect."""
+    tool = admitted.tool
     return tool.cls <= EffectClass.CONVERGENT or (tool.keyed and core.is_key_valid(tool, step.at))
 
 
 def _key_validity_check(core: Core, tool: Tool, step: StepState | None) -> Callable[[], bool]:
-    """Whether the service still knows the key of a step; what may be done twice needs none."""
+    """Return a check that the step's key has not expired. Reads and convergent calls always pass."""
     if step is None or tool.cls <= EffectClass.CONVERGENT:
         return lambda: True
     return lambda: core.is_key_valid(tool, step.at)
 
 
-def _attempts_for(core: Core, flight: AdmittedCall, step: StepState | None = None) -> Attempts:
-    tool = flight.tool
+def _attempts_for(core: Core, admitted: AdmittedCall, step: StepState | None = None) -> Attempts:
+    tool = admitted.tool
     send = core.config.port.call if step is None else core.send
     if tool.takes_key:
-        key = flight.read_key if step is None else step.key
-        attempt = partial(send, tool.call, **flight.kwargs, **{KEY: key})
+        key = admitted.read_key if step is None else step.key
+        attempt = partial(send, tool.call, **admitted.kwargs, **{KEY: key})
     else:
-        attempt = partial(send, tool.call, **flight.kwargs)
+        attempt = partial(send, tool.call, **admitted.kwargs)
     attempts = Attempts(
         attempt,
         tool.retry,
@@ -105,55 +105,54 @@ def _attempts_for(core: Core, flight: AdmittedCall, step: StepState | None = Non
         repeatable=tool.is_repeatable,
         is_key_valid=_key_validity_check(core, tool, step),
     )
-    # What the first process sent may still land: a refusal now would say nothing about that.
-    attempts.maybe_applied = flight.is_resumed
+    # The original request may still be applied, so a rejection now would prove nothing.
+    attempts.maybe_applied = admitted.is_resumed
     return attempts
 
 
-async def call(core: Core, asked: Call) -> Result:
-    """Make one call."""
-    flight = await admit(core, asked, alone=True)
+async def call(core: Core, requested: Call) -> Result:
+    """Admit and execute one call."""
+    entry = await admit(core, requested, alone=True)
     return _finalize_result(
-        core, asked, flight, await execute(core, flight) if isinstance(flight, AdmittedCall) else flight
+        core, requested, entry, await execute(core, entry) if isinstance(entry, AdmittedCall) else entry
     )
 
 
-async def call_all(core: Core, asked: Sequence[Call]) -> list[Result]:
-    """Make the calls of one turn at the same time; results come in the order of the calls.
+async def call_all(core: Core, requested: Sequence[Call]) -> list[Result]:
+    """Execute the calls of one turn concurrently, and return their results in order.
 
-    All intents are written before the first call is sent, in the order given: that is the order in which
-    they count as made, and its reverse the one in which they are undone.
+    All intents are journalled, in the given order, before any call is sent. They are undone in reverse order.
     """
-    alone = sum(_is_write(core, one) for one in asked) < 2
+    alone = sum(_is_write(core, one) for one in requested) < 2
     admitted: list[AdmittedCall | Result] = []
     try:
-        for one in asked:
+        for one in requested:
             admitted.append(await admit(core, one, alone=alone))  # noqa: PERF401 - kept if one fails
     except BaseException:
-        # None of them will be sent now, so nobody is to wait for them.
-        for flight in admitted:
-            if isinstance(flight, AdmittedCall) and flight.step is not None:
-                core.in_flight.remove(flight.step.call_id)
+        # None of them will be sent, so nothing may wait for them.
+        for entry in admitted:
+            if isinstance(entry, AdmittedCall) and entry.step is not None:
+                core.in_flight.remove(entry.step.call_id)
         raise
-    sendable = [flight for flight in admitted if isinstance(flight, AdmittedCall)]
-    results = iter(await core.config.port.gather([execute(core, flight) for flight in sendable]))
-    told = [next(results) if isinstance(one, AdmittedCall) else one for one in admitted]
-    return [_finalize_result(core, *one) for one in zip(asked, admitted, told, strict=True)]
+    sendable = [entry for entry in admitted if isinstance(entry, AdmittedCall)]
+    results = iter(await core.config.port.gather([execute(core, entry) for entry in sendable]))
+    results_in_order = [next(results) if isinstance(one, AdmittedCall) else one for one in admitted]
+    return [_finalize_result(core, *one) for one in zip(requested, admitted, results_in_order, strict=True)]
 
 
-def _finalize_result(core: Core, asked: Call, flight: AdmittedCall | Result, result: Result) -> Result:
-    """The result without credentials. The saga remembers what failed last: its agent may give up for it."""
-    step = flight.step if isinstance(flight, AdmittedCall) else None
-    call_id = asked.call_id if step is None else step.call_id
-    name = asked.tool if call_id is None else f"{asked.tool} ({call_id})"
+def _finalize_result(core: Core, requested: Call, entry: AdmittedCall | Result, result: Result) -> Result:
+    """Redact a result, and remember a failure as the default cause for `give_up`."""
+    step = entry.step if isinstance(entry, AdmittedCall) else None
+    call_id = requested.call_id if step is None else step.call_id
+    name = requested.tool if call_id is None else f"{requested.tool} ({call_id})"
     tool, error = (
-        core.config.tools.get(asked.tool),
-        result.error and core.redactor.text(result.error, asked.args),
+        core.config.tools.get(requested.tool),
+        result.error and core.redactor.text(result.error, requested.args),
     )
     core.last_failure = None if result.ok else f"{name}: {error}"
     return with_redaction(result, error, core.redactor.names, None if tool is None else tool.ref)
 
 
-def _is_write(core: Core, asked: Call) -> bool:
-    tool = core.config.tools.get(asked.tool)
+def _is_write(core: Core, requested: Call) -> bool:
+    tool = core.config.tools.get(requested.tool)
     return tool is not None and tool.cls is not EffectClass.READ

@@ -1,4 +1,4 @@
-"""Back to where it began: all undos, newest call first, unless something irreversible has happened."""
+"""Compensate a saga: undo its calls, newest first, journalling and verifying each undo."""
 
 from __future__ import annotations
 
@@ -19,19 +19,19 @@ __all__ = ["undo", "unwind"]
 
 
 class _EffectRemains(Exception):
-    """The undo reported success, and a look shows the effect where it was."""
+    """The undo reported success, but the effect still exists."""
 
 
 class _NotVerified(Exception):
-    """The undo reported success, and whether the effect is gone could not be read."""
+    """The undo reported success, but the check that the effect is gone failed."""
 
 
 class _Contradiction(Exception):
-    """The service knows nothing of an effect that it has acknowledged: a wrong address looks the same."""
+    """The service cannot find an effect that it acknowledged. A wrong URL would look the same."""
 
 
 async def undo(core: Core, step: StepState) -> None:
-    """Undo a step, or write down why it is not undone. Safe to repeat after a crash at any moment."""
+    """Undo a step, or journal why it could not be undone. Safe to repeat after a crash at any point."""
     tool = core.tool(step)
     if tool is None or tool.undo is None:
         return _record_undo_failure(
@@ -54,7 +54,7 @@ def _may_be_sent_again(core: Core, tool: Tool, step: StepState) -> bool:
 
 
 async def _needs_undo(core: Core, tool: Tool, step: StepState) -> bool:
-    """Whether there is an effect, or may be one that the undo by its key would fence off."""
+    """Return whether to send the undo: the effect exists, or an undo by key would fence it."""
     cannot_look = tool.still_stands is None or step.is_unsettled
     if tool.undo_by_key and not core.is_key_valid(tool, step.at) and cannot_look:
         _record_undo_failure(
@@ -78,7 +78,7 @@ async def _attempt_undo(core: Core, tool: Tool, step: StepState, *, was_sent: bo
     usual = core.classifier(tool, undo=True)
 
     def is_first() -> bool:
-        """Whether the effect is known to be there, and no undo can have reached it yet."""
+        """Return whether the effect is known to exist and no earlier undo can have reached it."""
         return step.outcome is Outcome.OK and attempts.count == 1 and not was_sent
 
     async def once() -> str:
@@ -130,7 +130,7 @@ async def _verify_undone(core: Core, tool: Tool, step: StepState) -> None:
 
 
 async def _effect_remains(core: Core, tool: Tool, step: StepState) -> bool | str | None:
-    """Whether the effect is there; None if nobody can look, text if looking failed."""
+    """Return whether the effect exists; None without a `still_stands` hook, text if it failed."""
     if tool.still_stands is None:
         return None
     seen = await call_hook(core, tool, tool.still_stands, step)
@@ -158,7 +158,7 @@ async def _record_attempts(core: Core, tool: Tool, step: StepState, attempts: At
 
 
 async def _verify_after_crash(core: Core, tool: Tool, step: StepState) -> None:
-    """The process died while the undo was sent, and a second one might act twice: only a look can tell."""
+    """Check an undo that a crash interrupted and that is not safe to send twice."""
     if not step.is_unsettled and await _effect_remains(core, tool, step) is False:
         return _record_undone(core, step, "no longer there after a restart", 0)
     why = "the process ended while it was undone; sent again it might be undone twice"
@@ -179,10 +179,9 @@ def _record_undo_failure(
 
 
 async def unwind(core: Core) -> None:
-    """Undo what is left to undo, and end. Goes on where a crash has left it, and never tries twice.
+    """Undo the remaining steps and end the saga, or escalate past the pivot. Resumes after a crash.
 
-    An undo that was given up before stays so, until a person decides that it is tried again: to come back to
-    it later would undo in the wrong order.
+    An abandoned undo is retried only on a person's decision, since a later retry would undo out of order.
     """
     state = core.state
     anyway = state.decision is not None and state.decision.anyway
@@ -195,7 +194,7 @@ async def unwind(core: Core) -> None:
         if _is_undo_pending(step):
             await undo(core, step)
         elif step.is_unsettled and not step.cls.is_undone:
-            # Nothing undoes it, but a fence can keep it from landing after the end.
+            # It has no undo, but a fence can stop it from being applied after the saga ends.
             await resolve(core, step, fence=True)
     if _has_failed_undo(state):
         return await escalate(core)

@@ -1,4 +1,4 @@
-"""All sagas of one runtime: begun, taken up after a restart, their cases sent again."""
+"""Coordinate the sagas of one runtime: start, find and recover them, and route decisions."""
 
 from __future__ import annotations
 
@@ -32,12 +32,12 @@ from sagaproof.saga.tool import Retry, Tool
 __all__ = ["DESK_RETRY", "Coordinator", "build_config"]
 
 DESK_RETRY = Retry(attempts=6)
-"""How often the desk is tried at once. After that the case waits for the next `send_cases` or `recover`."""
+"""The default retry policy for the desk. After that, a case waits for `send_cases` or `recover`."""
 
 _LOG: Final = logging.getLogger("sagaproof.saga")
 
 _DECISION_ATTEMPTS: Final = 5
-"""How often a decision is judged anew, when another process has written in between."""
+"""How often a decision is validated again when another process writes concurrently."""
 
 
 def build_config(
@@ -55,7 +55,7 @@ def build_config(
     attempts_max: int = ATTEMPTS_MAX,
     redact: Iterable[str] = (),
 ) -> Config:
-    """The config of a runtime. Raises `ToolMistake` if two tools have one name."""
+    """Validate the arguments of a runtime. Raise `ToolMistake` or `SagaMisuse` for an invalid one."""
     named: dict[str, Tool] = {}
     for tool in tools:
         if not isinstance(tool, Tool):
@@ -92,7 +92,7 @@ def _redacted_names(redact: object) -> tuple[str, ...]:
 
 
 class Coordinator:
-    """The sagas of one runtime. Those that somebody holds are kept track of, so that none is run twice."""
+    """Manages the sagas of one runtime. It tracks those in use, so that none is run twice."""
 
     def __init__(self, config: Config) -> None:
         self.config = config
@@ -100,7 +100,7 @@ class Coordinator:
         self._lock = threading.RLock()
 
     def start(self, saga: str, goal: str | None) -> Core:
-        """Begin a saga. Raises `SagaMisuse` if the id is in use, be it by one that has ended."""
+        """Start a saga. Raise `SagaMisuse` if the id is in use, even by one that has ended."""
         _require_valid_id(saga)
         core = Core(self.config, SagaState(saga))
         try:
@@ -115,7 +115,7 @@ class Coordinator:
         return core
 
     def find(self, saga: str) -> Core:
-        """A saga as it stands, ended or not. Raises `SagaMisuse` if there is none."""
+        """Return a running or ended saga. Raise `SagaMisuse` if there is none."""
         _require_valid_id(saga)
         try:
             return self._find(saga)
@@ -129,7 +129,7 @@ class Coordinator:
         with self._lock:
             live = self._live.get(saga)
             if live is not None:
-                with live.lock:  # between a write and its fold, the journal is ahead
+                with live.lock:  # during a write, the journal is ahead of the state
                     if live.state.number >= len(self.config.journal.read(saga)):
                         return live
             records = self.config.journal.read(saga)
@@ -139,7 +139,7 @@ class Coordinator:
             return core
 
     async def resume(self, saga: str, goal: str | None) -> Core:
-        """Take up one saga, or begin it. Raises `Leased` or `Parked`."""
+        """Resume a saga, or start it. May raise `Leased` or `Parked`."""
         _require_valid_id(saga)
         state, broken = read_partial_state(self.config.journal, saga)
         if broken is not None and not state.number and not self._is_claimed(saga):
@@ -147,7 +147,7 @@ class Coordinator:
         return await self._take_one(saga)
 
     async def retry(self, saga: str) -> Core:
-        """Take up one saga, parked or not, with all its attempts. Raises `Parked` if that is in vain."""
+        """Resume a saga even if it is parked. Raise `Parked` if it is parked again."""
         _require_valid_id(saga)
         state, broken = read_partial_state(self.config.journal, saga)
         if broken is not None and not state.number and not self._is_claimed(saga):
@@ -155,11 +155,10 @@ class Coordinator:
         return await self._take_one(saga, parked=True)
 
     async def recover(self) -> list[Core]:
-        """Take up each saga that is not closed; those that are running after it.
+        """Recover all open sagas, and return those that are still running.
 
-        One that cannot be taken up keeps none of the others from it: the errors are raised at the end, as
-        one group. Those that somebody has in hand, here or elsewhere, and those that are parked are left
-        alone.
+        Errors are collected and raised as one group at the end, so that one saga does not block the others.
+        Sagas that are parked, or in use here or elsewhere, are skipped.
         """
         found: list[Core] = []
         errors: list[Exception] = []
@@ -171,7 +170,7 @@ class Coordinator:
                 core = await self._take_abandoned(saga, recovery)
             except (Leased, Parked) as error:
                 _LOG.info("not recovered: %s", error)
-            except Exception as error:  # noqa: BLE001 - raised below, when the others have been taken up
+            except Exception as error:  # noqa: BLE001 - raised below, after the others are recovered
                 error.add_note(f"while the saga {saga!r} was recovered")
                 errors.append(error)
             else:
@@ -183,17 +182,17 @@ class Coordinator:
             if unreadable := next((e for e in errors if isinstance(e, UnreadableJournal)), None):
                 await report_unreadable_journal(self.config, unreadable)
         if errors:
-            # The caller does not get those, so the next one who looks has to.
+            # The caller will not receive these sagas, so release them for the next recovery.
             _release_all(core for core in found if core not in in_use)
             raise ExceptionGroup(f"{len(errors)} sagas could not be recovered, {count} were", errors)
         return found
 
     def parked(self) -> list[ParkedSaga]:
-        """The sagas that are left alone until they are asked for."""
+        """Return the parked sagas."""
         return [] if self.config.leases is None else self.config.leases.parked()
 
     def close(self) -> None:
-        """Give back what is not at work, so that others need not wait for it."""
+        """Release the leases of idle sagas, so that other runners need not wait."""
         for core in list(self._live.values()):
             with core.lock:
                 if not core.is_busy:
@@ -202,7 +201,7 @@ class Coordinator:
     async def decide(
         self, saga: str, decision: Decision, by: str, name: str | None, case: int | None
     ) -> Core:
-        """Take a decision, and carry it out; raises `DecisionRefused`."""
+        """Journal a decision and apply it. May raise `DecisionRefused`."""
         if not isinstance(decision, Decision):
             raise SagaMisuse(f"{decision!r} is no Decision. Pass one, such as Decision.retry(why)")
 
@@ -216,12 +215,12 @@ class Coordinator:
                     return self.find(saga)
                 core = self.find(saga)
                 record_decision(core, decision, by, name, case)
-            except Superseded:  # somebody has written since it was read: look again
+            except Superseded:  # another process wrote in between: read again
                 self._live.pop(saga, None)
                 continue
             try:
                 await apply_pending_decision(core)
-            except (Leased, Superseded) as error:  # that one finds it in the journal, or recover() does
+            except (Leased, Superseded) as error:  # the other runner or recover() will apply it
                 _LOG.warning("decided, and left to the runner that is at work: %s", error)
                 return self.find(saga)
             return core
@@ -230,9 +229,9 @@ class Coordinator:
         )
 
     async def send_cases(self) -> int:
-        """Send the cases that the desk has not taken yet; how many are still waiting.
+        """Send pending cases, and return how many remain unsent.
 
-        Those of a saga that another runner holds are left to that one, and are waiting.
+        The cases of a saga that another runner holds are left to that runner and count as unsent.
         """
         sagas = await self._open_sagas()
         left = {parked.saga: parked for parked in self.parked()}
@@ -251,11 +250,11 @@ class Coordinator:
             if core.state.status is not None and core.state.case is not None:
                 waiting += not await send_case(core)
             return waiting + (not await send_questions(core))
-        except JournalError as error:  # recover() says what is to be said of it
+        except JournalError as error:  # recover() reports this error
             _LOG.info("its case was not sent: %s", error)
             return 1
 
-    # Taking up --------------------------------------------------------------------------------------------
+    # Recovery ---------------------------------------------------------------------------------------------
 
     def _recovery(self) -> Recovery | None:
         leases = self.config.leases
@@ -269,22 +268,22 @@ class Coordinator:
         return core
 
     async def _take_abandoned(self, saga: str, recovery: Recovery | None) -> Core | None:
-        """Take up a saga for which nobody has asked; None if this runtime is at work on it.
+        """Recover a saga on behalf of `recover`. Return None if this runtime is busy with it.
 
-        Between two calls it is in the hands of whoever drives it: that ends as a lease does.
+        Between two calls, a saga still belongs to the code that drives it, for as long as its lease lasts.
         """
         with self._lock:
             live = self._live.get(saga)
             if live is not None and live.is_busy:
                 return None
             is_driven = live is not None and not live.is_over
-        del live  # if nobody else refers to it, nobody has it
+        del live  # this reference must not keep an abandoned saga's lease alive
         if is_driven and recovery is not None:
             return await recovery.take(saga, None, self._live)
         return await self._take(saga, recovery)
 
     async def _take(self, saga: str, recovery: Recovery | None, *, parked: bool = False) -> Core:
-        with self._lock:  # of two threads, one takes it up
+        with self._lock:  # only one thread may recover it
             live = self._live.get(saga)
             if live is not None and live.is_busy:
                 return live
@@ -303,13 +302,13 @@ class Coordinator:
     async def _find_or_report(self, saga: str) -> Core:
         try:
             return self.find(saga)
-        except UnreadableJournal as error:  # a journal that cannot park it
+        except UnreadableJournal as error:  # a journal without leases cannot park it
             state, _ = read_partial_state(self.config.journal, saga)
             await report_parked(self.config, state, str(error), key_of(saga, "parked"))
             raise
 
     async def _open_sagas(self) -> list[str]:
-        """The sagas to be looked at, after the desk was told of those that are not."""
+        """Report parked sagas to the desk, then return the ids of the open sagas."""
         try:
             await self._report_parked()
             return self.config.journal.open_sagas()
@@ -318,7 +317,7 @@ class Coordinator:
             raise
 
     def _damage(self, saga: str) -> str | None:
-        """What keeps a saga from being read, if anything does."""
+        """Return why a saga is unreadable; None if it is readable or does not exist."""
         _require_valid_id(saga)
         state, broken = read_partial_state(self.config.journal, saga)
         if broken is None or not (state.number or broken.readable or self._is_claimed(saga)):
@@ -339,7 +338,7 @@ class Coordinator:
 
 
 def _require_valid_id(saga: str) -> None:
-    """Raise `SagaMisuse` for an id that is no text which can be written down."""
+    """Raise `SagaMisuse` for an id that cannot be journalled."""
     if (problem := id_problem(saga)) is not None:
         raise SagaMisuse(f"the id {saga!r} of a saga cannot be written down: {problem}")
 
@@ -351,4 +350,4 @@ def _release_all(cores: Iterable[Core]) -> None:
             core.lease.release()
         except JournalError:
             if lease is not None:
-                lease.abandon()  # in the journal it ends with its time
+                lease.abandon()  # the stored lease will expire

@@ -1,4 +1,4 @@
-"""What all parts of one running saga share: its state, the journal, the tools, and what is in flight."""
+"""The state of one running saga, and the configuration that the sagas of a runtime share."""
 
 from __future__ import annotations
 
@@ -30,10 +30,10 @@ __all__ = ["CALLING_SAGA", "Config", "Core", "MonotonicEpochClock", "describe_er
 
 
 class MonotonicEpochClock:
-    """Reads the clock of the machine once, and counts from there.
+    """Reads the system clock once, then advances monotonically.
 
-    A clock that is set forward by a day would make keys look forgotten, one that is set back would make them
-    look known. Another process reads its own, so that a moment in the journal is as good as the clock was.
+    A clock that jumped forward would make idempotency keys look expired, and one that jumped back would make
+    them look valid. Each process takes its own reading, so journalled times are as accurate as that was.
     """
 
     __slots__ = ("_epoch",)
@@ -42,22 +42,22 @@ class MonotonicEpochClock:
         self._epoch = time.time() - time.monotonic()
 
     def __call__(self) -> float:
-        """Seconds since the epoch."""
+        """Return seconds since the epoch."""
         return self._epoch + time.monotonic()
 
 
 CALLING_SAGA: ContextVar[str | None] = ContextVar("WITHIN", default=None)
-"""The saga of which a call is being made here: it cannot be ended from inside, for it waits for its calls."""
+"""The saga whose call is running in this context. Ending it from here would wait on that call forever."""
 
 _LOG: Final = logging.getLogger("sagaproof.saga")
 
 _ERROR_FIELDS: Final = ("error", "cause", "how")
-"""The fields of records that quote errors. Nothing needs the credentials in them."""
+"""The record fields that quote errors. Nothing needs the credentials in them, so they are redacted."""
 
 
 @dataclass(frozen=True, slots=True)
 class Config:
-    """What all sagas of one runtime have in common."""
+    """The configuration that all sagas of one runtime share."""
 
     tools: Mapping[str, Tool]
     journal: Journal
@@ -77,16 +77,16 @@ class Config:
 
 @dataclass(slots=True, weakref_slot=True, eq=False)
 class Core:
-    """One saga at work. All that has to outlive the process is in `state`, which only `write` changes.
+    """One running saga. Everything that must survive the process is in `state`, which only `write` changes.
 
-    `unheard` are the steps that are done and of which the agent was not told: their outcome was found out
-    when it was not waiting, or another process may have died before it could tell.
+    `unreported` holds the successful steps that the agent may not know of: their outcome was discovered while
+    it was not waiting, or an earlier process may have died before reporting it.
     """
 
     config: Config
     state: SagaState
     lock: threading.RLock = field(default_factory=threading.RLock)
-    unheard: set[str] = field(default_factory=set)
+    unreported: set[str] = field(default_factory=set)
     call_count: int = 0
     original_error: BaseException | None = None
     last_failure: str | None = None
@@ -98,14 +98,14 @@ class Core:
     redactor: Redactor = field(init=False)
 
     def __post_init__(self) -> None:
-        self.unheard |= self.state.unheard.keys()
+        self.unreported |= self.state.unreported.keys()
         self.changed = Signal(self.lock, self.config.port)
         self.in_flight = InFlightCalls(self.lock, self.changed)
         self.lease = LeaseHolder(self.config.leases, self.config.lease_s, self.state, self.lock)
         self.redactor = Redactor(self.state, self.config.redact)
 
     def write(self, kind: Kind, body: dict[str, Any]) -> None:
-        """Append a record and take it into the state. What the journal did not take has not happened."""
+        """Append a record and apply it to the state. If the journal fails, the state is unchanged."""
         with self.lock:
             body = body | {
                 name: self.redactor.text(body[name]) for name in _ERROR_FIELDS if _may_quote(body.get(name))
@@ -122,7 +122,7 @@ class Core:
             self.state.apply(record)
 
     def begin(self, body: dict[str, Any]) -> None:
-        """Append the first record; raises `Superseded` if there is one. The saga is claimed with it."""
+        """Append the first record and claim the saga. Raise `Superseded` if the saga exists."""
         record, leases = Record("started", body), self.config.leases
         if leases is None:
             self.config.journal.append(self.state.id, 1, record)
@@ -131,7 +131,7 @@ class Core:
         self.state.apply(record)
 
     async def send(self, function: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
-        """Call something that may change the world, or on the answer of which the journal will rely."""
+        """Confirm the lease, then call a function that has effects or whose response will be journalled."""
         self.lease.confirm()
         try:
             return await self.config.port.call(function, *args, **kwargs)
@@ -141,7 +141,7 @@ class Core:
             raise
 
     async def run(self, attempts: Attempts, *what: str) -> Attempts:
-        """Make the attempts at `what`, no sooner than its service asked for when this saga last tried it."""
+        """Run the attempts, honouring any Retry-After from this saga's last run of the operation `what`."""
         config, asked = self.config, (self.state.id, what)
         await attempts.run(config.port, not_before=config.rate_limits.until(asked))
         if until := attempts.retry_at:
@@ -150,21 +150,21 @@ class Core:
 
     @property
     def is_busy(self) -> bool:
-        """Whether this process is at work on it right now."""
+        """Whether this process is working on the saga right now."""
         return bool(self.in_flight) or self.is_ending or self.is_recovering
 
     @property
     def is_over(self) -> bool:
-        """Whether it takes no more calls: it has ended, or an ending has begun."""
+        """Whether the saga accepts no more calls, because it is ending or has ended."""
         state = self.state
         return self.is_ending or state.is_unwinding or state.case is not None or state.status is not None
 
     def tool(self, step: StepState) -> Tool | None:
-        """The tool of a step; after a restart it may be registered no more."""
+        """Return the tool of a step; None if it is no longer registered after a restart."""
         return self.config.tools.get(step.tool)
 
     def step_view(self, step: StepState) -> Step:
-        """The step for a hook: a copy, with which it may do as it likes."""
+        """Return a copy of a step for a hook, which may modify it freely."""
         return Step(
             saga=self.state.id,
             call_id=step.call_id,
@@ -178,7 +178,7 @@ class Core:
         )
 
     def classifier(self, tool: Tool, *, undo: bool = False) -> Callable[[Exception], Verdict]:
-        """How errors of a tool are classified: as the tool says, else as usual."""
+        """Return the error classifier of a tool: its `errors` hook, falling back to the default."""
         usual = classify_undo if undo else classify
         errors = tool.errors
         return self.lease.guard(
@@ -186,17 +186,17 @@ class Core:
         )
 
     def log_error(self, message: str, *, trace: bool = False) -> None:
-        """Log without credentials. `trace` adds the exception that is being handled, as text."""
+        """Log a redacted error. `trace` appends the traceback of the exception being handled."""
         _LOG.error("%s", self.redactor.text(f"{message}\n{traceback.format_exc()}" if trace else message))
 
     def next_call_id(self) -> str:
-        """The next call id, for a call that came without one."""
+        """Generate an id for a call that has none."""
         with self.lock:
             self.call_count += 1
             return f"call_{self.call_count}"
 
     def is_key_valid(self, tool: Tool, since: float) -> bool:
-        """Whether a key sent then is still known to the service: else "not there" means nothing."""
+        """Return whether the service still remembers a key sent at `since`; if not, ABSENT proves nothing."""
         lifetime = tool.key_lifetime_s
         return lifetime is None or self.config.clock() - since < lifetime
 
@@ -214,7 +214,7 @@ def _classify_with_override(
     try:
         said = errors(error)
     except Exception:  # noqa: BLE001 - a caller's function
-        # An unwind has to come to its end even so.
+        # A faulty hook must not stop compensation.
         core.log_error(
             f"the errors= of a tool failed on {describe_error(error)}; it is judged as usual", trace=True
         )
@@ -223,15 +223,15 @@ def _classify_with_override(
 
 
 def json_copy(value: Any) -> Any:
-    """The value as plain JSON that shares nothing with the original; raises `ValueError` if it has none."""
+    """Return a deep copy as plain JSON. Raise `ValueError` if the value is not serializable."""
     return to_jsonable_python(value)
 
 
 def describe_error(error: BaseException) -> str:
-    """An error on one line, also one whose text cannot be had."""
+    """Format an error as "Type: message", even if its `__str__` raises."""
     try:
         text = str(error)
-    except Exception:  # noqa: BLE001 - a caller's class, whose text may do anything
+    except Exception:  # noqa: BLE001 - a user's `__str__` may raise
         text = "(its text cannot be read)"
     name = type(error).__name__
     return f"{name}: {text}" if text else name

@@ -1,4 +1,7 @@
-"""Carrying out what was decided: whoever is at work on the saga does it; the journal says what is left."""
+"""Validate, journal and apply a person's decisions.
+
+A decision is journalled before it is acted on. Whichever runner is working on the saga then applies it.
+"""
 
 from __future__ import annotations
 
@@ -28,10 +31,7 @@ __all__ = ["apply_pending_decision", "complete_forward", "record_decision", "run
 
 
 def record_decision(core: Core, decision: Decision, by: str, name: str | None, case: int | None) -> None:
-    """Write the decision down, once; one that is there already is left as it is.
-
-    Raises `DecisionRefused`, and writes nothing, if it cannot be taken.
-    """
+    """Journal a decision unless it is a repeat. Raise `DecisionRefused`, writing nothing, if invalid."""
     with core.lock:
         known = next((d for d in core.state.decisions if d.id == name), None) if name else None
         if known is not None:
@@ -51,14 +51,14 @@ def record_decision(core: Core, decision: Decision, by: str, name: str | None, c
 
 
 def _validate_case_decision(core: Core, decision: Decision, case: int | None) -> dict[str, Any] | None:
-    """The number of the case that is answered; None if it was answered so before."""
+    """Return the record fields that name the decided case; None if the decision is a repeat."""
     state = core.state
     if state.case is None:
         if state.status is None:
             raise DecisionRefused("impossible", f"the saga {state.id!r} has no case: it is running")
         raise DecisionRefused("late", f"the saga {state.id!r} has ended ({state.status}), without a case")
     if decision.steps and decision.steps.items() <= state.handled.items():
-        return None  # it was said about an earlier case, and holds for this one
+        return None  # already recorded for an earlier case, and still valid
     number = state.case_number if case is None else case
     if not 1 <= number <= state.case_number:
         last = state.case_number
@@ -101,7 +101,7 @@ def _check_possible(core: Core, decision: Decision) -> None:
 
 
 def _validate_approval_decision(core: Core, decision: Decision) -> dict[str, Any] | None:
-    """The call that is answered; None if it was answered so before."""
+    """Return the record fields that name the approved or rejected call; None for a repeat."""
     question = _find_question(core, decision.call_id)
     state = core.state
     if question.answer is None:
@@ -133,10 +133,10 @@ def _find_question(core: Core, call_id: str | None) -> Question:
 
 
 async def complete_forward(core: Core) -> None:
-    """Make each call that is owed, once, and end; what fails again goes to a person again.
+    """Make each owed call once and end the saga, escalating again on failure. Crash-safe.
 
-    What is unknown goes first, under its own key. What is known not to be there is made anew under a key of
-    its own: the first one may be fenced off, or remembered with its refusal. May crash anywhere.
+    Unknown calls go first, with their original keys. A call that is known not to have been applied gets a new
+    key, because the service may have fenced the original or cached its rejection.
     """
     state = core.state
     assert state.decision is not None
@@ -189,13 +189,13 @@ async def _reissue(core: Core, name: str, args: dict[str, Any], call_id: str, nu
     if unread is not None:
         return
     more = {"again": call_id, "decision": number}
-    flight = write_intent(core, AdmittedCall(tool, kwargs), args, new_id, before=before, more=more)
-    if isinstance(flight, AdmittedCall):
-        await execute(core, flight)
+    admitted = write_intent(core, AdmittedCall(tool, kwargs), args, new_id, before=before, more=more)
+    if isinstance(admitted, AdmittedCall):
+        await execute(core, admitted)
 
 
 async def run_ending(core: Core, work: Callable[[], Awaitable[object]]) -> None:
-    """Do the work of who has claimed the ending, then what was decided meanwhile, and let go."""
+    """Run `work` as the owner of the ending, apply decisions made meanwhile, and release the ending."""
     try:
         await work()
         while not _release_ending(core):
@@ -208,7 +208,7 @@ async def run_ending(core: Core, work: Callable[[], Awaitable[object]]) -> None:
 
 
 async def apply_pending_decision(core: Core) -> None:
-    """Carry out the decision that is under way, unless another is at work on the saga, who will do it."""
+    """Apply the pending decision, unless another caller owns the ending and will apply it."""
     with core.lock:
         if core.state.decision is None or core.is_ending:
             return

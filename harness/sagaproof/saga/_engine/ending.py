@@ -1,4 +1,4 @@
-"""How a saga ends: finished, or given up and unwound, each once, whoever asks and how often."""
+"""End a saga exactly once, by completing or compensating it, and describe how it ended."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ _GENERATOR: Final = CO_GENERATOR | CO_ASYNC_GENERATOR
 
 
 class Status(StrEnum):
-    """The three ways in which a saga ends."""
+    """How a saga ended: all work done, all work undone, or handed to a person."""
 
     COMPLETED = "completed"
     COMPENSATED = "compensated"
@@ -49,12 +49,17 @@ class Status(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Ending:
-    """How a saga ended.
+    """The final state of a saga.
 
-    `cause` is the original error in words, `error` the exception itself where it is still at hand. An
-    escalated saga has a `case`; `case_sent` is False while the desk could not be reached, and the case is
-    kept for `send_cases()` and `recover()`. `settled` says how a person has settled it, and is empty while
-    the case is open; `decisions` are all that were taken.
+    Attributes:
+        status: Completed, compensated or escalated.
+        cause: The original error, as text.
+        case: The latest case, if the saga was escalated.
+        steps: The journalled calls, in call order.
+        case_sent: Whether the desk has accepted the case. If not, `send_cases` and `recover` send it again.
+        settled: How a person settled the case; empty while it is open.
+        decisions: All decisions about the saga.
+        error: The original exception, if it was raised in this process.
     """
 
     status: Status
@@ -68,7 +73,7 @@ class Ending:
 
 
 def ending_of(core: Core) -> Ending | None:
-    """The ending of a saga, None while it has none."""
+    """Return the ending of a saga; None while it is running."""
     state = core.state
     if state.status is None:
         return None
@@ -86,18 +91,18 @@ def ending_of(core: Core) -> Ending | None:
 
 
 def require_ending(core: Core) -> Ending:
-    """The ending of a saga that has one."""
+    """Return the ending of a saga that has ended."""
     ending = ending_of(core)
     assert ending is not None
     return ending
 
 
 def should_give_up(error: BaseException, trace: TracebackType | None) -> bool:
-    """Whether an exception that leaves the block of a saga means that it is given up.
+    """Return whether an exception that leaves a saga's `with` block should trigger compensation.
 
-    The process is at its end with anything else, as with a crash that a test plays: the journal knows more
-    than it. A generator is closed by those who have read enough of it, such as a client that hangs up. A
-    group of errors is the end of the process if one of them is.
+    An unrecognized `BaseException`, such as a simulated crash, means that the process is dying and the saga
+    is left to recovery. So does a group that contains one. `GeneratorExit` counts as giving up when a
+    consumer closes a generator early, as when a client disconnects.
     """
     if isinstance(error, BaseExceptionGroup):
         return all(should_give_up(one, trace) for one in error.exceptions)
@@ -107,19 +112,19 @@ def should_give_up(error: BaseException, trace: TracebackType | None) -> bool:
 
 
 async def give_up(core: Core, cause: BaseException | str | None) -> None:
-    """Unwind, unless the saga has ended or is finishing with a case."""
+    """Compensate the saga, unless it has ended or is already being escalated."""
     if await _acquire_ending(core):
         await run_ending(core, partial(_give_up, core, cause))
 
 
 async def finish(core: Core) -> None:
-    """End well, if all that was done is known to be done; goes on unwinding if that had begun."""
+    """Complete the saga if all outcomes are known. If compensation has begun, continue that instead."""
     if await _acquire_ending(core):
         await run_ending(core, partial(_finish, core))
 
 
 async def resume_ending(core: Core) -> None:
-    """Do what is left of an ending that has begun, unless another does."""
+    """Continue an ending that has begun, unless another caller completes it."""
     if await _acquire_ending(core):
         await run_ending(core, partial(_continue_ending, core))
 
@@ -135,7 +140,7 @@ async def _give_up(core: Core, cause: BaseException | str | None) -> None:
 
 
 async def _continue_ending(core: Core) -> bool:
-    """Whether the saga has ended by now."""
+    """Continue an escalation or compensation that has begun, and return whether the saga has ended."""
     state = core.state
     if state.status is None and state.case is not None:
         await escalate(core)
@@ -157,7 +162,7 @@ async def _finish(core: Core) -> None:
 
 
 def _last_error(core: Core) -> str:
-    """Why the agent gives up, as far as that can be told from what it was told itself."""
+    """Infer why the agent gave up from the results that it received."""
     if core.last_failure is not None:
         return core.last_failure
     for step in reversed(list(core.state.steps.values())):
@@ -167,7 +172,7 @@ def _last_error(core: Core) -> str:
 
 
 async def _acquire_ending(core: Core) -> bool:
-    """Be the one who ends the saga, after waiting for another who does; False if it has ended by then."""
+    """Become the owner of the ending, waiting for any current owner. Return False if the saga has ended."""
     if CALLING_SAGA.get() == core.state.id:
         raise SagaMisuse(
             f"saga {core.state.id!r} is ended inside one of its own calls, for which it would wait for ever. "

@@ -1,4 +1,4 @@
-"""Sagas that are left alone: the desk is told of each once, with all of it that can be read."""
+"""Journal cases and deliver them to the desk, report parked sagas, and close sagas."""
 
 from __future__ import annotations
 
@@ -27,9 +27,9 @@ __all__ = [
 
 
 async def escalate(core: Core, cause: str | None = None) -> None:
-    """End as escalated. The case is in the journal before anybody is told, and is sent again if need be.
+    """End the saga as escalated. The case is journalled before it is sent, so that it can be sent again.
 
-    What a person decided and could not be carried out makes a new case.
+    A decision that could not be carried out opens a new case.
     """
     if core.state.case is None or core.state.decision is not None:
         cause = cause or core.state.cause
@@ -41,7 +41,7 @@ async def escalate(core: Core, cause: str | None = None) -> None:
 
 
 async def send_case(core: Core) -> bool:
-    """Give the desk the case, under one key however often; False if the desk cannot be reached for now."""
+    """Send the saga's case, always with the same key. Return False if the desk could not be reached."""
     state = core.state
     assert state.case is not None
     if not state.case_sent and not state.settled:
@@ -77,19 +77,19 @@ def _case_name(number: int) -> str:
 
 
 def classify_desk_error(error: Exception) -> Verdict:
-    """Judge an error of the desk: unless it refuses the case itself, it may take it the next time."""
+    """Classify an error of the desk. `NotApplied` is transient here: a later attempt may succeed."""
     return Verdict.TRANSIENT if isinstance(error, NotApplied) else classify(error)
 
 
 def close_saga(core: Core, status: str, settled: str = "") -> None:
-    """End without a case, or with the one that a person has settled: `settled` says how."""
+    """End and close a saga that has no open case. `settled` says how a person's decision settled it."""
     ended = {"status": status}
     core.write("ended", ended if core.state.decision is None else {**ended, "settled": settled or status})
     core.write("closed", {})
 
 
 async def report_parked(config: Config, state: SagaState, reason: str, key: str) -> bool:
-    """Give the desk the case of a saga that is parked; False if it cannot be reached for now."""
+    """Send the case of a parked saga. Return False if the desk could not be reached."""
     core = Core(config, state)
     reason = core.redactor.text(reason)
     case = case_of(core, f"parked, nothing more is done by itself: {reason}")
@@ -98,7 +98,7 @@ async def report_parked(config: Config, state: SagaState, reason: str, key: str)
 
 
 async def report_unreadable_journal(config: Config, error: Exception) -> bool:
-    """Tell the desk that no saga at all can be recovered; the journal cannot keep that it was told."""
+    """Report that no saga can be recovered. The journal cannot record that this was sent."""
     case = build_case(
         saga="(all)",
         goal="recover the sagas that are open",

@@ -1,4 +1,4 @@
-"""From unknown to known: what a lookup saw, what a fence shut out, and the outcome that follows."""
+"""Journal the outcomes of calls, and resolve unknown ones with the `lookup` and `fence` hooks."""
 
 from __future__ import annotations
 
@@ -19,20 +19,20 @@ __all__ = ["call_hook", "record_applied", "record_outcome", "record_partial", "r
 async def resolve(
     core: Core, step: StepState, *, fence: bool, error: str | None = None, untold: bool = False
 ) -> None:
-    """Find out whether an unsettled step was applied, and write it down if that is known now.
+    """Find out whether an unsettled step was applied, and journal the outcome if it becomes known.
 
-    Only with `fence` may "not there" become "never will be": without it the call may still be on its way.
-    `error` is what went wrong, to be written down if nothing can be found out; `untold` says that the agent
-    will not be told.
+    An absent call counts as failed only if it was fenced, which `fence` allows; otherwise it may still
+    arrive. `error` is journalled if the outcome stays unknown. `untold` means that the agent will not see the
+    result.
     """
     tool = core.tool(step)
     if tool is not None and (not step.partial or core.state.is_unwinding):
-        sighting: Found | Unseen | None = await _lookup(core, tool, step)
-        if sighting is ABSENT and fence and not step.partial and core.is_key_valid(tool, step.at):
-            sighting = await _fence(core, tool, step)
-        if isinstance(sighting, Found):
-            return await record_applied(core, step, sighting.answer, looked=True)
-        if sighting is None:
+        found: Found | Unseen | None = await _lookup(core, tool, step)
+        if found is ABSENT and fence and not step.partial and core.is_key_valid(tool, step.at):
+            found = await _fence(core, tool, step)
+        if isinstance(found, Found):
+            return await record_applied(core, step, found.answer, looked=True)
+        if found is None:
             why = f"{error or step.error or 'its answer was lost'}; fenced off, so it never arrives"
             return record_outcome(core, step, Outcome.FAILED, error=why, untold=untold)
     if error is not None:
@@ -41,7 +41,7 @@ async def resolve(
 
 
 async def _lookup(core: Core, tool: Tool, step: StepState) -> Found | Unseen:
-    """What the lookup sees. Without one nothing is seen, which a fence can still make certain."""
+    """Run the lookup. Without one, return ABSENT, which a fence can still make certain."""
     if tool.lookup is None:
         return ABSENT
     seen = await call_hook(core, tool, tool.lookup, step)
@@ -55,24 +55,24 @@ async def _lookup(core: Core, tool: Tool, step: StepState) -> Found | Unseen:
 
 
 async def _fence(core: Core, tool: Tool, step: StepState) -> Found | Unseen | None:
-    """None: the call had not arrived and will be refused from now on."""
+    """Run the fence. None means that the call had not arrived and will now be rejected."""
     if tool.fence is None:
         return ABSENT
-    shut = await call_hook(core, tool, tool.fence, step)
-    if shut.error is not None:
+    fenced = await call_hook(core, tool, tool.fence, step)
+    if fenced.error is not None:
         return Unseen.IN_FLIGHT
-    if isinstance(shut.answer, Found):
-        return shut.answer
-    if shut.answer is None or shut.answer is True:
+    if isinstance(fenced.answer, Found):
+        return fenced.answer
+    if fenced.answer is None or fenced.answer is True:
         return None
-    core.log_error(f"the fence of {tool.name} gave {shut.answer!r}: it is to give None or Found")
+    core.log_error(f"the fence of {tool.name} gave {fenced.answer!r}: it is to give None or Found")
     return Unseen.IN_FLIGHT
 
 
 async def call_hook(core: Core, tool: Tool, hook: Hook, step: StepState) -> Attempts:
-    """Ask a hook that may be asked again."""
+    """Call a hook that is safe to repeat, with retries."""
     attempt = bound(core.send, hook, core.step_view(step))
-    # What an unwind needs to know is asked as often as an undo is tried.
+    # During compensation, hooks get as many attempts as the undo.
     retry = tool.undo_retry if core.state.is_unwinding else tool.retry
     return await core.run(
         Attempts(attempt, retry, core.classifier(tool), core.config.clock), "hook", step.call_id
@@ -80,7 +80,7 @@ async def call_hook(core: Core, tool: Tool, hook: Hook, step: StepState) -> Atte
 
 
 async def record_applied(core: Core, step: StepState, answer: Any, *, looked: bool = False) -> None:
-    """Write down that the effect is there, with the reference by which it will be undone."""
+    """Journal that a call was applied, with the reference that its undo needs."""
     tool = core.tool(step)
     value, ref, error = serialize_answer(answer, None if tool is None else tool.ref)
     if tool is None or tool.ref is None:
@@ -98,7 +98,7 @@ async def record_applied(core: Core, step: StepState, answer: Any, *, looked: bo
 
 
 def record_partial(core: Core, step: StepState, answer: object, error: str) -> None:
-    """Write down that a part of the work is done: unknown to the agent, an effect to the unwind."""
+    """Journal a partial effect. The agent sees it as unknown; compensation treats it as applied."""
     tool = core.tool(step)
     value, ref, _ = serialize_answer(answer, None if tool is None else tool.ref)
     record_outcome(core, step, Outcome.UNKNOWN, answer=value, ref=ref, error=error, partial=True)
@@ -115,7 +115,7 @@ def record_outcome(
     partial: bool = False,
     untold: bool = False,
 ) -> None:
-    """Write the outcome of a step down."""
+    """Journal the outcome of a step."""
     body: dict[str, Any] = {
         "call_id": step.call_id,
         "outcome": outcome.value,
@@ -128,17 +128,16 @@ def record_outcome(
         _write_outcome(core, body)
     except JournalError:
         if outcome is not Outcome.OK:
-            step.error = error and core.redactor.text(
-                error
-            )  # no outcome, but this process has heard it, and a case can say it
+            # Not journalled, but kept in memory so that a case can quote it.
+            step.error = error and core.redactor.text(error)
         raise
     if outcome is Outcome.OK:
-        core.unheard.add(step.call_id)  # until somebody is told
+        core.unreported.add(step.call_id)  # until the result is reported
 
 
 def _write_outcome(core: Core, body: dict[str, Any]) -> None:
     try:
         core.write("outcome", body)
-    except NotJson as unfit:
-        kept = f"its answer cannot be kept: {unfit}"
+    except NotJson as error:
+        kept = f"its answer cannot be kept: {error}"
         core.write("outcome", {**body, "answer": None, "error": body["error"] or kept})

@@ -1,4 +1,4 @@
-"""The first irreversible call: let through only when all that could be undone is settled."""
+"""Allow an irreversible call only when the outcome of every earlier call is known."""
 
 from __future__ import annotations
 
@@ -24,7 +24,15 @@ __all__ = [
 
 @dataclass(frozen=True, slots=True)
 class PivotView:
-    """What `before_pivot` is shown: the irreversible call that is asked for, and what was done so far."""
+    """A requested irreversible call, as passed to the `before_pivot` and `approval` callbacks.
+
+    Attributes:
+        saga: The id of the saga.
+        goal: The goal with which it was started.
+        tool: The name of the irreversible tool.
+        args: The arguments of the call.
+        done: The successful writes so far, in call order.
+    """
 
     saga: str
     goal: str | None
@@ -34,7 +42,7 @@ class PivotView:
 
 
 async def pivot_refusal(core: Core, tool: Tool, args: dict[str, Any], *, alone: bool) -> str | None:
-    """Why an irreversible call is not let through now; None if it is."""
+    """Return why an irreversible call may not be made now; None if it may."""
     if not alone:
         return f"{tool.name} is irreversible: call it alone, when the other calls of this turn have ended"
     if core.in_flight:
@@ -46,7 +54,7 @@ async def pivot_refusal(core: Core, tool: Tool, args: dict[str, Any], *, alone: 
 
 
 def unsettled_reason(core: Core) -> str | None:
-    """What keeps an irreversible call back: calls in flight, calls of unknown outcome."""
+    """Describe the in-flight or unknown calls that block an irreversible call; None if there are none."""
     if core.in_flight:
         return f"still in flight: {', '.join(core.in_flight)}. Wait for their results"
     names = [f"{step.tool} ({step.call_id})" for step in unknown_steps(core.state)]
@@ -56,13 +64,13 @@ def unsettled_reason(core: Core) -> str | None:
 
 
 def _newly_failed(steps: list[StepState]) -> str | None:
-    """What the agent has to know first: calls that it took for possible turn out not to be there."""
+    """Describe the unknown calls that turned out to have failed, which the agent must learn first."""
     names = [f"{step.tool} ({step.call_id})" for step in steps if step.outcome is Outcome.FAILED]
     return f"first of all: these were not applied after all: {', '.join(names)}" if names else None
 
 
 def unknown_steps(state: SagaState) -> list[StepState]:
-    """The steps of unknown outcome, but for convergent ones that were repeated with success."""
+    """Return the steps of unknown outcome, except convergent ones that were repeated successfully."""
     return [
         step
         for step in state.unsettled.values()
@@ -71,7 +79,7 @@ def unknown_steps(state: SagaState) -> list[StepState]:
 
 
 def succeeded_later(state: SagaState, step: StepState) -> bool:
-    """Whether the same call went well later."""
+    """Return whether a later step made the same call successfully."""
     later = False
     for other in state.steps.values():
         if later and is_successful_call(other, step.tool, step.args):
@@ -81,25 +89,25 @@ def succeeded_later(state: SagaState, step: StepState) -> bool:
 
 
 def is_successful_call(step: StepState, tool: str, args: dict[str, Any]) -> bool:
-    """Whether a step is this call and was applied."""
+    """Return whether a step is a successful call of this tool with these arguments."""
     return step.tool == tool and step.outcome is Outcome.OK and step.args == args
 
 
 def pivot_view(core: Core, tool: Tool, args: dict[str, Any]) -> PivotView:
-    """What the user's checks are shown of a call that is asked for."""
+    """Describe a requested call for the user's callbacks."""
     done = tuple(core.step_view(s) for s in core.state.steps.values() if s.outcome is Outcome.OK)
     return PivotView(core.state.id, core.state.goal, tool.name, json_copy(args), done)
 
 
 async def _run_before_pivot(core: Core, tool: Tool, args: dict[str, Any]) -> str | None:
-    """What the user's own check says."""
+    """Run the `before_pivot` callback, and return its objection if it has one."""
     check = core.config.before_pivot
     if check is None:
         return None
     view = pivot_view(core, tool, args)
     try:
         said = await core.config.port.call(check, view)
-    except Exception as error:  # noqa: BLE001 - a check that fails has not said yes
+    except Exception as error:  # noqa: BLE001 - a failing check counts as a refusal
         return f"{tool.name} was held back: {describe_error(error)}"
     if said is None:
         return None

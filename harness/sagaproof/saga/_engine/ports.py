@@ -1,4 +1,8 @@
-"""The port of the core to an event loop."""
+"""Concurrency primitives for threads and for asyncio, so that one engine serves both APIs.
+
+The engine is written as coroutines. With a `SyncPort` they never suspend, and `run_sync` runs them without an
+event loop.
+"""
 
 from __future__ import annotations
 
@@ -20,33 +24,33 @@ T = TypeVar("T")
 
 
 class Latch(Protocol):
-    """Something to wait for, once."""
+    """A one-shot event."""
 
     def open(self) -> None:
-        """Let everyone through who waits, or will."""
+        """Release all current and future waiters."""
 
     async def wait(self) -> None:
-        """Go on once it is open."""
+        """Wait until the latch is open."""
 
 
 class Port(Protocol):
-    """What the core needs that differs between threads and an event loop."""
+    """The operations that differ between threads and an event loop."""
 
     async def call(self, function: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
-        """Call a function of the user."""
+        """Call a user's function."""
 
     async def sleep(self, seconds: float) -> None:
         """Wait between two attempts."""
 
     async def gather(self, work: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
-        """Do all at the same time; when all have ended, raise the first error if there is one."""
+        """Run coroutines concurrently. Once all have ended, raise an error if any failed."""
 
     def latch(self) -> Latch:
-        """A closed latch."""
+        """Return a new, closed latch."""
 
 
 def run_sync(work: Coroutine[Any, Any, T]) -> T:
-    """Run a coroutine of the core to its end: over a `SyncPort` it never suspends."""
+    """Run an engine coroutine to completion. With a `SyncPort` it never suspends."""
     try:
         work.send(None)
     except StopIteration as done:
@@ -57,17 +61,17 @@ def run_sync(work: Coroutine[Any, Any, T]) -> T:
 
 
 def is_async(function: Callable[..., Any]) -> bool:
-    """Whether a function, or an object that is called like one, has to be awaited."""
+    """Return whether a function or callable object is a coroutine function."""
     return inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(
         getattr(function, "__call__", None)  # noqa: B004 - an object with an async __call__
     )
 
 
 class SyncPort:
-    """Calls and waits where it stands; parallel calls each get a thread."""
+    """Blocks the calling thread, and uses one thread for each concurrent call."""
 
     async def call(self, function: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
-        """Call, and refuse an answer that would have to be awaited."""
+        """Call a function. Raise `SagaMisuse` if it returns a coroutine."""
         answer = function(*args, **kwargs)
         if inspect.iscoroutine(answer):
             answer.close()
@@ -75,12 +79,12 @@ class SyncPort:
         return answer
 
     async def sleep(self, seconds: float) -> None:
-        """Block for so long."""
+        """Block the thread."""
         if seconds > 0:
-            time.sleep(seconds)  # noqa: ASYNC251 - there is no loop to hold up
+            time.sleep(seconds)  # noqa: ASYNC251 - there is no event loop to block
 
     async def gather(self, work: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
-        """Run each in a thread that sees the context variables of this one."""
+        """Run each coroutine in a thread, with a copy of the current context variables."""
         if len(work) < 2:
             return [await one for one in work]
         jobs = [_CoroutineThread(one) for one in work]
@@ -92,7 +96,7 @@ class SyncPort:
         return [job.value for job in jobs]
 
     def latch(self) -> Latch:
-        """A latch for threads."""
+        """Return a latch for threads."""
         return _ThreadLatch()
 
 
@@ -108,7 +112,7 @@ class _ThreadLatch:
 
 
 class _CoroutineThread(threading.Thread):
-    """One coroutine in a thread. What it raises, a crash included, is raised again where it is asked for."""
+    """Runs one coroutine, and keeps any exception, including a crash, for the waiting thread."""
 
     def __init__(self, work: Coroutine[Any, Any, Any]) -> None:
         super().__init__(name="saga-call", daemon=True)
@@ -120,30 +124,30 @@ class _CoroutineThread(threading.Thread):
     def run(self) -> None:
         try:
             self.value = self._context.run(run_sync, self._work)
-        except BaseException as error:  # noqa: BLE001 - carried over to the thread that waits
+        except BaseException as error:  # noqa: BLE001 - raised again in the waiting thread
             self.error = error
 
 
 def raise_most_severe(errors: Iterable[BaseException | None]) -> None:
-    """Raise one of the errors, if there is one: a process that dies outweighs whatever else went wrong."""
+    """Raise the first error, if any, preferring one that is not an `Exception`, such as a crash."""
     found = sorted((e for e in errors if e is not None), key=lambda e: isinstance(e, Exception))
     if found:
         raise found[0]
 
 
 _IS_SHIELDED: Final[ContextVar[bool]] = ContextVar("_IS_CARRIED_THROUGH", default=False)
-"""Whether it is within `shielded`, where nobody cancels."""
+"""Whether this task runs inside `shielded`, where it is never cancelled itself."""
 
 
 class _CancelledWithin(Exception):
-    """Something that a function of the user waited for was cancelled, and not the saga."""
+    """Something that a user's function awaited was cancelled, but the saga itself was not."""
 
 
 class LoopPort:
-    """Awaits async functions, and runs sync ones in a thread so that they hold nobody up."""
+    """Awaits async functions, and runs sync ones in a thread so that they do not block the loop."""
 
     async def call(self, function: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
-        """Call, and await what has to be awaited."""
+        """Call a function, and await its result if it is awaitable."""
         try:
             if is_async(function):
                 return await function(*args, **kwargs)
@@ -155,11 +159,11 @@ class LoopPort:
             raise
 
     async def sleep(self, seconds: float) -> None:
-        """Let others go on for so long."""
+        """Sleep without blocking the loop."""
         await asyncio.sleep(seconds)
 
     async def gather(self, work: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
-        """Run each as a task. A cancellation reaches all of them, and all have ended when it goes on."""
+        """Run each coroutine as a task. On cancellation, cancel all and wait for them before raising."""
         if len(work) < 2:
             return [await one for one in work]
         tasks = [asyncio.ensure_future(one) for one in work]
@@ -174,7 +178,7 @@ class LoopPort:
         return [task.result() for task in tasks]
 
     def latch(self) -> Latch:
-        """A latch for tasks."""
+        """Return a latch for tasks."""
         return _TaskLatch()
 
 
@@ -190,10 +194,10 @@ class _TaskLatch:
 
 
 async def shielded(work: Coroutine[Any, Any, T]) -> T:
-    """Carry the work through whatever is cancelled meanwhile; the cancellation is raised when it is done."""
+    """Run a coroutine to completion, deferring any cancellation until it is done."""
     task = asyncio.ensure_future(_run_shielded(work))
-    # `asyncio.run` cancels all tasks that it knows of before it ends the loop, and waits for those. The one
-    # that waits here is among them.
+    # At shutdown `asyncio.run` cancels and awaits all registered tasks. Hide this one from it; the
+    # calling task stays registered and waits for it below.
     asyncio._unregister_task(task)  # noqa: SLF001  # documented under "Extending asyncio"
     cancelled: asyncio.CancelledError | None = None
     while not task.done():

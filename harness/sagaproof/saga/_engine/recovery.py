@@ -1,4 +1,4 @@
-"""Sagas that cannot be read: a person may settle one all the same, and it is left alone from then on."""
+"""Resume sagas after a restart, park those that cannot be resumed, and write off unreadable ones."""
 
 from __future__ import annotations
 
@@ -33,10 +33,10 @@ __all__ = [
 
 
 async def recover_saga(core: Core) -> None:
-    """Do what the journal says is left: unwind on, send the case, or look what became of open calls.
+    """Continue from the journal: apply a decision, compensate, send the case or look up unknown calls.
 
-    A running saga is only looked up: what is not there may still arrive, and whether to go on or to give up
-    is for the caller to say. May be repeated, and may crash anywhere.
+    The calls of a running saga are looked up but not fenced: an absent call may still arrive, and the caller
+    decides whether to continue or give up. Safe to repeat and to interrupt.
     """
     state = core.state
     if state.decision is not None:
@@ -58,7 +58,7 @@ _LOG: Final = logging.getLogger("sagaproof.saga")
 
 
 def read_partial_state(journal: Journal, saga: str) -> tuple[SagaState, UnreadableJournal | None]:
-    """The state after the records that can be read, and what is wrong with the next one."""
+    """Return the state after the readable records, and the error at the first unreadable one."""
     state = SagaState(saga)
     try:
         records, broken = journal.read(saga), None
@@ -76,10 +76,10 @@ def read_partial_state(journal: Journal, saga: str) -> tuple[SagaState, Unreadab
 
 @dataclass(slots=True)
 class Recovery:
-    """Takes up sagas one after the other.
+    """Claims and recovers sagas one at a time.
 
-    Each is counted in the journal before it is tried. That the one before went well is noted with the next
-    claim, so that one which kills the process has no others counted with it, and no commit is made for it.
+    Each attempt is counted in the journal before it starts. Its success is recorded with the next claim,
+    which needs no extra commit and ensures that a saga that kills the process is the only one charged for it.
     """
 
     config: Config
@@ -90,9 +90,10 @@ class Recovery:
     async def take(
         self, saga: str, live: Core | None, held: MutableMapping[str, Core], *, parked: bool = False
     ) -> Core:
-        """The saga, gone on with as far as its journal says, and put among those that are `held`.
+        """Claim a saga, add it to `held` and recover it.
 
-        Raises `Leased`, `Parked`, and what went wrong; with the last attempt that is a reason to park it.
+        Raises `Leased`, `Parked` or the error of the recovery. An error in the last allowed attempt parks the
+        saga.
         """
         lease = self._claim(saga, None if live is None else live.lease.current, parked=parked)
         try:
@@ -104,7 +105,7 @@ class Recovery:
             finally:
                 core.is_recovering = False
         except BaseException:
-            lease.abandon()  # nobody drives it, whatever keeps the error and with it all that it met
+            lease.abandon()  # the traceback may keep the lease referenced, but nobody drives the saga
             raise
         return core
 
@@ -120,11 +121,11 @@ class Recovery:
         return core
 
     def flush(self) -> None:
-        """Write down that the last one went well."""
+        """Record the success of the last recovery."""
         done, self.succeeded = self.succeeded, []
         try:
             self.leases.settle(done)
-        except JournalError as error:  # it went well all the same, and will again
+        except JournalError as error:  # the recovery itself succeeded and can be repeated
             _LOG.warning("that a saga was taken up well was not noted: %s", error)
 
     def _claim(self, saga: str, own: Lease | None, *, parked: bool) -> Lease:
@@ -135,7 +136,7 @@ class Recovery:
             if self.has_collected:
                 raise
             self.has_collected = True
-            gc.collect()  # perhaps nobody has it any more, and it is only not cleared away
+            gc.collect()  # the holder may be unreachable but not yet collected
             lease = ask(settled=self.succeeded)
         self.succeeded = []
         return lease
@@ -145,7 +146,7 @@ class Recovery:
             await recover_saga(core)
         except JournalError:
             with suppress(JournalError):
-                self.leases.settle([lease])  # it says nothing of the saga
+                self.leases.settle([lease])  # a journal failure does not count against the saga
             raise
         except Exception as error:
             if lease.attempts < self.config.attempts_max:
@@ -167,17 +168,17 @@ class Recovery:
 
 @runtime_checkable
 class WriteOffs(Protocol):
-    """A journal that can keep what was decided about a saga which it cannot read."""
+    """A journal that can store a decision about a saga whose records are unreadable."""
 
     def write_off(self, saga: str, problem: str, decided: Decided) -> None:
-        """Keep it, and have the saga left alone. Raises `Leased`, or `Superseded` if something is kept."""
+        """Store the decision and retire the saga. Raise `Leased`, or `Superseded` if one is stored."""
 
     def written_off(self) -> dict[str, Decided]:
-        """What was decided, by saga."""
+        """Return the stored decisions by saga id."""
 
 
 def written_off_state(config: Config, saga: str) -> SagaState | None:
-    """The state of a saga that was settled so, as far as it can be read; None if it was not."""
+    """Return the readable state of a saga that was written off; None if it was not."""
     journal = config.journal
     decided = journal.written_off().get(saga) if isinstance(journal, WriteOffs) else None
     if decided is None:
@@ -190,7 +191,7 @@ def written_off_state(config: Config, saga: str) -> SagaState | None:
 
 
 def settled_as(decided: Decided) -> str:
-    """How such a saga is settled, in a word."""
+    """Return the `settled` value for a write-off."""
     return "accepted" if decided.choice == "accept" else "handled"
 
 
@@ -204,9 +205,10 @@ def write_off(
     name: str | None,
     case: int | None,
 ) -> None:
-    """Settle a saga that cannot be read, once. Raises `DecisionRefused` if that cannot be.
+    """Settle an unreadable saga as a whole, once. Raise `DecisionRefused` if the decision does not fit.
 
-    The case of one that is parked has no number, and its calls are not known for sure.
+    The decision cannot name a case or steps: the case of a parked saga has no number, and its calls are
+    uncertain.
     """
     journal = _require_write_offs(config, problem)
     before = journal.written_off().get(saga)

@@ -1,4 +1,4 @@
-"""The full picture of a saga: every call and how it stands, made from the state alone."""
+"""Derive the case of a saga and its outstanding work from its state."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ __all__ = ["case_of", "completion_problems", "has_outstanding_work", "missed_cal
 
 
 def case_of(core: Core, cause: str | None) -> Case:
-    """The case for the person on duty."""
+    """Build the next case of a saga, redacted."""
     state, redactor = core.state, core.redactor
     case = build_case(
         saga=state.id,
@@ -45,17 +45,17 @@ def case_of(core: Core, cause: str | None) -> Case:
 
 
 def steps_of(core: Core) -> tuple[CaseStep, ...]:
-    """All steps in the order of their calls."""
+    """Return all steps in call order."""
     debts = {step.call_id for step in owed_steps(core.state)}
     return tuple(_case_step(core, step, step.call_id in debts) for step in core.state.steps.values())
 
 
 def owed_steps(state: SagaState) -> Iterator[StepState]:
-    """The calls to be made good.
+    """Yield the calls that must still be completed.
 
-    Those that are not ok past the pivot; where nothing is undone, those that are unknown too, and those that
-    turned out not to be there when the agent could not be told any more. What a person has handled, or had
-    made anew, is owed no more.
+    These are the unsuccessful calls after the pivot; unknown calls, unless the saga is being compensated; and
+    calls found to have failed when the agent could no longer be told. Calls that a person has handled or had
+    reissued are excluded.
     """
     pivot = state.pivot
     is_past = False
@@ -72,10 +72,10 @@ def owed_steps(state: SagaState) -> Iterator[StepState]:
 
 
 def missed_calls(state: SagaState) -> list[Note]:
-    """The calls that were refused past the pivot and never made after all.
+    """Return the calls that were refused after the pivot and never made.
 
-    To ask for the same again after a refusal is one wish: the first stands for it, and it is settled with any
-    of them. Once a person had it made, it is a step like any other.
+    Identical refused calls count as one request: the first represents it, and handling any of them settles
+    it. Once a person has had it made, it is an ordinary step.
     """
     refused = [
         n for n in state.notes if n.body["pivot"] in state.irreversible and not _was_made_later(state, n)
@@ -102,7 +102,7 @@ def _was_made_later(state: SagaState, note: Note) -> bool:
 
 
 def completion_problems(state: SagaState) -> list[str]:
-    """Why this saga cannot be called completed: what is unknown, what failed unheard or past the pivot."""
+    """Return the reasons why the saga cannot be reported as completed."""
     found = [
         f"{step.tool} ({step.call_id}) {'is unknown' if step.is_unsettled else 'has failed'}: "
         f"{step.error or 'nothing was heard of it'}"
@@ -112,7 +112,7 @@ def completion_problems(state: SagaState) -> list[str]:
 
 
 def has_outstanding_work(core: Core) -> bool:
-    """Whether something is unknown, owed or not undone that nobody has handled."""
+    """Return whether any unhandled call is unknown, owed, missed or failed to be undone."""
     steps = [step for step in steps_of(core) if not step.handled]
     return bool(missed_calls(core.state)) or any(s.owed or s.is_unknown or s.undo == "failed" for s in steps)
 

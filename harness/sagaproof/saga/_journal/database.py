@@ -1,4 +1,4 @@
-"""The SQLite database of a journal: made whole or not at all, and refused if it is not one of ours."""
+"""Create, open, validate and migrate the SQLite database of a journal."""
 
 from __future__ import annotations
 
@@ -33,12 +33,21 @@ _LOG_BYTES_MAX: Final = 1000 * 4096
 
 
 def has_wal_reset_bug(version: tuple[int, int, int]) -> bool:
-    """Whether a version of SQLite lacks the fix."""
+    """Return whether a version of SQLite lacks the fix; see `WalGuard`."""
     return version < _FIXED and not any(version[:2] == fix[:2] and version >= fix for fix in _BACKPORTS)
 
 
 class WalGuard:
-    """Replaces the automatic checkpoints of `writer`. `helper` is a second connection to the same file."""
+    """Avoids SQLite's WAL-reset bug (sqlite.org/wal.html#walresetbug) in the versions that have it.
+
+    If one connection resets the write-ahead log while another starts a checkpoint, a later checkpoint can
+    skip committed transactions. A reset needs the write lock, so the guard checkpoints only while it holds
+    that lock. Automatic checkpoints do not take it, and `wal_checkpoint(FULL)` goes on without it after a
+    timeout.
+
+    The guard replaces the automatic checkpoints of `writer`. `helper` is a second connection to the same
+    file.
+    """
 
     def __init__(self, writer: sqlite3.Connection, helper: sqlite3.Connection) -> None:
         self._writer, self._helper = writer, helper
@@ -69,7 +78,7 @@ class WalGuard:
 
 
 class OpenedFile:
-    """Remembers which file stands at `path` now, whatever becomes of the working directory."""
+    """Detects that the file at `path` was removed or replaced, even if the working directory changes."""
 
     __slots__ = ("_identity", "_path")
 
@@ -79,13 +88,13 @@ class OpenedFile:
         self._identity = (found.st_dev, found.st_ino)
 
     def confirm(self) -> None:
-        """Raises `UnreadableJournal` if it is gone: what is written into it nobody would ever read."""
+        """Raise `UnreadableJournal` if the file is gone, since further writes would never be read."""
         identity = None
         with suppress(FileNotFoundError):
             try:
                 found = os.stat(self._path)  # noqa: PTH116 - as above
             except PermissionError:
-                return  # rights were given up after it was opened
+                return  # the process dropped privileges after opening it
             identity = (found.st_dev, found.st_ino)
         if identity != self._identity:
             raise UnreadableJournal(
@@ -98,8 +107,7 @@ APPLICATION_ID: Final = 0x5361676A
 """Marks a SQLite file as a journal of this runtime ("Sagj" in its header)."""
 
 VERSION: Final = 3
-"""Of the tables. A file of version 1 (no leases) or 2 (no numbers in them) is brought up to date; others are
-refused."""
+"""The schema version. Versions 1 (no leases) and 2 (no record counts) are migrated; others are refused."""
 
 _MIGRATIONS: Final[dict[int, tuple[str, ...]]] = {
     1: (LEASE_TABLE, COUNT_TRIGGER),
@@ -113,15 +121,15 @@ _MIGRATIONS: Final[dict[int, tuple[str, ...]]] = {
         COUNT_TRIGGER,
     ),
 }
-"""What each earlier version still needs."""
+"""The statements that migrate each earlier version to the current one."""
 
 _WAIT_FOR_LOCK_S: Final = 30.0
 
 _DECODE_TEXT: Final = partial(str, encoding="utf-8", errors="replace")
-"""Reads a text that has come to harm as well: its checksum tells, and no error in the midst of all others."""
+"""Decodes corrupt text too, so that it fails its own checksum instead of the whole query."""
 
 _NOT_WRITABLE: Final = frozenset({sqlite3.SQLITE_CANTOPEN, sqlite3.SQLITE_READONLY})
-"""What SQLite says, on a read-only disk and to a user without rights, of a file that it could read."""
+"""SQLite's error codes for a readable file on a read-only disk or without write permission."""
 
 _TABLES: Final = f"""
 CREATE TABLE record (
@@ -142,17 +150,17 @@ PRAGMA user_version = {VERSION};
 
 
 def open_memory() -> sqlite3.Connection:
-    """A new journal that lives as long as its connection."""
+    """Create an in-memory journal that lasts as long as its connection."""
     connection = _connect(":memory:")
     connection.executescript(_TABLES)
     return connection
 
 
 def open_file(path: str) -> sqlite3.Connection:
-    """The journal at `path`, which is made if nothing is there; its folder must exist."""
+    """Open the journal at `path`, creating it if necessary. Its directory must exist."""
     try:
         if not Path(path).exists():
-            _create(Path(path).resolve())  # where a link leads, and not in its place
+            _create(Path(path).resolve())  # create the target of a symlink instead of replacing it
         connection = _connect(path)
     except (OSError, sqlite3.OperationalError) as error:
         raise JournalError(f"the journal {path} cannot be opened: {error}") from error
@@ -170,7 +178,7 @@ def open_file(path: str) -> sqlite3.Connection:
 
 
 def open_wal_guard(connection: sqlite3.Connection, path: str) -> WalGuard | None:
-    """Guard the checkpoints of an open journal, if this SQLite needs it. Closes the journal if that fails."""
+    """Return a `WalGuard` if this SQLite needs one. Close the connection if that fails."""
     if not has_wal_reset_bug(sqlite3.sqlite_version_info):
         return None
     with ExitStack() as opened:
@@ -186,7 +194,7 @@ def open_wal_guard(connection: sqlite3.Connection, path: str) -> WalGuard | None
 
 
 def open_read_only(path: str) -> sqlite3.Connection:
-    """The journal at `path` for looking at it: nothing is made, written or brought up to date."""
+    """Open the journal at `path` without creating, writing or migrating anything."""
     if not Path(path).is_file():
         raise JournalError(f"there is no journal {path}")
     try:
@@ -194,7 +202,7 @@ def open_read_only(path: str) -> sqlite3.Connection:
     except sqlite3.OperationalError as error:
         if error.sqlite_errorcode & 0xFF not in _NOT_WRITABLE:
             raise JournalError(f"the journal {path} cannot be read: {error}") from error
-    # Nothing can be written there, and SQLite wants to, unless it is told that nobody else does.
+    # The directory is read-only, and SQLite needs to write there unless the file is declared immutable.
     if (log := Path(f"{path}-wal")).exists():
         raise JournalError(
             f"the journal {path} cannot be read where it is: nothing can be written there, and {log.name} "
@@ -228,7 +236,7 @@ def _connect(path: str) -> sqlite3.Connection:
 
 
 def _create(path: Path) -> None:
-    """Make the file beside its place and move it there, so that no empty or half file ever has its name."""
+    """Build the file under a temporary name and link it into place, so that it is never seen incomplete."""
     if (log := Path(f"{path}-wal")).exists():
         raise UnreadableJournal(
             f"{log} is there without {path}: the file that it belongs to is gone. Bring that back; "
@@ -239,7 +247,7 @@ def _create(path: Path) -> None:
     try:
         with closing(_connect(made)) as connection:
             connection.executescript(f"PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; {_TABLES}")
-        with suppress(FileExistsError):  # another process was first, and its journal is as good
+        with suppress(FileExistsError):  # another process created it first
             os.link(made, path)
     finally:
         Path(made).unlink()
@@ -255,7 +263,7 @@ def _sync_directory(folder: Path) -> None:
 
 
 def _set_durable(connection: sqlite3.Connection, path: str) -> None:
-    """WAL with a sync on each commit: NORMAL would lose acknowledged records with the power."""
+    """Use WAL and sync on each commit. NORMAL would lose acknowledged records in a power failure."""
     mode = connection.execute("PRAGMA journal_mode = WAL").fetchone()[0]
     if mode != "wal":
         raise JournalError(f"the journal {path} stays in mode {mode!r}, not WAL. Put it on a local disk")
@@ -264,7 +272,7 @@ def _set_durable(connection: sqlite3.Connection, path: str) -> None:
 
 
 def _migrate(connection: sqlite3.Connection) -> None:
-    """Give an earlier file what it lacks, whole or not at all; another process may do it just now."""
+    """Migrate an earlier schema atomically. Another process may be doing the same."""
     if connection.execute("PRAGMA user_version").fetchone()[0] == VERSION:
         return
     connection.execute("BEGIN IMMEDIATE")
@@ -280,14 +288,14 @@ def _migrate(connection: sqlite3.Connection) -> None:
 
 
 def _validate(connection: sqlite3.Connection, path: str) -> None:
-    """Look only, and change nothing in a file that is not ours."""
+    """Raise `UnreadableJournal` unless the file is an intact journal of a known version. Never writes."""
     try:
         owner = connection.execute("PRAGMA application_id").fetchone()[0]
         version = connection.execute("PRAGMA user_version").fetchone()[0]
         problem = connection.execute("PRAGMA integrity_check(1)").fetchone()[0]
     except sqlite3.OperationalError:
-        raise  # a lock or a folder that cannot be written, not the file itself
-    except (sqlite3.DatabaseError, UnicodeDecodeError) as error:  # SQLite quotes a broken name as it is
+        raise  # a lock or a read-only directory, not a corrupt file
+    except (sqlite3.DatabaseError, UnicodeDecodeError) as error:  # SQLite quotes corrupt names verbatim
         raise UnreadableJournal(
             f"{path} is no journal, or a broken one: {error}. {_UNCHANGED_HINT}"
         ) from error

@@ -1,4 +1,4 @@
-"""Keys: what a call, an undo or a case is called outside, each of them by a name that no other has."""
+"""Derive unique idempotency keys for calls, undos and cases."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from urllib.parse import quote
 __all__ = ["UNDO_SUFFIX", "desk_key_field", "escape_part", "id_problem", "join_key", "key_of", "key_of_read"]
 
 UNDO_SUFFIX = "/undo"
-"""What the key of an undo has more than that of its call; no id of a call ends so."""
+"""Appended to a call id to form the key of its undo. Call ids may not end with it."""
 
 _UNESCAPED: Final = "".join(chr(sign) for sign in range(0x20, 0x7F) if chr(sign) not in "%/")
 _LENGTH_MAX: Final = 255
@@ -21,28 +21,28 @@ _DIGEST_MARKER: Final = "%7E"
 
 
 def escape_part(name: str) -> str:
-    """A name as one part of a key: a slash in it does not look like one between two parts."""
+    """Escape one component of a key, so that a slash in it cannot be mistaken for a separator."""
     return quote(name, safe=_UNESCAPED)
 
 
 def join_key(saga: str, within: str) -> str:
-    """Join two names in printable ASCII: "a" and "b/c" give another text than "a/b" and "c"."""
+    """Join two names in printable ASCII, so that ("a", "b/c") differs from ("a/b", "c")."""
     return f"{escape_part(saga)}/{quote(within, safe=_UNESCAPED + '/')}"
 
 
 def key_of(saga: str, within: str) -> str:
-    """The key of something within a saga: a valid header value of at most 255 characters."""
+    """Return the key of a name within a saga: a valid header value of at most 255 characters."""
     return _fit_header(join_key(saga, within))
 
 
 def key_of_read(saga: str, call_id: str, tool: str, args: dict[str, Any]) -> str:
-    """The key of a read. Reads are not journalled, so nothing else stops two of them from sharing an id."""
+    """Return the key of a read. It includes the arguments, since unjournalled reads may share an id."""
     digest = _digest(json.dumps([tool, args], sort_keys=True))[:16]
     return _fit_header(f"{join_key(saga, call_id)}{_DIGEST_MARKER}{digest}")
 
 
 def desk_key_field(saga: str, within: str) -> dict[str, str]:
-    """What a record must store of its desk key. Without the field, the key is `joined(saga, within)`."""
+    """Return the record field for a desk key; empty if the key is `join_key(saga, within)`."""
     key = key_of(saga, within)
     return {} if key == join_key(saga, within) else {"key": key}
 
@@ -62,7 +62,7 @@ def _digest(text: str) -> str:
 
 
 def id_problem(name: object) -> str | None:
-    """Why something cannot be an id, of which keys are made; None if it can."""
+    """Return why a value cannot be used as an id; None if it can."""
     if not isinstance(name, str):
         return "it is no text"
     half = next((place for place, sign in enumerate(name, start=1) if "\ud800" <= sign <= "\udfff"), None)

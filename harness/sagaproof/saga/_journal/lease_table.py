@@ -1,4 +1,4 @@
-"""What a person decided about sagas that cannot be read, kept in a SQLite journal beside their leases."""
+"""The SQLite `lease` table: one row for each saga that is claimed, parked or written off."""
 
 from __future__ import annotations
 
@@ -42,10 +42,10 @@ COUNT_TRIGGER: Final = """
 CREATE TRIGGER counted AFTER INSERT ON record
 BEGIN UPDATE lease SET number = new.number WHERE saga = new.saga; END;
 """
-"""With a record its number is kept a second time: a saga that is shorter than that has lost its end."""
+"""Copies the number of each new record to the lease row, so that a truncated saga is detected."""
 
 IS_CURRENT_LEASE: Final = "saga = ? AND epoch = ? AND holder = ?"
-"""The condition under which a lease is the one that counts."""
+"""The SQL condition that a lease has not been superseded."""
 
 _ROW: Final = (
     "SELECT epoch, holder, since, until, attempts, parked, number, settled FROM lease WHERE saga = ?"
@@ -58,7 +58,7 @@ _CLAIM: Final = _INSERT.replace("INSERT", "INSERT OR REPLACE")
 _RENEW: Final = f"UPDATE lease SET since = ?, until = ? WHERE {IS_CURRENT_LEASE}"  # noqa: S608 - a constant
 _SETTLE: Final = f"UPDATE lease SET attempts = 0 WHERE {IS_CURRENT_LEASE}"  # noqa: S608 - a constant
 _CLEAR_HOLDER: Final = f"UPDATE lease SET holder = '', until = 0 WHERE {IS_CURRENT_LEASE}"  # noqa: S608 - a constant
-# What is open keeps its row, and with it the number of its last record.
+# An open saga keeps its row, which holds its record count.
 _RELEASE: Final = (
     f"DELETE FROM lease WHERE {IS_CURRENT_LEASE} AND 'closed' = "  # noqa: S608 - a constant
     "(SELECT kind FROM record WHERE record.saga = lease.saga ORDER BY record.number DESC LIMIT 1)"
@@ -74,12 +74,12 @@ _UNCLAIMED_ROW: Final = (0, "", 0.0, 0.0, 0, None, 0, None)
 
 
 class LeaseTable:
-    """The part of `SqliteJournal` that keeps leases; see `LeasedJournal`."""
+    """The part of `SqliteJournal` that stores leases; see `LeasedJournal`."""
 
     machine: Machine
 
     def transaction(self, what: str) -> AbstractContextManager[sqlite3.Connection]:
-        """The connection, to do several things at once; `what` is said if it fails."""
+        """Return a transaction on the connection. `what` describes a failure in the error message."""
         raise NotImplementedError
 
     def claim(
@@ -112,7 +112,7 @@ class LeaseTable:
             return lease
 
     def refuse_held(self, connection: sqlite3.Connection, saga: str) -> None:
-        """Raise `Leased` if somebody is at work on the saga, within a transaction."""
+        """Raise `Leased` if a live runner holds the saga. Call it inside a transaction."""
         _, holder, since, until, *_ = connection.execute(_ROW, (saga,)).fetchone() or _UNCLAIMED_ROW
         self._refuse_held(saga, holder, since, until)
 
@@ -134,7 +134,7 @@ class LeaseTable:
         last: int = 0,
         attempts: int = 0,
     ) -> Lease:
-        """Write a lease down, within a transaction; `last` is the number that was kept of the last record."""
+        """Store a new lease, inside a transaction. `last` is the record count from the previous row."""
         now, holder = self.machine.now(), new_holder(self.machine.process())
         connection.execute(
             _CLAIM if epoch > 1 else _INSERT,
@@ -145,13 +145,13 @@ class LeaseTable:
         )
 
     def confirm(self, lease: Lease) -> None:
-        """Renew it if that is due; see `LeasedJournal.confirm`."""
+        """Renew a lease if that is due; see `LeasedJournal.confirm`."""
         if lease.is_due(self.machine.now()):
             with self.transaction(f"the lease of saga {lease.saga!r} was not renewed") as connection:
                 self.renew(connection, lease)
 
     def renew(self, connection: sqlite3.Connection, lease: Lease) -> None:
-        """Have it last for its whole time from now on, within a transaction; raises `Superseded`."""
+        """Extend a lease by its full duration, inside a transaction. Raise `Superseded` if it is lost."""
         now = self.machine.now()
         row = (now, now + lease.seconds, lease.saga, lease.epoch, lease.holder)
         if not connection.execute(_RENEW, row).rowcount:
@@ -159,7 +159,7 @@ class LeaseTable:
         lease.until = now + lease.seconds
 
     def settle(self, leases: Iterable[Lease]) -> None:
-        """Count anew; see `LeasedJournal.settle`."""
+        """Reset the recovery attempts; see `LeasedJournal.settle`."""
         if leases := list(leases):
             with self.transaction("what was recovered was not noted") as connection:
                 self._settle(connection, leases)
@@ -170,20 +170,20 @@ class LeaseTable:
             lease.attempts = 0
 
     def release(self, lease: Lease) -> None:
-        """Give it back; see `LeasedJournal.release`."""
+        """Release a lease; see `LeasedJournal.release`."""
         with self.transaction(f"the saga {lease.saga!r} was not let go of") as connection:
             connection.execute(_RELEASE, _identity(lease))
             connection.execute(_CLEAR_HOLDER, _identity(lease))
 
     def park(self, lease: Lease, reason: str) -> ParkedSaga:
-        """Have it left alone; see `LeasedJournal.park`."""
+        """Park a saga; see `LeasedJournal.park`."""
         with self.transaction(f"the saga {lease.saga!r} was not parked") as connection:
             if not connection.execute(_PARK, (reason, *_identity(lease))).rowcount:
                 raise Superseded(lease.saga)
         return ParkedSaga(lease.saga, reason, lease.attempts, lease.epoch)
 
     def parked(self) -> list[ParkedSaga]:
-        """Those that are parked; see `LeasedJournal.parked`."""
+        """Return the parked sagas; see `LeasedJournal.parked`."""
         with self.transaction("it cannot be asked for what is parked") as connection:
             rows = connection.execute(_PARKED).fetchall()
         return [
@@ -192,7 +192,7 @@ class LeaseTable:
         ]
 
     def told(self, parked: ParkedSaga) -> None:
-        """Remember that the desk knows; see `LeasedJournal.told`."""
+        """Record that the desk was notified; see `LeasedJournal.told`."""
         with self.transaction("that the desk was told was not noted") as connection:
             connection.execute(_TOLD, (parked.saga, parked.epoch))
 
@@ -216,10 +216,10 @@ _WRITE_OFF: Final = (
 
 
 class WriteOffTable(LeaseTable):
-    """The part of `SqliteJournal` that keeps such decisions; see `WriteOffs`."""
+    """The part of `SqliteJournal` that stores decisions about unreadable sagas; see `WriteOffs`."""
 
     def write_off(self, saga: str, problem: str, decided: Decided) -> None:
-        """Keep what was decided; see `WriteOffs.write_off`."""
+        """Store a decision about an unreadable saga; see `WriteOffs.write_off`."""
         row = (saga, problem, to_text(asdict(decided)))
         with self.transaction(f"what was decided about saga {saga!r} was not kept") as connection:
             self.refuse_held(connection, saga)
@@ -227,11 +227,11 @@ class WriteOffTable(LeaseTable):
                 raise Superseded(saga)
 
     def written_off(self) -> dict[str, Decided]:
-        """What was decided, by saga; see `WriteOffs.written_off`."""
+        """Return the decisions about unreadable sagas, by saga id."""
         with self.transaction("it cannot be asked for what was decided") as connection:
             return read_write_offs(connection)
 
 
 def read_write_offs(connection: sqlite3.Connection) -> dict[str, Decided]:
-    """What was decided, by saga."""
+    """Read the decisions about unreadable sagas, by saga id."""
     return {saga: Decided.of(json.loads(text)) for saga, text in connection.execute(_WRITE_OFFS)}

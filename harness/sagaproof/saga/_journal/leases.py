@@ -1,4 +1,4 @@
-"""The machine on which runners run: a clock that all of them share, and which of them are alive."""
+"""Leases, which give each saga one runner at a time, and the clock and liveness checks behind them."""
 
 from __future__ import annotations
 
@@ -30,21 +30,27 @@ __all__ = [
 
 
 LEASE_S: Final = 600.0
-"""How long a runner may stand still before others take its sagas, in seconds; nobody waits for a dead one."""
+"""The default lease duration in seconds. The lease of a dead runner can be taken immediately."""
 
 ATTEMPTS_MAX: Final = 5
-"""How often a saga is taken up without success before it is parked."""
+"""The default number of consecutive failed recoveries before a saga is parked."""
 
 _SERIAL: Final = itertools.count(1)
 _HELD: Final[WeakValueDictionary[str, Lease]] = WeakValueDictionary()
 
 
 class Lease:
-    """The right to drive one saga. It is let go of when nobody in this process has it any more.
+    """The right to drive one saga. Within its process, it ends when the last reference to it goes.
 
-    `epoch` grows with each claim: a write under an older one is refused, so that a runner that slept through
-    the end of its lease cannot do harm. `number` is the last record of the saga when it was claimed,
-    `attempts` how often it was taken up in a row without success, this time included.
+    Attributes:
+        saga: The id of the saga.
+        epoch: Increases with each claim. Writes with an older epoch are refused, which stops a runner that
+            was paused past the end of its lease.
+        holder: A name that is unique to this lease and identifies its process.
+        until: When the lease expires, on the journal's clock.
+        seconds: Its duration.
+        number: The number of the saga's last record when it was claimed.
+        attempts: The consecutive recovery attempts without success, including this one.
     """
 
     __slots__ = ("__weakref__", "attempts", "epoch", "holder", "number", "saga", "seconds", "until")
@@ -70,11 +76,11 @@ class Lease:
         _HELD[holder] = self
 
     def is_due(self, now: float) -> bool:
-        """Whether it is to be renewed: half of its time is over."""
+        """Return whether half of the duration has passed, so that the lease should be renewed."""
         return now > self.until - self.seconds / 2
 
     def abandon(self) -> None:
-        """Let go of it, as if the process had ended."""
+        """Give up the lease within this process, without writing to the journal."""
         _HELD.pop(self.holder, None)
 
     def __repr__(self) -> str:
@@ -83,9 +89,14 @@ class Lease:
 
 @dataclass(frozen=True, slots=True)
 class ParkedSaga:
-    """A saga that is left alone until somebody asks for it: why, and whether the desk has been told.
+    """A saga that recovery skips until `Runtime.retry` is called for it.
 
-    `key` is the one under which the desk is told.
+    Attributes:
+        saga: The id of the saga.
+        reason: Why it was parked.
+        attempts: The number of recovery attempts.
+        epoch: The epoch of the lease under which it was parked.
+        told: Whether the desk has been notified.
     """
 
     saga: str
@@ -96,21 +107,21 @@ class ParkedSaga:
 
     @property
     def key(self) -> str:
-        """The same for each time this parking is told of, another one when it is parked again."""
+        """The idempotency key for the desk. It changes if the saga is parked again."""
         return key_of(self.saga, f"parked-{self.epoch}")
 
 
 @runtime_checkable
 class LeasedJournal(Journal, Protocol):
-    """A journal in which each saga has one runner at a time. Several processes may use it at once."""
+    """A journal that gives each saga one runner at a time, so that several processes can share it."""
 
     def begin(self, saga: str, record: Record, seconds: float) -> Lease:
-        """Keep record 1 of a new saga and claim it, in one transaction; raises as `Journal.append` does."""
+        """Append record 1 and claim the saga for `seconds`, atomically. Raises as `Journal.append`."""
 
     def append(self, saga: str, number: int, record: Record, lease: Lease | None = None) -> None:
-        """Keep a record; `Superseded` if the saga was claimed anew since this lease, in one transaction.
+        """Check the lease and append a record, atomically. Raise `Superseded` if the lease is lost.
 
-        Renews the lease if that is due, and ends it with a `closed`.
+        The lease is renewed if that is due, and ended by a `closed` record.
         """
 
     def claim(
@@ -123,62 +134,69 @@ class LeasedJournal(Journal, Protocol):
         own: Lease | None = None,
         settled: Iterable[Lease] = (),
     ) -> Lease:
-        """The lease of a saga that nobody holds, or whose holder is dead or has let its time run out.
+        """Claim a saga that is not held, or whose holder is dead or has let its lease expire.
 
-        `attempt` counts this as one time that it was taken up, `parked` takes one that is parked and counts
-        from 1, `own` is a lease that may be replaced, `settled` does `settle` in the same transaction. Raises
-        `Leased` or `Parked`.
+        Args:
+            saga: The id of the saga.
+            seconds: The duration of the lease.
+            attempt: Count this claim as a recovery attempt.
+            parked: Claim the saga even if it is parked, and restart its count of attempts.
+            own: A lease of the caller's that may be replaced.
+            settled: Leases to `settle` in the same transaction.
+
+        Raises:
+            Leased: If another runner holds the saga.
+            Parked: If the saga is parked and `parked` is false.
         """
 
     def confirm(self, lease: Lease) -> None:
-        """Renew the lease if that is due; `Superseded` if it has run out and somebody else has taken it."""
+        """Renew a lease if that is due. Raise `Superseded` if another runner has taken it."""
 
     def settle(self, leases: Iterable[Lease]) -> None:
-        """Count anew for these sagas: they were taken up with success."""
+        """Reset the recovery attempts of sagas that were recovered successfully."""
 
     def release(self, lease: Lease) -> None:
-        """Give a lease back; nothing if it was taken by somebody else."""
+        """Release a lease. Do nothing if another runner has taken it."""
 
     def park(self, lease: Lease, reason: str) -> ParkedSaga:
-        """Have the saga left alone; the lease ends."""
+        """Park the saga for `reason`, and end the lease."""
 
     def parked(self) -> list[ParkedSaga]:
-        """The sagas that are parked, by name."""
+        """Return the parked sagas, sorted by id."""
 
     def told(self, parked: ParkedSaga) -> None:
-        """Remember that the desk was told of it."""
+        """Record that the desk was notified of a parked saga."""
 
 
 def new_holder(process: str) -> str:
-    """The name of one lease that this process is about to hold."""
+    """Return a unique holder name for a new lease of this process."""
     return f"{process}#{next(_SERIAL)}"
 
 
 def is_held_here(holder: str) -> bool:
-    """Whether somebody in this process still has that lease."""
+    """Return whether the lease of this holder is still referenced in this process."""
     return holder in _HELD
 
 
 class Machine(Protocol):
-    """What a lease needs to know."""
+    """The clock and process information on which leases depend."""
 
     def now(self) -> float:
-        """Seconds, the same in all processes, that nobody sets forward or back."""
+        """Return monotonic seconds that are the same in all processes."""
 
     def process(self) -> str:
-        """The name of this process, which no other one has or will have."""
+        """Return a name for this process that is never reused."""
 
     def is_alive(self, process: str) -> bool:
-        """Whether a process may still be running; True if that cannot be told."""
+        """Return whether a process may still be running; True if that is unknown."""
 
 
 class ThisMachine:
-    """Reads what the operating system knows.
+    """A `Machine` backed by the operating system.
 
-    Time is that since the machine was started, sleep included where the system can count it. A process is
-    named by boot, namespace, id and the moment of its start, so that one which has got its id later is not
-    taken for it. Where the system tells less (all but Linux), a process counts as alive as long as there is
-    one with its id, and only the time of the lease ends it.
+    Time counts from boot, including suspend where the system supports that. A process is named by boot id,
+    namespace, pid and start time, so that a reused pid is not mistaken for it. Outside Linux, a process
+    counts as alive while its pid exists, and otherwise only expiry ends its lease.
     """
 
     def __init__(self) -> None:
@@ -186,28 +204,28 @@ class ThisMachine:
         self._names: dict[int, str] = {}
 
     def now(self) -> float:
-        """Seconds since the machine was started."""
+        """Return the seconds since boot."""
         return _since_boot()
 
     def process(self) -> str:
-        """Boot, namespace, id, start."""
+        """Return "boot id/namespace/pid/start time"."""
         pid = os.getpid()
         name = self._names.get(pid)
         if name is None:
             name = f"{self._boot}/{_namespace()}/{pid}/{_start_time(pid) or ''}"
-            self._names = {pid: name}  # a fork has a name of its own
+            self._names = {pid: name}  # a forked child gets its own name
         return name
 
     def is_alive(self, process: str) -> bool:
-        """Whether there is such a process, and it is the one that was meant."""
+        """Return whether the pid exists and still belongs to the named process."""
         try:
             boot, namespace, pid, started = process.split("/")
         except ValueError:
-            return True  # a name that has come to harm: the time of the lease has to end it
+            return True  # a corrupt name: only expiry can end the lease
         if boot != self._boot:
             return False
         if namespace != _namespace() or not pid.isdecimal():
-            return True  # in another container, perhaps: its processes cannot be seen
+            return True  # possibly another container, whose processes are not visible
         if not _exists(int(pid)):
             return False
         start = _start_time(int(pid))
@@ -222,7 +240,7 @@ def _since_boot() -> float:
 
 def _exists(pid: int) -> bool:
     if sys.platform == "win32":
-        return True  # there, os.kill would end it
+        return True  # on Windows, os.kill would terminate it
     try:
         os.kill(pid, 0)
     except ProcessLookupError:
@@ -236,8 +254,8 @@ _DEAD: Final = frozenset("ZX")
 
 
 def _start_time(pid: int) -> str | None:
-    """When a process was started, "dead" for one that is only waited for; None if that cannot be read."""
-    # The name of the program stands in parentheses and may hold anything; the fields are those of proc(5).
+    """Return the start time of a process; "dead" for a zombie, None if it cannot be read."""
+    # The program name is in parentheses and may contain any character. For the fields, see proc(5).
     fields = _read_text(f"/proc/{pid}/stat").rpartition(")")[2].split()
     if len(fields) < 20:
         return None

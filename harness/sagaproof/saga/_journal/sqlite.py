@@ -1,4 +1,4 @@
-"""A journal file that is only looked at, while others may be at work in it."""
+"""The SQLite journal, and a read-only view of it."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ __all__ = ["JournalReader", "SqliteJournal"]
 
 
 _APPEND: Final = "INSERT INTO record (saga, number, kind, body, checksum) VALUES (?, ?, ?, ?, ?)"
-# One statement is one transaction: the lease is looked at and the record kept, or neither.
+# A single statement, so that the lease check and the insert are atomic.
 _APPEND_HELD: Final = (
     "INSERT INTO record (saga, number, kind, body, checksum) SELECT ?, ?, ?, ?, ? "  # noqa: S608 - a constant
     f"WHERE EXISTS (SELECT 1 FROM lease WHERE {IS_CURRENT_LEASE})"
@@ -39,7 +39,7 @@ _RELEASE: Final = "DELETE FROM lease WHERE saga = ?"
 _CLAIMED: Final = "SELECT saga, settled IS NOT NULL FROM lease ORDER BY saga"
 _NUMBER: Final = "SELECT number FROM lease WHERE saga = ?"
 _READ: Final = "SELECT number, kind, body, checksum FROM record WHERE saga = ? ORDER BY number"
-# The kinds stand in the text, as in the index: with parameters SQLite would not use it.
+# The kinds are literals, as in the partial index: with parameters SQLite would not use it.
 _OPEN: Final = (
     "SELECT saga FROM record AS first WHERE kind = 'started' AND NOT EXISTS "
     "(SELECT 1 FROM record AS last WHERE last.kind = 'closed' AND last.saga = first.saga AND NOT EXISTS "
@@ -49,21 +49,27 @@ _OPEN: Final = (
 _GONE: Final = re.compile("no such (table|column)|has no column")
 
 _FAILURES: Final = (sqlite3.Error, UnicodeDecodeError)
-"""What comes of SQLite. Its words can quote a broken name as it is, which Python then cannot read."""
+"""SQLite's errors. A message that quotes a corrupt name raises `UnicodeDecodeError` instead."""
 
 _decode = JSONDecoder().decode
 
 
 class SqliteJournal(WriteOffTable):
-    """Keep the records and the leases of all sagas in one file, or in memory for ":memory:".
+    """A `LeasedJournal` in one SQLite file. Each record is on disk when `append` returns.
 
-    Threads may share one; processes may each open the file. Open it after a fork, not before: SQLite does
-    not survive one (sqlite.org/howtocorrupt.html, 2.6). Raises `UnreadableJournal` for a file that is not a
-    whole journal of this version, `JournalError` for one that cannot be opened. `machine` says, for leases,
-    what time it is and which processes are alive.
+    Threads may share an instance, and several processes may open the same file. Open it after a fork, not
+    before (sqlite.org/howtocorrupt.html, 2.6). As a context manager, it closes on exit.
+
+    Args:
+        path: The file, on a local disk, or ":memory:". It is created if necessary; its directory must exist.
+        machine: The clock and liveness checks for leases. Defaults to those of the operating system.
+
+    Raises:
+        UnreadableJournal: If the file is not an intact journal of a known version.
+        JournalError: If the file cannot be opened.
     """
 
-    _file: OpenedFile | None = None  # one that is only read is none
+    _file: OpenedFile | None = None  # None for in-memory and read-only journals
     _guard: WalGuard | None = None
 
     def __init__(self, path: str | os.PathLike[str], *, machine: Machine | None = None) -> None:
@@ -78,19 +84,19 @@ class SqliteJournal(WriteOffTable):
             self._guard = open_wal_guard(self._connection, self.path)
 
     def begin(self, saga: str, record: Record, seconds: float) -> Lease:
-        """Keep the first record of a saga and claim it; see `LeasedJournal.begin`."""
+        """Append the first record of a saga and claim it; see `LeasedJournal.begin`."""
         row = _row(saga, 1, record)
         with self.transaction(f"record 1 of saga {saga!r} was not kept", Superseded(saga, 1)) as connection:
             connection.execute(_APPEND, row)
             return self.grant(connection, saga, 1, seconds, number=1)
 
     def append(self, saga: str, number: int, record: Record, lease: Lease | None = None) -> None:
-        """Keep a record for good; see `Journal.append` and `LeasedJournal.append`."""
+        """Append a record durably; see `Journal.append` and `LeasedJournal.append`."""
         row = _row(saga, number, record)
         if lease is not None and (record.kind == "closed" or lease.is_due(self.machine.now())):
-            return self._append_and_more(saga, number, record, lease)
+            return self._append_with_lease_update(saga, number, record, lease)
         try:
-            connection = self._here()
+            connection = self._checked_connection()
             with self._lock:
                 self._before_write()
                 if lease is None:
@@ -102,8 +108,8 @@ class SqliteJournal(WriteOffTable):
         except _FAILURES as error:
             raise self._failed(f"record {number} of saga {saga!r} was not kept", error) from error
 
-    def _append_and_more(self, saga: str, number: int, record: Record, lease: Lease) -> None:
-        """Keep a record and renew the lease with it, or end it."""
+    def _append_with_lease_update(self, saga: str, number: int, record: Record, lease: Lease) -> None:
+        """Append a record, and renew or end the lease in the same transaction."""
         row = (*_row(saga, number, record), saga, lease.epoch, lease.holder)
         what = f"record {number} of saga {saga!r} was not kept"
         with self.transaction(what, Superseded(saga, number)) as connection:
@@ -116,9 +122,9 @@ class SqliteJournal(WriteOffTable):
 
     @contextmanager
     def transaction(self, what: str, taken: Superseded | None = None) -> Iterator[sqlite3.Connection]:
-        """Do several things at once, or none; `taken` is raised if a number is in use."""
+        """Run a write transaction. `what` describes a failure; `taken` is raised for a duplicate."""
         try:
-            connection = self._here()
+            connection = self._checked_connection()
             with self._lock:
                 self._before_write()
                 connection.execute("BEGIN IMMEDIATE")
@@ -135,11 +141,11 @@ class SqliteJournal(WriteOffTable):
             raise self._failed(what, error) from error
 
     def read(self, saga: str) -> list[Record]:
-        """The records of a saga; raises `UnreadableJournal` if one is missing or not what was written."""
+        """Return the records of a saga. Raise `UnreadableJournal` if one is missing or corrupt."""
         with self._reading():
-            connection = self._here()
+            connection = self._checked_connection()
             with self._lock:
-                last = self._last(connection, saga)  # first: meanwhile there may only be more records
+                last = self._last(connection, saga)  # read first: a concurrent writer can only add records
                 rows = connection.execute(_READ, (saga,)).fetchall()
         found: list[Record] = []
         for row in rows:
@@ -152,31 +158,31 @@ class SqliteJournal(WriteOffTable):
         return found
 
     def _last(self, connection: sqlite3.Connection, saga: str) -> int:
-        """The number of the last record that an open saga has had; 0 if nobody has kept it."""
+        """Return the record count in the saga's lease row; 0 if there is none."""
         row = connection.execute(_NUMBER, (saga,)).fetchone()
         return 0 if row is None else int(row[0])
 
     def open_sagas(self) -> list[str]:
-        """The sagas of which the last record is not `closed`, oldest first."""
+        """Return the ids of the sagas whose last record is not `closed`, oldest first."""
         with self._reading():
-            connection = self._here()
+            connection = self._checked_connection()
             with self._lock:
                 found = dict.fromkeys(saga for (saga,) in connection.execute(_OPEN))
-                # One that is claimed and has no start is not whole, and all the more to be looked at.
+                # A saga with a lease row but no `started` record is damaged, and must be listed too.
                 claimed = dict(connection.execute(_CLAIMED).fetchall())
         return [saga for saga in {**found, **claimed} if not claimed.get(saga)]
 
     def clear(self) -> None:
-        """Forget all sagas, open ones too: for a journal that is used again for the next trial."""
+        """Delete all sagas, including open ones, so that a test can reuse the journal."""
         with self._reading():
-            connection = self._here()
+            connection = self._checked_connection()
             with self._lock:
                 self._before_write()
                 connection.execute("DELETE FROM record")
                 connection.execute("DELETE FROM lease")
 
     def close(self) -> None:
-        """Let go of the file; a second call does nothing. What was in memory is gone."""
+        """Close the journal; an in-memory one is lost. Closing it again does nothing."""
         with self._lock:
             if self._guard is not None:
                 self._guard.close()
@@ -194,8 +200,8 @@ class SqliteJournal(WriteOffTable):
         if self._guard is not None:
             self._guard.before_write()
 
-    def _here(self) -> sqlite3.Connection:
-        """The connection; not asked for under the lock, which in a fork may be held for ever."""
+    def _checked_connection(self) -> sqlite3.Connection:
+        """Return the connection. Call this outside the lock, which a fork may inherit as held forever."""
         if not self._in_memory and os.getpid() != self._process:
             raise JournalError(
                 f"the journal {self.path} was opened by process {self._process}, and this is its fork. "
@@ -225,8 +231,8 @@ class SqliteJournal(WriteOffTable):
 
     def _failed(self, what: str, error: Exception) -> JournalError:
         text = f"the journal {self.path}: {what}: {error}"
-        # Its subclasses speak of a lock, a full disk, a closed connection; the class itself of the file.
-        # Only that a table or a column is gone comes as one of them, too.
+        # DatabaseError itself means corruption; its subclasses mean a lock, a full disk and the like.
+        # The exception is a missing table or column, which is also reported through a subclass.
         if type(error) in {sqlite3.DatabaseError, UnicodeDecodeError} or _GONE.search(str(error)):
             return UnreadableJournal(f"{text}. {_REPAIR_HINT}")
         return JournalError(text)
@@ -246,7 +252,7 @@ def _checksum(saga: str, number: int, kind: str, body: str) -> int:
     return zlib.crc32(f"{saga}\0{number}\0{kind}\0{body}".encode("utf-8", "surrogatepass"))
 
 
-# What a person may be asked about: what is open, and what was escalated, be it settled or not.
+# Includes escalated sagas that have since been settled.
 _OPEN_OR_ESCALATED: Final = (
     "SELECT saga FROM record GROUP BY saga "
     "HAVING max(kind = 'case') OR NOT max(kind = 'closed') OR max(number * (kind = 'closed')) < max(number) "
@@ -257,9 +263,9 @@ _WITHOUT_RECORDS: Final = "SELECT saga FROM lease WHERE saga NOT IN (SELECT saga
 
 
 class JournalReader(SqliteJournal):
-    """Reads a journal file; to write with it is an error.
+    """A read-only view of a journal file that other processes may be writing.
 
-    Raises `JournalError` if there is none, `UnreadableJournal` if it is not a whole one.
+    Raises `JournalError` if the file does not exist, and `UnreadableJournal` if it is not an intact journal.
     """
 
     def __init__(self, path: str | os.PathLike[str]) -> None:
@@ -270,37 +276,37 @@ class JournalReader(SqliteJournal):
         self._connection = open_read_only(self.path)
         self._process = os.getpid()
 
-    def watched(self) -> list[str]:
-        """The sagas that are open, or were handed to a person, oldest first; last those without records."""
+    def open_or_escalated(self) -> list[str]:
+        """Return the open or escalated sagas, oldest first, followed by those without records."""
         with self._reading(), self._lock:
-            found = [saga for (saga,) in self._here().execute(_OPEN_OR_ESCALATED)]
-        return [*found, *self.bare()]
+            found = [saga for (saga,) in self._checked_connection().execute(_OPEN_OR_ESCALATED)]
+        return [*found, *self.without_records()]
 
-    def bare(self) -> list[str]:
-        """The sagas that somebody had begun, and of which no record is left."""
-        return [saga for (saga,) in self._of_leases(_WITHOUT_RECORDS)]
+    def without_records(self) -> list[str]:
+        """Return the sagas that have a lease row but no records."""
+        return [saga for (saga,) in self._query_leases(_WITHOUT_RECORDS)]
 
-    def reasons(self) -> dict[str, str]:
-        """The sagas that are parked, with the reason."""
-        return {saga: reason for saga, reason in self._of_leases(_PARKED)}  # noqa: C416
+    def parking_reasons(self) -> dict[str, str]:
+        """Return the reason for each parked saga, by id."""
+        return {saga: reason for saga, reason in self._query_leases(_PARKED)}  # noqa: C416
 
     def written_off(self) -> dict[str, Decided]:
-        """What was decided about sagas that cannot be read."""
+        """Return the decisions about unreadable sagas, by saga id."""
         try:
             with self._lock:
-                return read_write_offs(self._here())
-        except sqlite3.OperationalError:  # an earlier file keeps none
+                return read_write_offs(self._checked_connection())
+        except sqlite3.OperationalError:  # an earlier schema has no write-offs
             return {}
 
     def _last(self, connection: sqlite3.Connection, saga: str) -> int:
         try:
             return super()._last(connection, saga)
-        except sqlite3.OperationalError:  # nor the number of the last record
+        except sqlite3.OperationalError:  # an earlier schema has no record counts
             return 0
 
-    def _of_leases(self, question: str) -> list[tuple[str, ...]]:
+    def _query_leases(self, query: str) -> list[tuple[str, ...]]:
         try:
             with self._lock:
-                return self._here().execute(question).fetchall()
+                return self._checked_connection().execute(query).fetchall()
         except sqlite3.OperationalError:  # a file of the first version has no leases
             return []

@@ -1,4 +1,4 @@
-"""The state of a saga: its records, folded. It is all that a saga goes by, before and after a restart."""
+"""The state of a saga, folded from its records in the same way before and after a restart."""
 
 from __future__ import annotations
 
@@ -17,9 +17,19 @@ __all__ = ["Decided", "Note", "Question", "SagaState", "StepState", "UndoState",
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Decided:
-    """One decision that was written down. `at` is in seconds since the epoch, `number` counts from 1.
+    """A journalled decision.
 
-    `case` is the number of the case that it answers; an answer to a question names its `call_id` instead.
+    Attributes:
+        id: The id passed to `Runtime.decide`, or "decision-N".
+        number: Counts the decisions of the saga from 1.
+        choice: See `Decision.choice`.
+        by: Who decided.
+        why: The explanation.
+        at: When, in seconds since the epoch.
+        case: The number of the case that it decides; 0 for an approval or rejection.
+        call_id: The call that it approves or rejects.
+        anyway: Whether it allows undoing after the pivot.
+        steps: What was done manually, by call id.
     """
 
     id: str
@@ -35,12 +45,12 @@ class Decided:
 
     @classmethod
     def of(cls, body: dict[str, Any]) -> Self:
-        """The decision in a record."""
+        """Read a decision from the body of its record."""
         return cls(**body)
 
     @property
     def is_answer(self) -> bool:
-        """Whether it answers the question for an approval, and not a case of an escalated saga."""
+        """Whether this answers an approval request rather than an escalation."""
         return self.choice in {"approve", "reject"}
 
     @property
@@ -55,13 +65,13 @@ class Decided:
 
 
 def question_name(call_id: str, number: int) -> str:
-    """The name, within its saga, of the `number`-th question about a call."""
+    """Return the name, within its saga, of the `number`-th approval request for a call."""
     return f"approval/{escape_part(call_id)}" + (f"/{number}" if number > 1 else "")
 
 
 @dataclass(slots=True)
 class Question:
-    """A call that waits for a person: exactly this tool, with these arguments, under this key, once."""
+    """An approval request for one use of exactly this tool, these arguments and this key."""
 
     call_id: str
     tool: str
@@ -77,23 +87,23 @@ class Question:
 
     @property
     def is_open(self) -> bool:
-        """Whether nobody has answered so far."""
+        """Whether the request is unanswered."""
         return self.answer is None
 
     @property
     def desk_key(self) -> str:
-        """What the question is called at the desk, within its saga."""
+        """The name of the request within its saga, from which its key at the desk is derived."""
         return question_name(self.call_id, self.number)
 
     def is_granted(self, now: float) -> bool:
-        """Whether the call may be made: approved, not used, not expired."""
+        """Return whether the call is approved, and the approval is neither used nor expired."""
         answer = self.answer
         return (
             answer is not None and answer.choice == "approve" and not self.is_used and not self.is_over(now)
         )
 
     def is_over(self, now: float) -> bool:
-        """Whether an approval was given, and too long ago; one that was used is not over."""
+        """Return whether an unused approval has expired."""
         answer = self.answer
         if answer is None or answer.choice != "approve" or self.is_used or self.lifetime_s is None:
             return False
@@ -101,7 +111,7 @@ class Question:
 
 
 class UndoState(StrEnum):
-    """How far the undo of a step has come."""
+    """The progress of a step's undo."""
 
     NONE = ""
     UNDOING = "undoing"
@@ -112,7 +122,7 @@ class UndoState(StrEnum):
 
 @dataclass(slots=True)
 class StepState:
-    """What is known of one call."""
+    """The journalled state of one call."""
 
     call_id: str
     tool: str
@@ -123,7 +133,7 @@ class StepState:
     undo_key: str
     before: Any
     at: float
-    outcome: Outcome | None = None  # None: sent, or about to be, and nothing was heard
+    outcome: Outcome | None = None  # None: sent or about to be sent, with no response yet
     partial: bool = False
     answer: Any = None
     ref: Any = None
@@ -133,36 +143,36 @@ class StepState:
     undo_attempts: int = 0
     how: str = ""
     undoing_at: float = 0.0
-    untold: bool = False  # found out when the agent could not be told any more
-    handled: str = ""  # what a person has done about it by hand
-    decision: int = 0  # the number of the decision on whose strength it was made
-    again: str | None = None  # the id of the call that it makes anew
-    is_replaced: bool = False  # a person had it made anew, as another step
+    untold: bool = False  # resolved when the agent could no longer be told
+    handled: str = ""  # what a person did about it manually
+    decision: int = 0  # the number of the decision that caused this call
+    again: str | None = None  # the id of the call that this one reissues
+    is_replaced: bool = False  # reissued as another step on a person's decision
 
     @property
     def is_unsettled(self) -> bool:
-        """Whether nobody knows if it was applied, or it was in part."""
+        """Whether the call's outcome is unknown or partial."""
         return self.outcome is None or self.outcome is Outcome.UNKNOWN
 
 
 @dataclass(frozen=True, slots=True)
 class Note:
-    """A call that was refused by the rules of the pivot, after so many steps."""
+    """A call that the pivot rules refused. `after` is the number of steps at that time."""
 
     body: dict[str, Any]
     after: int
 
 
-# A look into a dict costs a tenth of a call of the enum, and these are looked up in every fold.
+# A dict lookup is ten times faster than calling the enum, and every fold needs these.
 _CLASSES: Final = {int(cls): cls for cls in EffectClass}
 _OUTCOMES: Final = {outcome.value: outcome for outcome in Outcome}
 
 
 @dataclass(slots=True)
 class SagaState:
-    """What the records of one saga come to. `apply` takes them one by one, in constant time.
+    """The state of one saga. `apply` folds in one record at a time.
 
-    `unheard` is what is done and the agent may not know of: it has asked for nothing since.
+    `unreported` holds the successful steps that the agent may not know of, because it has made no call since.
     """
 
     id: str
@@ -171,7 +181,7 @@ class SagaState:
     redact: tuple[str, ...] = ()
     steps: dict[str, StepState] = field(default_factory=dict)
     unsettled: dict[str, StepState] = field(default_factory=dict)
-    unheard: dict[str, StepState] = field(default_factory=dict)
+    unreported: dict[str, StepState] = field(default_factory=dict)
     irreversible: dict[str, StepState] = field(default_factory=dict)
     same_as: dict[str, str] = field(default_factory=dict)
     notes: list[Note] = field(default_factory=list)
@@ -191,7 +201,7 @@ class SagaState:
 
     @classmethod
     def of(cls, saga: str, records: Iterable[Record]) -> SagaState:
-        """The state after these records."""
+        """Fold records into a new state."""
         state = cls(saga)
         for record in records:
             state.apply(record)
@@ -199,20 +209,15 @@ class SagaState:
 
     @property
     def pivot(self) -> StepState | None:
-        """The first irreversible call that was not refused for good: passed, or it may have been."""
+        """The first irreversible call that was, or may have been, applied."""
         return next(iter(self.irreversible.values()), None)
 
-    @property
-    def is_undecided(self) -> bool:
-        """Whether a person has been asked, or is to be, and has not settled it."""
-        return self.case is not None and self.decision is None and not self.settled
-
     def step(self, call_id: str) -> StepState | None:
-        """The step of a call id, also of one under which another call was repeated."""
+        """Return the step for a call id, including an id under which an earlier call was repeated."""
         return self.steps.get(self.same_as.get(call_id, call_id))
 
     def apply(self, record: Record) -> None:
-        """Take in the next record."""
+        """Fold in the next record. Raise `UnreadableJournal` if it is unknown or inconsistent."""
         fold = _FOLDS.get(record.kind)
         if fold is None:
             raise UnreadableJournal(
@@ -249,9 +254,9 @@ def _intent(state: SagaState, body: dict[str, Any]) -> None:
         again=body.get("again"),
     )
     state.steps[step.call_id] = state.unsettled[step.call_id] = step
-    if state.unheard:  # who asks for more has heard of what came before, unless it says otherwise
+    if state.unreported:  # a new call implies that earlier results arrived, except those that it lists
         still = body.get("unheard", ())
-        state.unheard = {call_id: step for call_id, step in state.unheard.items() if call_id in still}
+        state.unreported = {call_id: step for call_id, step in state.unreported.items() if call_id in still}
     if step.cls is EffectClass.IRREVERSIBLE:
         state.irreversible[step.call_id] = step
     if "approval" in body:
@@ -270,7 +275,7 @@ def _outcome(state: SagaState, body: dict[str, Any]) -> None:
     if step.outcome is not Outcome.UNKNOWN:
         state.unsettled.pop(step.call_id, None)
     if step.outcome is Outcome.OK:
-        state.unheard[step.call_id] = step
+        state.unreported[step.call_id] = step
     if step.outcome is Outcome.FAILED:
         state.irreversible.pop(step.call_id, None)
 
@@ -332,12 +337,12 @@ def _decision(state: SagaState, body: dict[str, Any]) -> None:
 
 
 def _apply_decision_to_steps(state: SagaState, decided: Decided) -> None:
-    """What a decision means for the steps: what is given up is so no more, what was handled is done with."""
+    """Mark handled steps, set the saga's direction, and reopen abandoned undos for a retry."""
     state.handled |= decided.steps
     handled = dict(decided.steps)
     for step in state.steps.values():
         if step.again in handled and step.outcome is not Outcome.OK:
-            handled.setdefault(step.call_id, handled[step.again])  # one debt, however often it was tried
+            handled.setdefault(step.call_id, handled[step.again])  # also covers its reissues
         step.handled = handled.get(step.call_id, step.handled)
     if decided.choice == "go on":
         state.is_unwinding = False
@@ -345,7 +350,7 @@ def _apply_decision_to_steps(state: SagaState, decided: Decided) -> None:
         state.is_unwinding = True
         for step in state.steps.values():
             if step.undo_state in {UndoState.FAILED, UndoState.UNKNOWN} and not step.handled:
-                # Unknown: sent, and perhaps done. Such an undo is only sent again where that acts once.
+                # An unknown undo may have been applied, so it is sent again only if it is repeatable.
                 was_sent = step.undo_state is UndoState.UNKNOWN and step.undoing_at
                 step.undo_state = UndoState.UNDOING if was_sent else UndoState.NONE
 

@@ -1,4 +1,4 @@
-"""What an error says of the call: refused for good, not arrived, or nobody knows."""
+"""Classify the error of a call as definite, transient or ambiguous."""
 
 from __future__ import annotations
 
@@ -26,23 +26,23 @@ __all__ = ["Verdict", "classify", "classify_undo", "retry_after"]
 
 
 class Verdict(StrEnum):
-    """What is known of the effect after an error."""
+    """The classification of an error, which a tool's `errors` hook can return."""
 
     DEFINITE = "definite"
-    """Refused for good: not applied, and trying again is of no use."""
+    """Permanently rejected: the call was not applied and is not retried."""
     TRANSIENT = "transient"
-    """It has certainly not been applied: try again."""
+    """Certainly not applied, and worth retrying."""
     AMBIGUOUS = "ambiguous"
-    """It may have been applied, now or later."""
+    """The call may have been applied, or may still be."""
     NOTHING = "nothing to undo"
-    """Of an undo: the effect is not there."""
+    """For an undo: the effect does not exist."""
 
 
 _AMBIGUOUS_STATUS: Final = frozenset({408, 409})
-"""The request timed out half-way; a conflict, which may be with an earlier attempt of the same call."""
+"""A timeout in mid-request, and a conflict, which may be with an earlier attempt of the same call."""
 
 _TRANSIENT_STATUS: Final = frozenset({425, 429})
-"""Too early, too many requests: turned away before any work (RFC 8470, RFC 6585)."""
+"""Too Early and Too Many Requests: rejected before any work is done (RFC 8470, RFC 6585)."""
 
 _GONE_STATUS: Final = frozenset({404, 410})
 
@@ -54,7 +54,7 @@ _AWS_AMBIGUOUS: Final = re.compile(r"^RequestTimeout|^PriorRequestNotComplete$|I
 
 
 def classify(error: Exception) -> Verdict:
-    """Judge an error of a forward call. It is ambiguous unless no request of the call can be applied."""
+    """Classify the error of a call. It is ambiguous unless none of its requests can have been applied."""
     if isinstance(error, NotApplied | PartialEffect):
         return Verdict.DEFINITE
     verdict = _classify_last_request(error)
@@ -64,7 +64,7 @@ def classify(error: Exception) -> Verdict:
 
 
 def classify_undo(error: Exception) -> Verdict:
-    """Judge an error of an undo: what is not found needs no undoing, unless a redirect led elsewhere."""
+    """Classify the error of an undo. "Not found" means nothing to undo, unless it followed a redirect."""
     if isinstance(error, NothingToUndo):
         return Verdict.NOTHING
     if status_of(error) in _GONE_STATUS and Earlier.REDIRECT not in earlier_requests(error, _is_refusal):
@@ -107,7 +107,7 @@ def _classify_smtp(codes: list[int]) -> Verdict:
 
 
 def retry_after(error: Exception, now: float) -> float | None:
-    """Seconds that the service asks to wait (RFC 9110, 10.2.3); None if it does not, or not readably."""
+    """Return the seconds of a Retry-After (RFC 9110, 10.2.3); None if it is missing or malformed."""
     asked = attribute(error, "retry_after")
     if asked is None:
         asked = header(error, "Retry-After")
@@ -124,6 +124,6 @@ def _seconds_until(date: str, now: float) -> float | None:
         moment = parsedate_to_datetime(date)
     except (ValueError, OverflowError):
         return None
-    # A date without a zone is in UTC: HTTP knows no other.
+    # HTTP dates are always in UTC.
     moment = moment if moment.tzinfo else moment.replace(tzinfo=UTC)
     return max(0.0, moment.timestamp() - now)

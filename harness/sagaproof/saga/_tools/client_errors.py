@@ -1,9 +1,4 @@
-"""Find out whether a client library sent other requests before the one that failed.
-
-An error describes the last request only. Responses record redirects and some retries. A connection error
-records neither, so they are read from the local variables of the library's frames in its traceback. If those
-frames are there and the variables are not, nothing is proven and an earlier request is assumed.
-"""
+"""Inspect the errors of client libraries by class name and attribute, without importing them."""
 
 from __future__ import annotations
 
@@ -122,7 +117,7 @@ def unwrapped(error: BaseException) -> Iterator[BaseException]:
 
 
 def is_unsent(error: BaseException) -> bool:
-    """Whether the last request failed before the service could have seen it."""
+    """Return whether the last request failed before the service could have seen it."""
     for one in unwrapped(error):
         if isinstance(one, ConnectionRefusedError | socket.gaierror) or is_a(one, *_UNSENT):
             return True
@@ -135,7 +130,7 @@ def is_unsent(error: BaseException) -> bool:
 
 
 def is_invalid(error: BaseException) -> bool:
-    """Whether the client itself refused to send the request, and would do so again."""
+    """Return whether the client itself refused to send the request, and would do so again."""
     return is_a(error, *_INVALID)
 
 
@@ -217,7 +212,12 @@ _RESENT_BY_AIOHTTP: Final = frozenset({"PUT", "DELETE"})
 
 
 def earlier_requests(error: BaseException, is_refusal: IsRefusal) -> set[Earlier]:
-    """Return what may have preceded the last request; empty if nothing that could have been applied did."""
+    """Return the kinds of earlier request that may have been applied before the one that failed.
+
+    An error describes the last request only. Responses record redirects and some retries. A connection error
+    records neither, so they are read from the local variables of the library's frames in its traceback. If
+    those frames are there and the variables are not, nothing is proven and an earlier request is assumed.
+    """
     found: set[Earlier] = set()
     wrapped = list(unwrapped(error))
     for one in _chain(error):
@@ -329,7 +329,7 @@ def _by_stripe(error: BaseException) -> bool:
 
 
 def _by_layer(error: BaseException) -> bool:
-    """Whether the error came through a custom transport, adapter or middleware, which may have retried."""
+    """Return whether the error came through a custom transport or middleware, which may have retried."""
     for frame in frames(error)[:-1]:
         module = frame.f_globals.get("__name__") or ""
         if module == "aiohttp.client_middlewares":

@@ -1,4 +1,4 @@
-"""What the agent is told of one call."""
+"""The result of a call, as reported to the agent."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ __all__ = ["Outcome", "Result", "refused", "with_redaction"]
 
 
 class Outcome(StrEnum):
-    """Three answers and no fourth. `FAILED` is a promise: the call has changed nothing and never will."""
+    """The outcome of a call. `FAILED` guarantees that the call has changed nothing and never will."""
 
     OK = "ok"
     FAILED = "failed, not applied"
@@ -31,9 +31,13 @@ _ADVICE = (
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """The outcome of a call, its answer (plain JSON, unless it is a read) and what went wrong.
+    """The result of a tool call. Pass `text` to the model.
 
-    `waits`: it was not sent, since a person has to approve it first. The same call again will be, or not.
+    Attributes:
+        outcome: Whether the call was applied, was not applied, or may have been.
+        value: The response: plain JSON for a write, the original object for a read. It is not redacted.
+        error: A description of what went wrong, if anything did.
+        waits: Whether the call was held back for approval. Repeat it unchanged after a person has decided.
     """
 
     outcome: Outcome
@@ -45,15 +49,12 @@ class Result:
 
     @property
     def ok(self) -> bool:
-        """Whether the effect is known to be there."""
+        """Whether the call is known to have succeeded."""
         return self.outcome is Outcome.OK
 
     @property
     def text(self) -> str:
-        """The result in words for the agent: hand this to the model, it says no more than is known.
-
-        Credentials are redacted here, and not in `value`.
-        """
+        """The result as text for the model. It claims no more than is known, and credentials are redacted."""
         error = self.error and redact_text(self.error, self._names)
         if self.outcome is Outcome.OK:
             value = _as_text(self.value, self._names, self._ref)
@@ -64,7 +65,7 @@ class Result:
 
 
 def refused(reason: str) -> Result:
-    """A call that was not sent."""
+    """Return the result of a call that was not sent."""
     return Result(Outcome.FAILED, error=reason)
 
 
@@ -82,7 +83,7 @@ def _as_text(value: object, names: tuple[str, ...], ref: str | None) -> str:
     try:
         text = to_json(value, fallback=repr).decode()
         plain = json.loads(text)
-    except ValueError:  # half a character in it, or nesting without end: a read returns what it likes
+    except ValueError:  # a read can return anything, such as a lone surrogate or a cycle
         return redact_text(repr(value), names)
     shown = redact_data(plain, names)
     if isinstance(plain, dict) and ref in plain:

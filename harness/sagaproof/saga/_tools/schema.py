@@ -1,4 +1,4 @@
-"""What a tool takes: a pydantic model, made from the signature of its function unless one is given."""
+"""Validate a tool's arguments with a pydantic model, by default derived from its signature."""
 
 from __future__ import annotations
 
@@ -23,17 +23,17 @@ from sagaproof.saga.errors import ToolMistake
 __all__ = ["KEY", "BadArguments", "Schema", "takes_key"]
 
 KEY: Final = "key"
-"""The keyword-only parameter that receives the idempotency key; no argument of the agent."""
+"""The keyword-only parameter that receives the idempotency key. The agent cannot pass it."""
 
 _PREFIX: Final = "arg_"  # no parameter can clash with an attribute of BaseModel
 
 
 class BadArguments(ValueError):
-    """The arguments do not fit the schema of the tool; the text is for the agent."""
+    """The arguments do not match the tool's schema. The message is meant for the agent."""
 
 
 class Schema:
-    """Checks arguments, and gives them in two forms: for the function, and as JSON for the journal."""
+    """Validates arguments, and converts them for the function and for the journal."""
 
     def __init__(self, model: type[BaseModel], fields: Mapping[str, str]) -> None:
         self.model = model
@@ -43,7 +43,7 @@ class Schema:
 
     @classmethod
     def of(cls, function: Callable[..., Any], name: str, model: type[BaseModel] | None) -> Schema:
-        """The schema of a function; raises `ToolMistake` if its signature does not say what it takes."""
+        """Build the schema of a function. Raise `ToolMistake` if its signature is unusable."""
         if model is not None:
             return cls(model, {field: field for field in model.model_fields})
         parameters = _parameters(function, name)
@@ -62,16 +62,14 @@ class Schema:
     def check(
         self, args: Mapping[str, Any], *, journalled: bool = True
     ) -> tuple[dict[str, Any], dict[str, Any]]:
-        """The arguments for the function, and the same as JSON. Raises `BadArguments`.
+        """Return the arguments as keyword arguments and as JSON. Raise `BadArguments` if they are invalid.
 
-        If they are to be `journalled`, the JSON must hold the values that the function gets.
+        If they are to be `journalled`, the JSON must read back as the values that the function receives.
         """
         try:
             model = self._validate(args)
             plain = self._as_json(model)
-            to_json(
-                plain
-            )  # half a character, which a model may leave where it was cut off, comes as far as here
+            to_json(plain)  # rejects lone surrogates, which truncated model output can contain
             changed = self._changed(model, plain) if journalled else []
         except ValidationError as error:
             raise BadArguments(_describe_validation_error(error)) from None
@@ -85,7 +83,7 @@ class Schema:
         return self._kwargs(model), plain
 
     def restore(self, plain: dict[str, Any]) -> dict[str, Any]:
-        """The arguments for the function from their journalled form. Raises `BadArguments`."""
+        """Rebuild keyword arguments from their journalled form. Raise `BadArguments` if that fails."""
         model = self._read_back(plain)
         # A validator that converts its input, such as dollars to cents, would convert it a second time.
         if model is None or not is_same_but_for_order(self._as_json(model), plain):
@@ -93,7 +91,7 @@ class Schema:
         return self._kwargs(model)
 
     def is_same_call(self, journalled: dict[str, Any], plain: dict[str, Any]) -> bool:
-        """Whether two sets of arguments are equal. Release 0.1.0 journalled sets in arbitrary order."""
+        """Return whether two sets of arguments are equal. Release 0.1.0 journalled sets unsorted."""
         if journalled == plain or not is_same_but_for_order(journalled, plain):
             return journalled == plain
         model = self._read_back(journalled)
@@ -132,7 +130,7 @@ class Schema:
         return found
 
     def _changed(self, model: BaseModel, plain: dict[str, Any]) -> list[str]:
-        """The parameters whose JSON also stands for another value: nobody could tell which one was meant."""
+        """Return the parameters whose JSON would be read back as a different value."""
         kwargs = self._kwargs(model)
         if is_plain(kwargs) and kwargs == plain:
             return []
@@ -146,12 +144,12 @@ class Schema:
         ]
 
     def json(self) -> dict[str, Any]:
-        """The JSON schema, as models are given it."""
+        """Return the JSON schema of the arguments."""
         return self.model.model_json_schema()
 
 
 def takes_key(function: Callable[..., Any]) -> bool:
-    """Whether a function has a keyword-only parameter `key`."""
+    """Return whether a function has a keyword-only parameter `key`."""
     try:
         found = inspect.signature(function).parameters.get(KEY)
     except (TypeError, ValueError):

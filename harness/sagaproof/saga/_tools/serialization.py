@@ -1,4 +1,4 @@
-"""Decide whether the arguments of a call survive being written to the journal as JSON and read back."""
+"""Convert responses to JSON for the journal, and check that arguments survive the round trip."""
 
 from __future__ import annotations
 
@@ -42,7 +42,10 @@ class SerializedAnswer(NamedTuple):
 
 
 def serialize_answer(answer: object, ref: str | None = None) -> SerializedAnswer:
-    """Convert an answer, and read the field or attribute `ref`. Never raises."""
+    """Convert a response to JSON, omitting only the parts that have no JSON form. Never raises.
+
+    `ref` names the field or attribute that holds the reference.
+    """
     lost: dict[tuple[str, ...], str] = {}
     value = _convert(answer, (), (), lost)
     found = None
@@ -61,7 +64,7 @@ def serialize_answer(answer: object, ref: str | None = None) -> SerializedAnswer
 
 
 def holds_secret(value: object, depth: int = _DEPTH_MAX, seen: set[int] | None = None) -> bool:
-    """Whether a value contains one of pydantic's secret types, whose JSON form is a row of asterisks."""
+    """Return whether a value contains a pydantic secret type, whose JSON form is a row of asterisks."""
     seen = set() if seen is None else seen
     if value is None or isinstance(value, str | int) or not depth or id(value) in seen:
         return False
@@ -176,7 +179,7 @@ def _problems(schema: object, name: str) -> Iterator[tuple[str, str]]:
 
 
 def is_plain(value: object) -> bool:
-    """Whether a value consists of JSON types only."""
+    """Return whether a value consists of JSON types only."""
     if type(value) is dict:
         return all(type(name) is str and is_plain(inner) for name, inner in value.items())
     if type(value) is list:
