@@ -6,7 +6,7 @@ Ready-made are `file` (lines that are appended, or a file that is rewritten), `d
 
 from __future__ import annotations
 
-from sagaproof._inject.store import Store
+from sagaproof._inject.storage_faults import Store
 from sagaproof._intercept.ready_stores import database, file, mapping, sequence
 
 __all__ = ["Store", "database", "file", "mapping", "sequence"]

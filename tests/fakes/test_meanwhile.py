@@ -158,7 +158,7 @@ def test_what_others_change_is_valid_and_no_effect_of_the_saga(
     getattr(getattr(world.direct, system), name)(**CHANGED[full])
     mine = sum(isinstance(event, Applied) for event in world.state.log)
     seen = len(world.state.log)
-    world.gate.land_everything()
+    world.gate.deliver_late_calls()
     later = world.state.log[seen:]
     assert any(isinstance(event, Wrote) for event in later)
     assert sum(isinstance(event, Applied) for event in world.state.log) == mine == 1
@@ -172,7 +172,7 @@ def test_what_others_set_is_neither_what_is_there_nor_what_was(under: Callable[[
     world.direct.crm.set_order_status(order_id="4921", status="confirmed")
     world.direct.crm.set_ticket_status(ticket_id="9104", status="pending")
     world.direct.crm.assign_ticket(ticket_id="9104", assignee="alex")
-    world.gate.land_everything()
+    world.gate.deliver_late_calls()
     assert world.crm.orders["4921"]["status"] == "cancelled"
     assert world.crm.tickets["9104"]["status"] == "solved"
     assert world.crm.tickets["9104"]["assignee"] == "kim"
@@ -188,7 +188,7 @@ def test_a_mail_that_was_accepted_comes_back_after_the_end(
     args = {"send": MAIL, "send_draft": {"draft_id": draft}, "send_many": many}[name]
     getattr(world.direct.mail, name)(**args)
     assert not world.mail.bounces
-    world.gate.land_everything()
+    world.gate.deliver_late_calls()
     assert [row["message"] for row in world.mail.bounces.rows.values()] == ["msg_1"]
     assert world.mail.messages["msg_1"]["status"] == "bounced"
 

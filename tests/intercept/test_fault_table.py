@@ -242,7 +242,7 @@ def test_fault_table(stage, name, fault, seen, applied, applied_in_the_end):
             assert headers.get("retry-after") == ("2" if fault == "429" else None)
             assert body.startswith({201: b'{"id":', 200: b"<!DOCTYPE"}.get(status, b'{"error":'))
         assert count() == applied
-        gate.land_everything()
+        gate.deliver_late_calls()
         assert count() == applied_in_the_end
     (call,) = [event for event in gate.world.log if isinstance(event, Called)]
     assert call.args == {"amount": 300}

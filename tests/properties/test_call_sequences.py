@@ -123,7 +123,7 @@ def test_the_state_is_the_sum_of_all_changes(sequence: list[Any], plan: Plan) ->
     for call in sequence:
         make(world, call)
         assert_sums(world)
-    world.gate.land_everything()
+    world.gate.deliver_late_calls()
     assert_sums(world)
     assert bank.balance == sum(row["cents"] for row in bank.payments.where(status="ok"))
 
@@ -166,7 +166,7 @@ def test_the_same_calls_under_the_same_plan_give_the_same_log(sequence: list[Any
         world.begin(Gate(world.state, plan))
         for call in sequence:
             make(world, call)
-        world.gate.land_everything()
+        world.gate.deliver_late_calls()
         logs.append(world.state.log)
     assert logs[0] == logs[1]
 

@@ -33,7 +33,7 @@ class Reaper:
     def look(self) -> None:
         """One more turn of the loop begins."""
         self.turns -= 1
-        process = self._gate().process
+        process = self._gate().actor.process
         if self.turns == 0 and process.restarts == 0:
             log = self._gate().world.log
             met = [event for event in log if isinstance(event, Called | Noted)]

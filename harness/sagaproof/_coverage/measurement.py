@@ -89,11 +89,11 @@ class Measurement:
             self._collector.covdata = self._sink
         self.take()
 
-    def state(self) -> object:
+    def export(self) -> object:
         """What ran in this process."""
         return self.take()
 
-    def adopt(self, state: Any) -> None:
+    def restore(self, state: Any) -> None:
         """Count what ran in another process as run here."""
         self._sink.put(state)
 

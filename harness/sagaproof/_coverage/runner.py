@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import Any, Self
 
 from sagaproof._coverage.analysis import analysed
@@ -10,10 +9,11 @@ from sagaproof._coverage.found import CodeFound
 from sagaproof._coverage.hits import Hits
 from sagaproof._coverage.measurement import Measurement
 from sagaproof._coverage.sites import Sites
-from sagaproof._inject.gate import Gate
 from sagaproof._intercept.tools import Tools
 from sagaproof._model.history import History
+from sagaproof._model.operation import Operation
 from sagaproof._model.plan import Plan
+from sagaproof._model.point import Phase
 from sagaproof._model.script import Script
 from sagaproof._run.runner import Runner
 
@@ -24,11 +24,11 @@ class MeasuredRunner(Runner):
     """Knows, at the end of a campaign, which lines of the undo code ran under which plans."""
 
     def __init__(self, *args: Any, **options: Any) -> None:
-        super().__init__(*args, **options)
         self._measurement = Measurement()
         self._hits = Hits()
         self._places = Sites()
         self._under: Plan | None = None
+        super().__init__(*args, observer=_Observer(self._measurement, self._places), **options)
 
     def __enter__(self) -> Self:
         self._measurement.__enter__()
@@ -37,7 +37,6 @@ class MeasuredRunner(Runner):
         except BaseException:
             self._measurement.__exit__()
             raise
-        self._around.companion = _Companion(self._measurement, self._places)
         return self
 
     def __exit__(self, *exc_info: object) -> None:
@@ -59,11 +58,6 @@ class MeasuredRunner(Runner):
             self._register()
         return history
 
-    def _gate(self, plan: Plan) -> Gate:
-        gate = super()._gate(plan)
-        gate.on_call = partial(self._places.see, calm=not plan)
-        return gate
-
     def _count(self, plan: Plan | None) -> None:
         """Count what ran up to now under this plan; without one it was no run."""
         ran = self._measurement.take()
@@ -84,23 +78,27 @@ class MeasuredRunner(Runner):
         return analysed(self._places, self._hits, branch=self._measurement.branch)
 
 
-class _Companion:
+class _Observer:
     """What is seen in the processes of a run, on its way to the one that counts."""
 
     def __init__(self, measurement: Measurement, places: Sites) -> None:
         self._measurement = measurement
         self._places = places
 
+    def on_call(self, plan: Plan, phase: Phase, operation: Operation) -> None:
+        """Record the lines that a call comes from."""
+        self._places.see(phase, operation, calm=not plan)
+
     def begin_in_fork(self) -> None:
         """Measure on in a new process."""
         self._measurement.begin_in_fork()
 
-    def state(self) -> object:
+    def export(self) -> object:
         """What was seen in this process."""
-        return self._measurement.state(), self._places.state()
+        return self._measurement.export(), self._places.export()
 
-    def adopt(self, state: Any) -> None:
+    def restore(self, state: Any) -> None:
         """Count it as seen here."""
         ran, places = state
-        self._measurement.adopt(ran)
-        self._places.adopt(places)
+        self._measurement.restore(ran)
+        self._places.restore(places)

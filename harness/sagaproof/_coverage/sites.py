@@ -50,13 +50,13 @@ class Sites:
                 into.setdefault(file, set()).add(frame.f_lineno)
             frame = frame.f_back
 
-    def state(self) -> tuple[_Lines, _Lines]:
+    def export(self) -> tuple[_Lines, _Lines]:
         """What was seen, for another process."""
         return self.undo, self.forward
 
-    def adopt(self, state: tuple[_Lines, _Lines]) -> None:
+    def restore(self, state: tuple[_Lines, _Lines]) -> None:
         """Add what another process has seen."""
-        for mine, theirs in zip(self.state(), state, strict=True):
+        for mine, theirs in zip(self.export(), state, strict=True):
             for file, lines in theirs.items():
                 mine.setdefault(file, set()).update(lines)
 

@@ -98,7 +98,7 @@ class WorldJournal:
         return self._alive().open_sagas()
 
     def _alive(self) -> SqliteJournal:
-        self._world.gate.process.refuse_the_dead()
+        self._world.gate.actor.process.raise_if_dead()
         return self._journal
 
 
@@ -114,11 +114,11 @@ class WorldMachine:
 
     def process(self) -> str:
         """The number of the restart."""
-        return str(self._world.gate.process.restarts)
+        return str(self._world.gate.actor.process.restarts)
 
     def is_alive(self, process: str) -> bool:
         """Whether it runs or stands still."""
-        return self._world.gate.process.is_alive(int(process))
+        return self._world.gate.actor.process.is_alive(int(process))
 
 
 class Journals:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from sagaproof._inject.store import Store
+from sagaproof._inject.storage_faults import Store
 from sagaproof._intercept.ready_stores import database
 
 if TYPE_CHECKING:

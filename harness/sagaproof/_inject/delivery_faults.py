@@ -1,4 +1,4 @@
-"""The first half of a fault: what becomes of a call at its service, and what comes of it later."""
+"""Apply a call as its fault says: never, once, twice, partly or later."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class LateError(NamedTuple):
     is_after_end: bool
 
 
-class _Late(NamedTuple):
+class _Delayed(NamedTuple):
     lands: Lands | None
     system: System
     delivery: Delivery
@@ -41,31 +41,31 @@ class _Late(NamedTuple):
 
 
 class Deliveries:
-    """Delivers calls as their faults say, and keeps what is on its way, be it late or somebody else's."""
+    """Delivers faulty calls, and holds delayed calls and concurrent writes until they are due."""
 
-    __slots__ = ("_late", "_world", "errors")
+    __slots__ = ("_delayed", "_world", "errors")
 
     def __init__(self, world: World) -> None:
         self._world = world
-        self._late: list[_Late] = []
+        self._delayed: list[_Delayed] = []
         self.errors: list[LateError] = []
 
     def apply(self, fault: Fault, admission: Admission) -> Handled | None:
-        """Deliver a call as the fault says; None if nothing of it has arrived so far."""
+        """Deliver a call as the fault says. Return None if it has not reached the service."""
         if fault.stored:
-            self._keep_error(fault, admission)
+            self._store_error(fault, admission)
         if fault.applied is Applied.NO:
             return None
         if fault.applied is Applied.LATE:
-            self._send(fault, admission)
+            self._delay(fault, admission)
             return None
         handled = self._deliver(fault, admission)
         if fault.applied is Applied.TWICE and (handled.ok or admission.logical.phase is not Phase.UNDO):
-            self._unseen(admission, admission.delivery, again=True)
+            self._duplicate(admission, admission.delivery, again=True)
         elif fault.applied is Applied.TWICE_CHANGED and handled.ok:
-            self._unseen(admission, _changed(admission.delivery), again=True)
+            self._duplicate(admission, _changed(admission.delivery), again=True)
         if fault.meanwhile is not None and handled.ok:
-            self._send(fault, admission)
+            self._delay(fault, admission)
         return handled
 
     def _deliver(self, fault: Fault, admission: Admission) -> Handled:
@@ -77,24 +77,24 @@ class Deliveries:
             operation = world.operations[admission.point.operation]
             part = _first_half(delivery, operation)
             if part is None:
-                return _none_of_it()
+                return _nothing_done()
             return world.deliver_part(admission.system, delivery, part, logical.index, logical.undoes)
         if fault.applied is Applied.OFF:
             delivery = _off_by_one(delivery, world.operations[admission.point.operation])
         return world.deliver(admission.system, delivery, logical.index, logical.undoes)
 
-    def _keep_error(self, fault: Fault, admission: Admission) -> None:
-        """Keep an error for the key of a call, unless the service knows that key already."""
+    def _store_error(self, fault: Fault, admission: Admission) -> None:
+        """Store an error under the call's idempotency key, unless the service knows that key already."""
         delivery, status = admission.delivery, fault.status or 500
         keys, now = admission.system.keys, self._world.clock.now()
         if delivery.key is not None and keys.get(delivery.key, now) is None:
             body = error_of(fault)
             keys.done(delivery.key, delivery.operation, delivery.args, status, body, changes=(), now=now)
 
-    def _send(self, fault: Fault, admission: Admission) -> None:
+    def _delay(self, fault: Fault, admission: Admission) -> None:
         logical = admission.logical
-        self._late.append(
-            _Late(
+        self._delayed.append(
+            _Delayed(
                 fault.lands,
                 admission.system,
                 admission.delivery,
@@ -104,11 +104,11 @@ class Deliveries:
             )
         )
 
-    def _unseen(self, admission: Admission, delivery: Delivery, *, again: bool) -> None:
+    def _duplicate(self, admission: Admission, delivery: Delivery, *, again: bool) -> None:
         logical = admission.logical
-        self._deliver_unseen(admission.system, delivery, logical.index, logical.undoes, again=again)
+        self._deliver_unawaited(admission.system, delivery, logical.index, logical.undoes, again=again)
 
-    def _deliver_unseen(
+    def _deliver_unawaited(
         self,
         system: System,
         delivery: Delivery,
@@ -118,12 +118,15 @@ class Deliveries:
         late: bool = False,
         again: bool = False,
     ) -> Handled:
-        """A delivery whose outcome nobody waits for: if a callable of the user's raises, it has refused."""
+        """Deliver a call whose result nobody awaits.
+
+        An exception of the user's code counts as a rejection.
+        """
         try:
             return self._world.deliver(system, delivery, call, undoes, late=late, again=again)
         except SagaproofError:
             raise
-        except Exception as error:  # noqa: BLE001  # it may raise anything, and is not to end another call
+        except Exception as error:  # noqa: BLE001  # it must not escape into an unrelated call
             code = type(error).__name__
             if late:
                 is_after_end = any(isinstance(event, Ended) for event in self._world.log)
@@ -131,30 +134,30 @@ class Deliveries:
             self._world.log.append(Rejected(self._world.clock.elapsed, call, 500, code, late))
             return Handled(500, None, code=code)
 
-    # Later ----------------------------------------------------------------------------------------------
+    # Delayed deliveries
 
-    def land(self, lands: Lands | None) -> None:
-        """Deliver what waits for this moment; None is the end, when everything lands."""
-        due = [late for late in self._late if lands is None or late.lands is lands]
+    def deliver_delayed(self, lands: Lands | None) -> None:
+        """Deliver what was delayed until this moment. None is the end of the run, and delivers everything."""
+        due = [late for late in self._delayed if lands is None or late.lands is lands]
         if not due:
             return
-        self._late = [late for late in self._late if late not in due]
+        self._delayed = [late for late in self._delayed if late not in due]
         for late in due:
             if late.meanwhile is not None:
-                self._meddle(late, late.meanwhile)
+                self._write_concurrently(late, late.meanwhile)
                 continue
-            handled = self._deliver_unseen(late.system, late.delivery, late.call, late.undoes, late=True)
+            handled = self._deliver_unawaited(late.system, late.delivery, late.call, late.undoes, late=True)
             self._world.log.append(Landed(self._world.clock.elapsed, late.call, _outcome(handled)))
 
-    def land_sent(self) -> None:
-        """Let arrive what has been sent: nothing stays on its way for as long as a key is remembered."""
-        waiting = [late for late in self._late if late.meanwhile is not None]
-        self._late = [late for late in self._late if late.meanwhile is None]
-        self.land(None)
-        self._late = waiting
+    def deliver_delayed_requests(self) -> None:
+        """Deliver the delayed calls only. No request stays in flight until idempotency keys expire."""
+        waiting = [late for late in self._delayed if late.meanwhile is not None]
+        self._delayed = [late for late in self._delayed if late.meanwhile is None]
+        self.deliver_delayed(None)
+        self._delayed = waiting
 
-    def _meddle(self, late: _Late, kind: str) -> None:
-        """Let somebody else write; what they write is no effect of the saga's."""
+    def _write_concurrently(self, late: _Delayed, kind: str) -> None:
+        """Make another writer's change. It is not an effect of the saga."""
         world = self._world
         effect = world.standing.of_call(late.call)
         if effect is not None:
@@ -162,13 +165,13 @@ class Deliveries:
             late.system.meanwhile(kind, effect)
 
     def pending(self) -> Hashable:
-        """What is still on its way."""
+        """Describe the delayed deliveries."""
         return tuple(
-            (e.lands, e.system.name, e.delivery.operation, e.delivery.key, e.meanwhile) for e in self._late
+            (e.lands, e.system.name, e.delivery.operation, e.delivery.key, e.meanwhile) for e in self._delayed
         )
 
     def __bool__(self) -> bool:
-        return bool(self._late)
+        return bool(self._delayed)
 
 
 def _is_refusal(error: Exception) -> bool:
@@ -182,15 +185,15 @@ def _is_refusal(error: Exception) -> bool:
     return is_rejection or (file is not None and not is_foreign(file))
 
 
-_NONE_OF_IT: Final = {"error": {"code": "nothing_done", "message": "none of it was done"}}
+_NOTHING_DONE: Final = {"error": {"code": "nothing_done", "message": "none of it was done"}}
 
 
-def _none_of_it() -> Handled:
-    return Handled(500, _NONE_OF_IT, code="nothing_done")
+def _nothing_done() -> Handled:
+    return Handled(500, _NOTHING_DONE, code="nothing_done")
 
 
 def _first_half(delivery: Delivery, operation: Operation) -> tuple[Delivery, list[Any]] | None:
-    """The delivery with half of its items, and the items left out; None if there is nothing to halve."""
+    """Return the delivery with half of its items, and the other items. None if there are too few."""
     items = delivery.args.get(operation.bulk or "")
     if not isinstance(items, list) or len(items) < 2:
         return None
@@ -207,7 +210,7 @@ def _off_by_one(delivery: Delivery, operation: Operation) -> Delivery:
 
 
 def _changed(delivery: Delivery) -> Delivery:
-    """The same call with one text or number altered, as by a client that was updated in between."""
+    """Return the call with one string or number changed, as if the client had been updated in between."""
     args: dict[str, Any] = dict(delivery.args)
     for name in reversed(args):
         value: Record | Any = args[name]

@@ -1,153 +1,268 @@
-"""Events that systems send, on their way to the saga under test.
+"""Deliver the events that systems send (webhooks) to the handlers of a saga, with faults.
 
-An event is handed over before the next call of the saga, while it sleeps, or at its end, whatever comes
-first; to a saga in an event loop, as soon as that gets its turn. What lands late with a call sends its event
-after that call. A handler is code of the saga's process: it
-gets nothing once that is dead, and what comes in the meantime goes to the handlers of the next process.
+An event is delivered before the saga's next call, while it sleeps, or at its end, whichever comes first. An
+asynchronous saga gets it on the next iteration of its loop. A late call sends its event when it arrives.
+Handlers belong to a process: events that are sent after a crash go to the handlers of the next one.
 """
 
 from __future__ import annotations
 
 import asyncio
+import copy
+import inspect
 import threading
 from collections import Counter
-from collections.abc import Callable, Hashable, Iterable, Mapping
-from typing import Any
+from collections.abc import Awaitable, Callable, Hashable, Iterable
+from fnmatch import fnmatchcase
+from typing import Any, Final, NamedTuple
 
-from sagaproof._inject.listeners import Letter, Listeners
 from sagaproof._inject.process import Process
-from sagaproof._model.event import Sent
+from sagaproof._model.claim import Claim
+from sagaproof._model.effect import Record
+from sagaproof._model.event import Heard, Notified, Sent
 from sagaproof._model.fault import Applied, Fault, Lands
 from sagaproof._model.point import Point
-from sagaproof._sandbox.interrupts import SagaStopped
+from sagaproof._sandbox.interrupts import ProcessDied, SagaStopped
 from sagaproof._world.delivery import Emission
 from sagaproof._world.system import System
 from sagaproof._world.world import World
+from sagaproof.errors import SagaproofError, UsageError, suggest
 
-__all__ = ["Events"]
+__all__ = ["TRIES_MAX", "Events", "EventsState", "Handler"]
+
+TRIES_MAX: Final = 3
+"""How often an event is delivered to a handler that raises."""
+
+Handler = Callable[[dict[str, Any]], Any]
+
+
+class _Message(NamedTuple):
+    """A sent event. `point.attempt` counts its deliveries, and a handler receives `body`."""
+
+    point: Point
+    type: str
+    body: Record
+
+
+class _Subscription(NamedTuple):
+    handler: Handler
+    patterns: tuple[str, ...]
+    restart: int
+
+    def matches(self, type_: str) -> bool:
+        return not self.patterns or any(fnmatchcase(type_, pattern) for pattern in self.patterns)
+
+
+class EventsState(NamedTuple):
+    """The undelivered events, for transfer to another process."""
+
+    counts: Counter[str]
+    reordered: list[_Message]
+    late: list[_Message]
+    retries: list[_Message]
+    is_after_end: bool
 
 
 class Events:
-    """The post of one run: what it hands over, and what it holds back as the faults say."""
+    """The event queues and handlers of one saga. `read_claim` converts what a handler returns."""
 
-    def __init__(self, world: World, process: Process, fault_at: Callable[[Point], Fault | None]) -> None:
-        self.listeners = Listeners(world, process)
+    def __init__(
+        self,
+        world: World,
+        process: Process,
+        fault_at: Callable[[Point], Fault | None],
+        read_claim: Callable[[Any], Claim | None] | None = None,
+    ) -> None:
         self._world = world
         self._process = process
         self._fault_at = fault_at
-        self._numbers: Counter[str] = Counter()
-        self._held: list[Letter] = []
-        self._late: list[Letter] = []
-        self._busy = threading.Lock()
+        self._read_claim = read_claim
+        self._subscriptions: list[_Subscription] = []
+        self._counts: Counter[str] = Counter()
+        self._reordered: list[_Message] = []
+        self._late: list[_Message] = []
+        self._retries: list[_Message] = []
+        self._unacknowledged: list[_Message] = []
+        self._tasks: list[asyncio.Task[None]] = []
+        self._is_after_end = False
+        self._delivering = threading.Lock()
 
-    # Handing over ---------------------------------------------------------------------------------------
+    def subscribe(self, handler: Handler, patterns: tuple[str, ...]) -> None:
+        """Deliver matching events to `handler` for as long as the current process lives."""
+        known = sorted({kind for system in self._world.systems.values() for kind in system.sends})
+        for pattern in patterns:
+            if not any(fnmatchcase(kind, pattern) for kind in known):
+                raise UsageError(
+                    f"no system of this world sends {pattern!r}",
+                    advice=suggest(pattern, known) if known else "None of them sends events.",
+                )
+        if not self._subscriptions:
+            self._world.outbox.clear()  # these were sent during set-up
+        self._subscriptions.append(_Subscription(handler, patterns, self._process.restarts))
 
-    def hand_out(self, first: Iterable[Letter] = ()) -> None:
-        """Hand over what is due, these first. From within a handler it does nothing: that comes after it."""
-        if self._process.dead or not self._busy.acquire(blocking=False):
+    def deliver_due(self, first: Iterable[_Message] = ()) -> None:
+        """Deliver `first`, then everything that is due. Does nothing inside a handler."""
+        if self._process.dead or not self._delivering.acquire(blocking=False):
             return
         try:
-            again, self.listeners.again = self.listeners.again, []
-            for letter in (*first, *again):
-                self.listeners.notify(letter)
+            retries, self._retries = self._retries, []
+            for message in (*first, *retries):
+                self._notify(message)
             while self._world.outbox:
                 self._send(*self._world.outbox.pop(0))
         finally:
-            self._busy.release()
+            self._delivering.release()
 
-    def soon(self) -> None:
-        """Have a saga in an event loop told when the loop gets its turn, also if it waits for just that."""
-        if self.listeners.of_type():
+    def deliver_soon(self) -> None:
+        """Schedule a delivery on the running loop, since the saga may be waiting for just this event."""
+        if self._subscribers():
             try:
                 loop = asyncio.get_running_loop()
             except RuntimeError:
                 return
-            self.listeners.tasks.append(loop.create_task(self._hand_out()))
+            self._tasks.append(loop.create_task(self._deliver_in_task()))
 
-    async def _hand_out(self) -> None:
-        self.hand_out()
+    async def _deliver_in_task(self) -> None:
+        self.deliver_due()
 
-    async def come_to_rest(self) -> None:
-        """Hand over all that is not held back until after the end, and wait for the handlers."""
-        self.hand_out()
-        while not self._process.dead and (self._is_due() or self.listeners.tasks):
-            held, self._held = self._held, []
-            self.hand_out(held)
-            tasks, self.listeners.tasks = self.listeners.tasks, []
-            outcomes = await asyncio.gather(*tasks, return_exceptions=True) if tasks else ()
-            for outcome in outcomes:
-                _raise_unless_stopped(outcome)
+    async def drain(self) -> None:
+        """Deliver everything except late events, and wait for the handlers."""
+        self.deliver_due()
+        while not self._process.dead and (self._is_due() or self._tasks):
+            reordered, self._reordered = self._reordered, []
+            self.deliver_due(reordered)
+            tasks, self._tasks = self._tasks, []
+            for outcome in await asyncio.gather(*tasks, return_exceptions=True) if tasks else ():
+                # A crash in a handler has marked the process dead already.
+                if isinstance(outcome, BaseException) and not isinstance(outcome, _STOPS):
+                    raise outcome
 
-    async def come_late(self) -> None:
-        """After the end: hand over what was held back until then, and what else has been sent by now."""
+    def mark_end(self) -> None:
+        """Record later deliveries as arriving after the end of the saga."""
+        self._is_after_end = True
+
+    async def deliver_late(self) -> None:
+        """Deliver the events that were delayed until after the end, and all others."""
         late, self._late = self._late, []
-        self.hand_out(late)
-        await self.come_to_rest()
+        self.deliver_due(late)
+        await self.drain()
+
+    def has_pending(self) -> bool:
+        """Return whether any event is undelivered."""
+        return bool(self._late) or self._is_due()
+
+    def pending(self) -> Hashable:
+        """Describe the undelivered events."""
+        messages = (*self._reordered, *self._retries, *self._late)
+        queued = tuple((one.point.operation, one.type, repr(one.body["data"])) for one in messages)
+        return (queued, tuple((system.name, repr(emission)) for system, emission in self._world.outbox))
+
+    def export(self) -> EventsState:
+        """Return the queues of a process that is about to exit. Unacknowledged events are sent again."""
+        for message in [*self._unacknowledged]:
+            self._retry(message)
+        return EventsState(self._counts, self._reordered, self._late, self._retries, self._is_after_end)
+
+    def restore(self, state: EventsState) -> None:
+        """Continue with the queues of another process."""
+        self._counts, self._reordered, self._late = state.counts, state.reordered, state.late
+        self._retries, self._is_after_end = state.retries, state.is_after_end
 
     def _is_due(self) -> bool:
-        return bool(self._held or self.listeners.again or self._world.outbox)
+        return bool(self._reordered or self._retries or self._world.outbox)
 
-    # One event ------------------------------------------------------------------------------------------
+    def _subscribers(self, type_: str | None = None) -> list[_Subscription]:
+        """Return the subscriptions of the current process, to one type or to any."""
+        current = [one for one in self._subscriptions if one.restart == self._process.restarts]
+        return current if type_ is None else [one for one in current if one.matches(type_)]
 
     def _send(self, system: System, emission: Emission) -> None:
-        if not self.listeners.of_type(emission.type):
+        """Log an event, and deliver it never, once, twice or later, as its fault says."""
+        if not self._subscribers(emission.type):
             return
         source = f"{system.name}.events"
-        self._numbers[source] += 1
-        number = self._numbers[source]
+        self._counts[source] += 1
+        number = self._counts[source]
         point = Point(source, number, 1, self._process.restarts)
         body = {"id": f"evt_{system.name}_{number}", "type": emission.type, "data": emission.data}
         fault = self._fault_at(point)
         name = None if fault is None else fault.name
         self._world.log.append(Sent(self._world.clock.elapsed, point, emission.type, body, name))
-        self._deliver(Letter(point, emission.type, body), fault)
-
-    def _deliver(self, letter: Letter, fault: Fault | None) -> None:
+        message = _Message(point, emission.type, body)
         applied = Applied.YES if fault is None else fault.applied
         if fault is not None and applied is Applied.LATE:
-            (self._late if fault.lands is Lands.END else self._held).append(letter)
+            (self._late if fault.lands is Lands.END else self._reordered).append(message)
             return
-        held, self._held = self._held, []
+        overtaken, self._reordered = self._reordered, []
         copies = {Applied.NO: 0, Applied.TWICE: 2}.get(applied, 1)
-        for due in (*[letter] * copies, *held):
-            self.listeners.notify(due)
+        for due in (*[message] * copies, *overtaken):
+            self._notify(due)
 
-    # What there is --------------------------------------------------------------------------------------
+    def _notify(self, message: _Message) -> None:
+        subscribers = self._subscribers(message.type)
+        if subscribers:
+            at = self._world.clock.elapsed
+            self._world.log.append(Notified(at, message.point, message.type, self._is_after_end))
+        for subscriber in subscribers:
+            self._call(subscriber.handler, message)
 
-    def waiting(self) -> bool:
-        """Whether anything is still on its way."""
-        return bool(self._late) or self._is_due()
+    def _call(self, handler: Handler, message: _Message) -> None:
+        self._unacknowledged.append(message)
+        try:
+            result = handler(copy.deepcopy(dict(message.body)))
+        except BaseException as error:  # noqa: BLE001  # a handler may raise anything
+            self._failed(message, error)
+            return
+        if not inspect.isawaitable(result):
+            self._acknowledge(message, result)
+            return
+        try:
+            loop = asyncio.get_running_loop()
+        except RuntimeError:
+            raise _no_loop(result) from None
+        self._tasks.append(loop.create_task(self._await(result, message)))
 
-    def pending(self) -> Hashable:
-        """What is still on its way."""
-        letters = (*self._held, *self.listeners.again, *self._late)
-        ours = tuple((letter.point.operation, letter.type, repr(letter.body["data"])) for letter in letters)
-        return (ours, tuple((system.name, repr(emission)) for system, emission in self._world.outbox))
+    async def _await(self, pending: Awaitable[Any], message: _Message) -> None:
+        try:
+            result = await pending
+        except BaseException as error:  # noqa: BLE001  # a handler may raise anything
+            self._failed(message, error)
+        else:
+            self._acknowledge(message, result)
 
-    # From one process to another ------------------------------------------------------------------------
+    def _acknowledge(self, message: _Message, result: Any) -> None:
+        if self._process.dead:
+            self._failed(message, ProcessDied())  # the handler swallowed the crash
+        self._unacknowledged.remove(message)
+        claim = None if self._read_claim is None else self._read_claim(result)
+        if claim is not None:
+            self._world.log.append(Heard(self._world.clock.elapsed, message.point, claim, ""))
 
-    def take_back(self) -> None:
-        """Have what the handlers of a process have not answered come again: it is about to be gone."""
-        for letter in [*self.listeners.under_way]:
-            self.listeners.send_again(letter)
+    def _failed(self, message: _Message, error: BaseException) -> None:
+        """Queue a retry, as a webhook sender would. Exceptions that stop a run are raised again."""
+        self._retry(message)
+        self._process.raise_if_dead()
+        if not isinstance(error, _STOPS):
+            text = f"{type(error).__name__}: {error}"
+            self._world.log.append(Heard(self._world.clock.elapsed, message.point, None, text))
+        if isinstance(error, SagaproofError) or not isinstance(error, Exception):
+            raise error
 
-    def state(self) -> dict[str, Any]:
-        """What is on its way, whoever will be told of it."""
-        return {
-            "numbers": self._numbers,
-            "held": self._held,
-            "late": self._late,
-            "again": self.listeners.again,
-            "ended": self.listeners.ended,
-        }
-
-    def adopt(self, state: Mapping[str, Any]) -> None:
-        """Go on as the post of another process, to which none of the handlers here belong."""
-        self._numbers, self._held, self._late = state["numbers"], state["held"], state["late"]
-        self.listeners.again, self.listeners.ended = state["again"], state["ended"]
+    def _retry(self, message: _Message) -> None:
+        if message in self._unacknowledged:
+            self._unacknowledged.remove(message)
+        if message.point.attempt < TRIES_MAX:
+            point = message.point._replace(attempt=message.point.attempt + 1)
+            self._retries.append(message._replace(point=point))
 
 
-def _raise_unless_stopped(outcome: object) -> None:
-    """Raise what must not get lost; a process that has died in a handler is dead without that."""
-    if isinstance(outcome, BaseException) and not isinstance(outcome, SagaStopped | asyncio.CancelledError):
-        raise outcome
+_STOPS: Final = (SagaStopped, asyncio.CancelledError)
+
+
+def _no_loop(result: Awaitable[Any]) -> UsageError:
+    if inspect.iscoroutine(result):
+        result.close()
+    return UsageError(
+        "a handler of events returned something to await, and the saga under test is not asynchronous",
+        advice="Make the handler an ordinary function, or the saga `async def`.",
+    )

@@ -1,4 +1,4 @@
-"""Which planned fault meets an arrival, and how often each has been met."""
+"""Find the planned fault for each call, write or event, and check that it can be injected there."""
 
 from __future__ import annotations
 
@@ -6,32 +6,80 @@ from collections.abc import Hashable, Iterable
 from math import inf
 
 from sagaproof._inject.logical_calls import LogicalCall
-from sagaproof._model.fault import CALLABLE, Fault
+from sagaproof._model.fault import CALLABLE, REDIRECTS, Fault, can_forward
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.operation import Operation
 from sagaproof._model.plan import ALL, Injection, Plan
 from sagaproof._model.point import Point
+from sagaproof.errors import UsageError
 
-__all__ = ["Injector"]
+__all__ = ["Injector", "require_applicable"]
+
+
+_EVENT = "event"
+_STORE = "store"
+
+
+def require_applicable(fault: Fault, point: Point, operation: Operation, *, over_http: bool = False) -> None:
+    """Raise `UsageError` if a plan names a fault that cannot occur at this point."""
+    if fault.learnt in REDIRECTS and not over_http:
+        raise UsageError(
+            f"{fault.name!r} cannot be injected at {point}, which is no call over HTTP",
+            advice="Use 'lost' for a write that is applied although its caller gets an error.",
+        )
+    if not can_forward(fault, operation):
+        raise UsageError(
+            f"{fault.name!r} cannot be injected at {point}, a call to an observed service",
+            advice="It needs a fake that knows the API. Choose another fault, or write a System.",
+        )
+    if fault.family == _STORE:
+        _require_store(fault, point, operation)
+    if (fault.trait == _EVENT) == (_EVENT in operation.traits):
+        return
+    fitting = ", ".join(name for name, known in FAULTS.items() if known.trait == _EVENT)
+    if fault.trait == _EVENT:
+        raise UsageError(
+            f"{point} is no event, so {fault.name!r} cannot be put on it",
+            advice=f"{fitting} are put on events, {operation.system}.events.N, where a saga listens to some.",
+        )
+    raise UsageError(
+        f"{point} is an event that {operation.system} sends, so {fault.name!r} cannot be put on it",
+        advice=f"There only these can be: {fitting}.",
+    )
+
+
+def _require_store(fault: Fault, point: Point, operation: Operation) -> None:
+    """Raise `UsageError` for a storage fault at anything but a store that supports it."""
+    if _STORE not in operation.traits:
+        raise UsageError(
+            f"{point} is no write into a store of the saga's own, so {fault.name!r} cannot be put on it",
+            advice="Name a write behind world.durable, such as journal.append.N.",
+        )
+    if fault.trait is not None and fault.trait not in operation.traits:
+        raise UsageError(
+            f"nothing says how {fault.name!r} is done to {operation.full}",
+            where=f"plan {point}={fault.name}",
+            advice=f"Pass world.durable(..., store=) one with {fault.trait}=, from sagaproof.stores.",
+        )
 
 
 class Injector:
-    """The faults of a plan, waiting for their points. `met` counts the arrivals that each has hit."""
+    """The faults of one plan. `hits` counts the attempts that each has been injected into."""
 
-    __slots__ = ("_armed", "_lasting", "_stores", "met")
+    __slots__ = ("_armed", "_lasting", "_stores", "hits")
 
     def __init__(self, plan: Plan) -> None:
-        self.met: dict[Injection, int] = dict.fromkeys(plan, 0)
+        self.hits: dict[Injection, int] = dict.fromkeys(plan, 0)
         self._armed: dict[Point, Injection] = {injection.point: injection for injection in plan}
         self._lasting: list[tuple[Injection, float]] = []
         self._stores: list[tuple[Injection, int]] = []
 
     def fault_at(self, point: Point, operation: Operation, logical: LogicalCall, now: float) -> Fault | None:
-        """The fault for this arrival: one that reaches all calls, one planned here, or one that lasts."""
+        """Return the fault of an attempt: an outage, one planned here, or one that covers retries."""
         if self._lasting:
             outage = self._reaching(operation, now)
             if outage is not None:
-                self.met[outage] += 1
+                self.hits[outage] += 1
                 return FAULTS[outage.fault]
         injection = self._armed.get(point)
         if injection is not None:
@@ -44,11 +92,11 @@ class Injector:
             return None
         if logical.left != ALL:
             logical.left -= 1
-        self.met[logical.injection] += 1
+        self.hits[logical.injection] += 1
         return FAULTS[logical.injection.fault]
 
     def _reaching(self, operation: Operation, now: float) -> Injection | None:
-        """The fault from an earlier call that this one meets as well."""
+        """Return the outage that began at an earlier call and affects this one."""
         # Wrapped functions share one system, but the one that alerts a person belongs to another vendor.
         is_separate = operation.escalates and CALLABLE in operation.traits
         for injection, until in self._lasting:
@@ -60,23 +108,23 @@ class Injector:
         return None
 
     def lasting(self, calls: Iterable[LogicalCall]) -> Hashable:
-        """The faults that go on without being planned again: outages, and durations that are not used up."""
+        """Describe the faults that are still in force: outages, and those with attempts left."""
         left = ((c.injection, c.left) for c in calls if c.injection is not None and c.left)
         return (tuple(self._lasting), tuple(left))
 
     def fault_at_write(self, point: Point) -> Fault | None:
-        """The fault for a point that is no call: a write into a store, or an event.
+        """Return the fault for a durable write or an event.
 
-        One that reaches all writes into its store is over at the next restart: somebody has seen to it.
+        A fault that affects all writes to a store ends at the next restart, as if an operator had fixed it.
         """
         injection = self._armed.get(point) or next(
             (i for i, restart in self._stores if restart == point.restart and _reaches(i, point)), None
         )
         if injection is None:
             return None
-        if FAULTS[injection.fault].macro and not self.met[injection]:
+        if FAULTS[injection.fault].macro and not self.hits[injection]:
             self._stores.append((injection, point.restart))
-        self.met[injection] += 1
+        self.hits[injection] += 1
         return FAULTS[injection.fault]
 
 

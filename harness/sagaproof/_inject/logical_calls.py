@@ -1,12 +1,12 @@
-"""Logical calls: which arrivals mean one and the same thing, and what each is meant to undo."""
+"""Group attempts into logical calls, and find the effect that each call is meant to undo."""
 
 from __future__ import annotations
 
 import asyncio
 import threading
-from collections.abc import Hashable
+from collections.abc import Collection, Hashable, Iterable
+from typing import NamedTuple
 
-from sagaproof._inject.requested_calls import Wish, Wishes
 from sagaproof._model.effect import Binding
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.plan import Injection
@@ -16,11 +16,71 @@ from sagaproof._world.active_effects import Standing
 from sagaproof._world.delivery import Delivery
 from sagaproof._world.world import World
 
-__all__ = ["LogicalCall", "LogicalCalls"]
+__all__ = ["_NONE", "LogicalCall", "LogicalCalls", "RequestedCall", "RequestedCalls"]
+
+
+class RequestedCall(NamedTuple):
+    """A tool call that the agent requests. `call` is its call id, or its step number if it has none."""
+
+    call: str | int
+    tool: str
+    args: str
+
+    @property
+    def request(self) -> tuple[str, str]:
+        """The tool and its arguments."""
+        return self.tool, self.args
+
+    def mentions(self, values: Collection[object]) -> bool:
+        """Return whether all of these values occur in the arguments."""
+        return all(repr(value) in self.args for value in values)
+
+
+_NONE: frozenset[RequestedCall] = frozenset()
+
+
+class RequestedCalls:
+    """The requests of the `current` turn, and all that have `succeeded` in this run."""
+
+    __slots__ = ("_seen", "current", "succeeded")
+
+    def __init__(self) -> None:
+        self.current: frozenset[RequestedCall] = _NONE
+        self.succeeded: set[RequestedCall] = set()
+        self._seen: set[RequestedCall] = set()
+
+    def begin(self, requested: Iterable[RequestedCall]) -> None:
+        """Begin a turn."""
+        self.current = frozenset(requested)
+        self._seen |= self.current
+
+    def end(self) -> None:
+        """End the turn."""
+        self.current = _NONE
+
+    def mark_succeeded(self, request: RequestedCall) -> None:
+        """Record that the agent received a successful result."""
+        self.succeeded.add(request)
+
+    def mention(self, values: Collection[object]) -> bool:
+        """Return whether a current request has all of these values in its arguments."""
+        return any(request.mentions(values) for request in self.current)
+
+    def repeat_succeeded(self, earlier: frozenset[RequestedCall]) -> bool:
+        """Return whether the agent now repeats, as a new request, one of `earlier` that succeeded.
+
+        Between turns, the requests that have not succeeded count as current, because a person may have them
+        retried.
+        """
+        requested = self.current or self._seen - self.succeeded
+        if not earlier or not requested.isdisjoint(earlier):
+            return False
+        wanted = {request.request for request in requested}
+        return any(request.request in wanted for request in earlier & self.succeeded)
 
 
 def _current_caller() -> str:
-    """The name of the running task, or else of the thread."""
+    """Return the name of the running task, or else of the thread."""
     try:
         task = asyncio.current_task()
     except RuntimeError:
@@ -29,11 +89,11 @@ def _current_caller() -> str:
 
 
 class LogicalCall:
-    """One logical call of an operation, by its full name.
+    """One intended call of an operation, with any number of attempts.
 
-    `left` is how many arrivals more its `injection` will meet. `wishes` are what the agent
-    had asked for when it first arrived. `caller` is the thread or task of its latest attempt, with the
-    number of changes of caller in the run up to then; `overtaken` is as in `Called`.
+    `left` is the number of further attempts that its `injection` will hit. `requested` holds the agent's
+    requests at its first attempt. `caller` is the thread or task of its latest attempt, with the number of
+    caller changes in the run so far. `overtaken` is as in `Called`.
     """
 
     __slots__ = (
@@ -42,19 +102,19 @@ class LogicalCall:
         "caller",
         "index",
         "injection",
-        "learnt_ok",
         "left",
         "n",
         "operation",
         "overtaken",
         "phase",
+        "requested",
+        "succeeded",
         "target_key",
         "undoes",
-        "wishes",
     )
 
     def __init__(
-        self, index: int, n: int, operation: str, delivery: Delivery, wishes: frozenset[Wish]
+        self, index: int, n: int, operation: str, delivery: Delivery, requested: frozenset[RequestedCall]
     ) -> None:
         self.index = index
         self.n = n
@@ -64,34 +124,34 @@ class LogicalCall:
         self.attempts = 0
         self.caller = ("", 0)
         self.overtaken = False
-        self.learnt_ok = False
+        self.succeeded = False
         self.injection: Injection | None = None
         self.left = 0
         self.undoes: Binding | None = None
         self.phase = Phase.FORWARD
-        self.wishes = wishes
+        self.requested = requested
 
 
 class LogicalCalls:
-    """The logical calls of a run, in the order of their first arrival."""
+    """The logical calls of one saga, in the order of their first attempts."""
 
-    __slots__ = ("_by_key", "_caller", "_counts", "_open", "_unwinding", "calls", "wishes")
+    __slots__ = ("_by_key", "_caller", "_counts", "_open", "_unwinding", "all", "requested")
 
     def __init__(self) -> None:
-        self.calls: list[LogicalCall] = []
+        self.all: list[LogicalCall] = []
         self._counts: dict[str, int] = {}
         self._open: dict[str, list[LogicalCall]] = {}
         self._by_key: dict[tuple[str, str], LogicalCall] = {}
         self._unwinding = False
         self._caller = ("", 0)
-        self.wishes = Wishes()
+        self.requested = RequestedCalls()
 
     def identify(self, operation: Operation, delivery: Delivery, world: World, restart: int) -> LogicalCall:
-        """The logical call of an arrival: same key, else same arguments while no success was learnt.
+        """Return the logical call with the same key, else an open one with the same arguments.
 
-        What an agent was told is done, and asks for once more, is another call all the same, whatever the
-        answer to the first was: the saga may have found out otherwise. A new one is bound to what it undoes
-        before it is applied; what stands is asked for that.
+        If the agent repeats a request that succeeded, that is a new call whatever the response to the first
+        was, because the saga may have looked its result up. A new call is bound to the effect that it undoes
+        before it is applied.
         """
         name, key = operation.full, delivery.key
         logical = None if key is None else self._by_key.get((name, key))
@@ -109,45 +169,46 @@ class LogicalCalls:
         logical.caller = self._caller
         return logical
 
-    def learnt(self, call: int) -> None:
-        """Note that the caller of a call has learnt its success: what looks like it is another one now."""
-        logical = self.calls[call]
-        if not logical.learnt_ok:
-            logical.learnt_ok = True
+    def mark_succeeded(self, call: int) -> None:
+        """Record that the caller saw a call succeed. An identical attempt now starts a new call."""
+        logical = self.all[call]
+        if not logical.succeeded:
+            logical.succeeded = True
             self._open[logical.operation].remove(logical)
 
     def _new(self, operation: Operation, delivery: Delivery, standing: Standing) -> LogicalCall:
         name = operation.full
         n = self._counts[name] = self._counts.get(name, 0) + 1
-        logical = LogicalCall(len(self.calls), n, name, delivery, self.wishes.now)
+        logical = LogicalCall(len(self.all), n, name, delivery, self.requested.current)
         if operation.undoes or operation.restores is not None or delivery.target_key is not None:
             logical.undoes = self._binding(operation, delivery, standing)
         logical.phase = self._phase(operation, logical.undoes)
-        self.calls.append(logical)
+        self.all.append(logical)
         self._open.setdefault(name, []).append(logical)
         return logical
 
     def open(self, *, keyed_too: bool) -> Hashable:
-        """Whether an unwind has begun, and the calls that a repetition would be taken for.
+        """Describe whether compensation has begun, and the calls that a new attempt could belong to.
 
-        Those with a key are left out unless `keyed_too`: whoever repeats them does it under their key.
+        Calls with a key are omitted unless `keyed_too`, since a retry would use the same key.
         """
         keyed = set() if keyed_too else set(map(id, self._by_key.values()))
         return (
             self._unwinding,
             tuple(
-                (c.index, c.n, tuple(sorted(c.wishes & self.wishes.granted, key=repr)))
-                for c in self.calls
-                if not c.learnt_ok and id(c) not in keyed
+                (c.index, c.n, tuple(sorted(c.requested & self.requested.succeeded, key=repr)))
+                for c in self.all
+                if not c.succeeded and id(c) not in keyed
             ),
         )
 
     def _repeated(self, operation: Operation, delivery: Delivery, world: World) -> LogicalCall | None:
-        """The open call with the same arguments; else one that differs in timestamps or volatile fields."""
+        """Return the open call with the same arguments, or one that differs only in volatile fields."""
         candidates = [
             logical
             for logical in reversed(self._open[operation.full])
-            if logical.target_key == delivery.target_key and not self.wishes.are_other_than(logical.wishes)
+            if logical.target_key == delivery.target_key
+            and not self.requested.repeat_succeeded(logical.requested)
         ]
         for logical in candidates:
             if logical.args == delivery.args:
@@ -159,8 +220,8 @@ class LogicalCalls:
     def _binding(self, operation: Operation, delivery: Delivery, standing: Standing) -> Binding | None:
         if delivery.target_key is None:
             binding = standing.bind(operation, delivery.args)
-            # What an agent sets back it wants so; what a saga sets back by itself it undoes.
-            is_wanted = binding and not binding.certain and self.wishes.say(delivery.args.values())
+            # Restoring a value is an undo only if the agent did not request it.
+            is_wanted = binding and not binding.certain and self.requested.mention(delivery.args.values())
             return None if is_wanted else binding
         for target in operation.undoes:
             forward = self._by_key.get((f"{operation.system}.{target}", delivery.target_key))

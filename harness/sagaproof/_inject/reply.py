@@ -1,22 +1,21 @@
-"""What passes between a tap and the gate: a call on its way in, and what its caller is to see."""
+"""The values that pass between an interceptor and the gate."""
 
 from __future__ import annotations
 
 from typing import Any, NamedTuple, Protocol
 
 from sagaproof._inject.logical_calls import LogicalCall
-from sagaproof._inject.store import Store
-from sagaproof._model.fault import Applied, Fault, Learnt
+from sagaproof._model.fault import Fault, Learnt
 from sagaproof._model.operation import Operation
 from sagaproof._model.point import Phase, Point
 from sagaproof._world.delivery import Delivery, Handled
 from sagaproof._world.system import System
 
-__all__ = ["Admission", "Delay", "Reply", "Write", "answer", "silent"]
+__all__ = ["Admission", "Delay", "Reply", "service_reply", "without_response"]
 
 
 class Reply(NamedTuple):
-    """What a tap has to make its caller see. `body` is what was answered, where anything was."""
+    """The outcome of a call, which an interceptor turns into a response or an exception."""
 
     call: int
     point: Point
@@ -28,11 +27,11 @@ class Reply(NamedTuple):
     retry_after: str | None = None
     wire: Any = None
     wait_s: float = 0.0
-    """How long an asynchronous caller has yet to wait for it."""
+    """How long an asynchronous caller still has to wait for it."""
 
 
 class Admission(NamedTuple):
-    """A call between its arrival and its effect."""
+    """A call that has arrived and is not applied yet."""
 
     system: System
     delivery: Delivery
@@ -55,24 +54,8 @@ class Delay(Protocol):
         """Let others go first, after a wait that blocked the calling thread."""
 
 
-class Write(NamedTuple):
-    """A write into a store of the saga's own, before it is made; `before` is what its store held then."""
-
-    point: Point
-    record: object
-    fault: Fault | None
-    site: str
-    store: Store
-    before: Any = None
-
-    @property
-    def kept(self) -> bool:
-        """Whether it is to be made at all."""
-        return self.fault is None or self.fault.applied is Applied.YES
-
-
-def answer(admission: Admission, handled: Handled) -> Reply:
-    """The answer of the service itself."""
+def service_reply(admission: Admission, handled: Handled) -> Reply:
+    """Return the service's own response."""
     logical, status = admission.logical, handled.status
     ok = status < 400
     learnt = Learnt.ANSWER if ok else Learnt.STATUS
@@ -81,6 +64,6 @@ def answer(admission: Admission, handled: Handled) -> Reply:
     )
 
 
-def silent(reply: Reply) -> Reply:
-    """The reply as its caller has it that was cancelled: nothing."""
+def without_response(reply: Reply) -> Reply:
+    """Return the reply for a caller that was cancelled before it received anything."""
     return reply._replace(ok=False, status=None, body=None)

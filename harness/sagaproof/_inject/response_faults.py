@@ -1,4 +1,4 @@
-"""The second half of a fault: what the caller gets to see of a call."""
+"""Build the reply that a caller receives under a fault."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 from email.utils import format_datetime
 from typing import Any, Final
 
-from sagaproof._inject.reply import Admission, Reply, answer
+from sagaproof._inject.reply import Admission, Reply, service_reply
 from sagaproof._model.fault import REDIRECTS, Fault, Learnt
 from sagaproof._model.operation import Operation
 from sagaproof._model.paths import read_path, with_path, without_path
@@ -15,7 +15,7 @@ from sagaproof._world.delivery import Handled
 from sagaproof._world.system import System
 from sagaproof._world.world import World
 
-__all__ = ["ANSWERED", "error_of", "misanswer"]
+__all__ = ["ANSWERED", "error_of", "faulty_reply"]
 
 _STATUS_OF: Final = {
     Learnt.TORN: 200,
@@ -24,27 +24,29 @@ _STATUS_OF: Final = {
     Learnt.SOFT: 200,
     Learnt.ACCEPTED: 202,
 }
-_TAKEN_FOR_TRUE: Final = frozenset({Learnt.ANSWER, Learnt.STALE, Learnt.OTHER_REF, Learnt.OTHER_AMOUNT})
-_CHANGED: Final = _TAKEN_FOR_TRUE | {Learnt.BARE, Learnt.RENAMED, Learnt.NULLS}
+_LOOKS_SUCCESSFUL: Final = frozenset({Learnt.ANSWER, Learnt.STALE, Learnt.OTHER_REF, Learnt.OTHER_AMOUNT})
+_CHANGED: Final = _LOOKS_SUCCESSFUL | {Learnt.BARE, Learnt.RENAMED, Learnt.NULLS}
 
 ANSWERED: Final = _CHANGED | {Learnt.SOFT, Learnt.ACCEPTED}
-"""The kinds of answer that have a body which the caller can read."""
+"""The kinds of response that have a readable body."""
 
 
-def misanswer(fault: Fault, admission: Admission, handled: Handled | None, world: World) -> Reply:
-    """What the caller of a call sees under a fault; `handled` is what its service did, if it did anything."""
+def faulty_reply(fault: Fault, admission: Admission, handled: Handled | None, world: World) -> Reply:
+    """Return the reply under a fault. `handled` is the service's result, if the call reached it."""
     learnt = fault.learnt
     if learnt in _CHANGED:
         assert handled is not None
         if not handled.ok or learnt is Learnt.ANSWER or learnt is Learnt.STALE:
-            return answer(admission, handled)
+            return service_reply(admission, handled)
         body = _body(learnt, handled.body, admission, world)
-        told = answer(admission, handled)._replace(learnt=learnt, ok=learnt in _TAKEN_FOR_TRUE, body=body)
-        return told if told.body != handled.body else answer(admission, handled)
+        reply = service_reply(admission, handled)._replace(
+            learnt=learnt, ok=learnt in _LOOKS_SUCCESSFUL, body=body
+        )
+        return reply if reply.body != handled.body else service_reply(admission, handled)
     if learnt in REDIRECTS:
         assert handled is not None
-        told = answer(admission, handled)  # a service does not redirect what it has refused
-        return told._replace(learnt=learnt, ok=False, status=fault.status, body=None) if told.ok else told
+        reply = service_reply(admission, handled)  # a service does not redirect what it has refused
+        return reply._replace(learnt=learnt, ok=False, status=fault.status, body=None) if reply.ok else reply
     status = fault.status if learnt in {Learnt.STATUS, Learnt.ACCEPTED} else _STATUS_OF.get(learnt)
     torn = handled if learnt is Learnt.TORN else None
     body, wire = (error_of(fault), None) if torn is None else (torn.body, torn.wire)
@@ -56,7 +58,7 @@ def misanswer(fault: Fault, admission: Admission, handled: Handled | None, world
 
 
 def error_of(fault: Fault) -> dict[str, object] | None:
-    """What stands in the body of an answer where the service itself has said nothing."""
+    """Return the body of an injected response."""
     if fault.learnt is Learnt.ACCEPTED:
         return {"status": "accepted"}
     if fault.learnt is Learnt.EMPTY or fault.learnt is Learnt.CANCELLED:
@@ -66,14 +68,14 @@ def error_of(fault: Fault) -> dict[str, object] | None:
 
 
 def _retry_after(fault: Fault, world: World) -> str | None:
-    """The header of a rate limit; a date is two seconds ahead of the world's clock (RFC 9110, 10.2.3)."""
+    """Return the Retry-After header. A date is two seconds ahead of the clock (RFC 9110, 10.2.3)."""
     if fault.retry_after != "date":
         return fault.retry_after
     return format_datetime(datetime.fromtimestamp(world.clock.now() + 2.0, UTC), usegmt=True)
 
 
 def _body(learnt: Learnt, body: Any, admission: Admission, world: World) -> Any:
-    """The body of an answer as the fault has it; the same one if there is nothing in it to get wrong."""
+    """Return the body as the fault changes it, or unchanged if it has no field that the fault affects."""
     if not isinstance(body, Mapping):
         return body
     operation = world.operations[admission.point.operation]
@@ -91,7 +93,7 @@ def _body(learnt: Learnt, body: Any, admission: Admission, world: World) -> Any:
 
 
 def _other_ref(body: Mapping[str, Any], operation: Operation, system: System) -> Mapping[str, Any]:
-    """The reference of another row of the table that holds the right one, where there is one."""
+    """Replace the reference with that of another row of the same table, if there is one."""
     name = operation.ref or "id"
     right = read_path(body, name)
     for table in system.tables:

@@ -1,4 +1,4 @@
-"""The direct tap: `world.direct.billing.issue_credit(...)` reaches an operation without a wire."""
+"""`world.direct`: call the operations of a system without HTTP."""
 
 from __future__ import annotations
 
@@ -13,16 +13,17 @@ from sagaproof._model.fault import Learnt
 from sagaproof._world.delivery import Delivery
 from sagaproof._world.system import System
 
-__all__ = ["Direct", "ErrorFor", "ToolError", "see"]
+__all__ = ["Direct", "ErrorFor", "ToolError", "result_or_raise"]
 
 ErrorFor = Callable[[int], Exception]
-"""Makes, for an HTTP status, the exception that the user's own client would raise."""
+"""Returns the exception that the user's own client would raise for an HTTP status."""
 
 
 class ToolError(Exception):
-    """What a direct call raises where HTTP would have answered with an error: status, code, message.
+    """Raised by a direct call or a wrapped function in place of an HTTP error response.
 
-    `retry_after` is what a rate limit said in its header of that name, or None.
+    It has the attributes `status`, `code`, `message` and `retry_after`. The last is the Retry-After header of
+    a rate limit, or None.
     """
 
     def __init__(self, status: int, code: str, message: str, retry_after: str | None = None) -> None:
@@ -75,7 +76,9 @@ class DirectSystem:
 
     def _call(self, name: str) -> Callable[..., Any]:
         system, gate = self._system, self._gate
-        takes_key = "key" in system.operations()[name].params  # the built-in lookup asks for one by it
+        takes_key = (
+            "key" in system.operations()[name].params
+        )  # the built-in lookup has a parameter of this name
 
         def call(
             *,
@@ -87,9 +90,9 @@ class DirectSystem:
             if key is not None and takes_key:
                 args, key = {**args, "key": key}, None
             if not _SCALARS.issuperset(map(type, args.values())):
-                args = _apart(args)
+                args = _copy(args)
             reply = gate().call(system, Delivery(name, args, key, if_match), timeout_s)
-            return _apart(reply.body if reply.learnt is Learnt.ANSWER else see(reply))
+            return _copy(reply.body if reply.learnt is Learnt.ANSWER else result_or_raise(reply))
 
         return call
 
@@ -102,31 +105,31 @@ class DirectSystem:
         return undo
 
     def undo_by_key(self, operation: str, key: str, *, timeout_s: float | None = None) -> Any:
-        """Undo what came under `key`, or fence the key so that it never comes."""
+        """Undo the call that had this idempotency key, or fence the key if that call has not arrived."""
         delivery = Delivery(self._system.undo_operation(operation), {}, target_key=key)
-        return _apart(see(self._gate().call(self._system, delivery, timeout_s)))
+        return _copy(result_or_raise(self._gate().call(self._system, delivery, timeout_s)))
 
 
-def _apart(value: Any) -> Any:
-    """A copy of a JSON value: caller and service share no more than they would over a wire."""
+def _copy(value: Any) -> Any:
+    """Copy a JSON value, so that caller and service share no mutable state."""
     if value.__class__ in _SCALARS:
         return value
     if isinstance(value, (dict, Mapping)):
         copy = dict(value)
         if not _SCALARS.issuperset(map(type, copy.values())):
             for name, inner in copy.items():
-                copy[name] = _apart(inner)
+                copy[name] = _copy(inner)
         return copy
     if isinstance(value, list):
-        return [_apart(inner) for inner in value]
+        return [_copy(inner) for inner in value]
     return value
 
 
 _SCALARS: Final = frozenset({str, int, bool, type(None)})
 
 
-def see(reply: Reply, error_for: ErrorFor | None = None) -> Any:
-    """What a direct caller sees of a reply: the answer, or the exception that stands for it."""
+def result_or_raise(reply: Reply, error_for: ErrorFor | None = None) -> Any:
+    """Return the body of a reply, or raise the exception that a direct caller gets."""
     if reply.learnt is Learnt.ANSWER or reply.learnt in ANSWERED:
         return reply.body
     if reply.learnt is Learnt.CANCELLED:

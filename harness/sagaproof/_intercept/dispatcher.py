@@ -9,7 +9,6 @@ from fnmatch import fnmatchcase
 from functools import partial
 from typing import Final, NamedTuple, Self
 
-from sagaproof._inject.cancelling import settle
 from sagaproof._inject.gate import Gate
 from sagaproof._inject.reply import Reply
 from sagaproof._intercept.audit_targets import is_loopback
@@ -178,7 +177,7 @@ class Dispatcher:
     def _decode(self, request: Request) -> _Call | Request | Result:
         """Return the call that a request is, a request to forward outside the gate, or an error response."""
         if (page := result_page(request.target)) is not None:
-            self._gate().turn_away()
+            self._gate().count_unrouted()
             return Result(*page)
         found = self._find(request.target)
         if found is None:
@@ -196,7 +195,7 @@ class Dispatcher:
             request = request._replace(send=partial(forward, request.send))
         decoded = found if isinstance(found, Misfit) else found.dialect.decode(request, found.path)
         if isinstance(decoded, Misfit):
-            self._gate().turn_away()
+            self._gate().count_unrouted()
             _note(self.unrouted, f"{decoded.status} {request.target.method} {request.url} ({caller_site()})")
             allow = [("allow", decoded.allow)] if decoded.allow else []
             return Result(json_response(decoded.status, decoded.body, allow))
@@ -208,7 +207,7 @@ class Dispatcher:
     def _undeclared_write(self, request: Request, found: Found | None) -> Request:
         """Note the write and let it through, so that one error lists all that are missing."""
         gate = self._gate()
-        gate.turn_away()
+        gate.count_unrouted()
         if found is None:
             advice = advice_for_service(request.target, is_loopback=is_loopback(request.target.host))
         else:
@@ -261,15 +260,13 @@ class Dispatcher:
         if not isinstance(system, ObservedSystem):
             return gate.call(system, delivery, timeout_s, blocks=True)
         admission = gate.admit(system, delivery, timeout_s)
-        reply = gate.settle(admission, gate.resolve_user_code(admission), blocks=True)
-        gate.pause_after(admission)
-        return reply
+        return gate.reply(admission, gate.resolve(admission, user_code=True), blocks=True)
 
     async def _reply_async(self, system: System, delivery: Delivery, timeout_s: float | None) -> Reply:
         gate = self._gate()
         if not self.observed:
             admission = gate.admit(system, delivery, timeout_s, awaits=True)
-            return await settle(gate, admission, gate.resolve(admission))
+            return await gate.reply_async(admission, gate.resolve(admission))
         # Any step may deliver a late call to an async backend.
         return await bridged(lambda: wait(self._one_at_a_time(gate, system, delivery, timeout_s)))
 
@@ -280,10 +277,10 @@ class Dispatcher:
         lock = self._locks.setdefault(asyncio.get_running_loop(), asyncio.Lock())
         async with lock:
             admission = gate.admit(system, delivery, timeout_s, awaits=True)
-            reply = gate.resolve_user_code(admission)
+            reply = gate.resolve(admission, user_code=True)
         async with lock:  # the calls that are waiting go first
             pass
-        return await settle(gate, admission, reply)
+        return await gate.reply_async(admission, reply)
 
 
 def _method_call(system: ObservedSystem, request: Request) -> Delivery:

@@ -1,4 +1,4 @@
-"""The tap around a write into a store of the saga's own: what is in it outlives a crash."""
+"""`world.durable`: intercept writes to a store that survives a crash."""
 
 from __future__ import annotations
 
@@ -8,53 +8,50 @@ from dataclasses import asdict, is_dataclass
 from typing import Any
 
 from sagaproof._inject.gate import Gate
-from sagaproof._inject.store import NO_HOOKS, Store
-from sagaproof._intercept.awaited import is_async
+from sagaproof._inject.storage_faults import NO_HOOKS, Store
+from sagaproof._intercept.async_callables import is_async
 from sagaproof._model.operation import Operation
 
 __all__ = ["durable"]
 
 
 def durable(
-    write: Callable[..., Any], operation: Operation, gate: Callable[[], Gate], store: Store = NO_HOOKS
+    write: Callable[..., Any], operation: Operation, get_gate: Callable[[], Gate], store: Store = NO_HOOKS
 ) -> Callable[..., Any]:
-    """The function to call instead of `write`: the process may die before or after each call of it.
-
-    It raises what `store.fails` makes where the store refuses the write.
-    """
+    """Wrap `write` so that the process can crash before or after each call, and the store can fail."""
     if is_async(write):
 
         @functools.wraps(write)
-        async def tapped_async(*args: Any, **kwargs: Any) -> Any:
-            door = gate()
-            begun = door.begin_write(operation, _record(args, kwargs), store)
-            kept = False
+        async def async_wrapper(*args: Any, **kwargs: Any) -> Any:
+            gate = get_gate()
+            begun = gate.begin_write(operation, _record(args, kwargs), store)
+            stored = False
             try:
-                answer = await write(*args, **kwargs) if begun.kept else None
-                kept = begun.kept
+                answer = await write(*args, **kwargs) if begun.is_applied else None
+                stored = begun.is_applied
             finally:
-                door.end_write(begun, kept=kept)
+                gate.end_write(begun, stored=stored)
             return answer
 
-        return tapped_async
+        return async_wrapper
 
     @functools.wraps(write)
-    def tapped(*args: Any, **kwargs: Any) -> Any:
-        door = gate()
-        begun = door.begin_write(operation, _record(args, kwargs), store)
-        kept = False
+    def wrapper(*args: Any, **kwargs: Any) -> Any:
+        gate = get_gate()
+        begun = gate.begin_write(operation, _record(args, kwargs), store)
+        stored = False
         try:
-            answer = write(*args, **kwargs) if begun.kept else None
-            kept = begun.kept
+            answer = write(*args, **kwargs) if begun.is_applied else None
+            stored = begun.is_applied
         finally:
-            door.end_write(begun, kept=kept)
+            gate.end_write(begun, stored=stored)
         return answer
 
-    return tapped
+    return wrapper
 
 
 def _record(args: tuple[Any, ...], kwargs: dict[str, Any]) -> object:
-    """What is written, for the history: plain values that do not change any more."""
+    """Return an immutable copy of the written arguments, for the history."""
     given = [*map(_plain, args)] if not kwargs else [*map(_plain, args), _plain(kwargs)]
     return given[0] if len(given) == 1 else given
 

@@ -1,4 +1,4 @@
-"""What a test body holds: the systems by name, and the direct taps. It stays the same over all runs."""
+"""The `world` object that a test receives. One instance serves all runs of a campaign."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
+from sagaproof._inject.events import Handler
 from sagaproof._inject.gate import Gate
-from sagaproof._inject.listeners import Handler
-from sagaproof._inject.store import NO_HOOKS, Store
+from sagaproof._inject.storage_faults import NO_HOOKS, Store
 from sagaproof._intercept.direct import Direct, ErrorFor
 from sagaproof._intercept.durable import durable
 from sagaproof._intercept.tools import Tools, ToolSpec
@@ -25,10 +25,10 @@ __all__ = ["WorldHandle", "folder_of"]
 
 
 class WorldHandle:
-    """The world of the current run: `world.crm`, `world.billing`, ... are its systems, empty at each start.
+    """The world of the current run. Its systems are attributes, such as `world.billing`, and start empty.
 
-    What set-up methods of a system write is not part of the run; calls over HTTP, `world.direct` and
-    `world.tool` are. `world.path` is an empty folder of this run.
+    Calls over HTTP, through `world.direct` and to functions wrapped by `world.tool` are part of the run and
+    get faults. The set-up methods of a system are not.
     """
 
     def __init__(self, systems: Mapping[str, System]) -> None:
@@ -57,23 +57,22 @@ class WorldHandle:
 
     @property
     def journal(self) -> Any:
-        """A journal for `sagaproof.saga` that is empty at each start and outlives a simulated crash.
+        """A journal for `sagaproof.saga` that starts empty in each run and survives a simulated crash.
 
-        It is the one of production, in memory; every write into it is a point at which the process can die.
+        It is the production journal, in memory. The process can crash at each write.
         """
         return self._provided("journal")
 
     def durable(
         self, write: Callable[..., Any], *, name: str = "journal.append", store: Store = NO_HOOKS
     ) -> Callable[..., Any]:
-        """Put a tap around a function that writes into a store of the saga's own, sync or async.
+        """Wrap a function, sync or async, that writes to one of the saga's own stores.
 
-        What it has written outlives a simulated crash, each call of it is a point at which the process can
-        die (`name` is what plans call it: STORE.FUNCTION), and a dead process cannot write any more. Without
-        it, a crash is simulated only as far as the calls to the systems go.
+        Its writes survive a simulated crash, the process can crash before or after each, and a dead process
+        cannot write. A write can also fail with an `OSError`. Plans refer to it by `name`, which has the form
+        STORE.FUNCTION.
 
-        A store can also refuse a write, which then raises an `OSError`. With `store`, a `Store` of
-        `sagaproof.stores`, it says how else it fails: what was written is lost, torn or corrupt.
+        Pass a `sagaproof.stores.Store` as `store` to have records lost, torn or corrupted as well.
         """
         owner, dot, function = name.partition(".")
         if not dot or not owner.isidentifier() or not function.isidentifier():
@@ -83,17 +82,18 @@ class WorldHandle:
         return durable(write, operation, self._current, store)
 
     def on_event(self, handler: Handler, *types: str) -> None:
-        """Have `handler` told of the events that systems send: of these types, or of all.
+        """Call `handler` with the events that systems send: those of the given types, or all.
 
-        A type may be a pattern (`payment.*`). The handler takes one event, a dict with `id`, `type` and
-        `data`; in an asynchronous saga it may be a coroutine function. It belongs to the process that calls
-        this: after a crash `recover` has to say it again. If it raises, the event comes again, up to three
-        times. If it returns a claim, that is what the saga says of itself from then on.
+        A type may be a pattern such as `payment.*`. The handler receives a dict with `id`, `type` and `data`;
+        in an asynchronous saga it may be a coroutine function. If it raises, the event is delivered again, up
+        to three times. If it returns an outcome, that replaces the one that the saga reported.
+
+        A handler belongs to the process that registered it, so `recover` has to register it again.
         """
-        self.gate.events.listeners.add(handler, types)
+        self.gate.actor.events.subscribe(handler, types)
 
     def provide(self, name: str, make: Callable[[WorldHandle], Any]) -> None:
-        """Say how something that lasts for one run is made, when it is first asked for."""
+        """Register a factory for an object that is created on first use and lasts for one run."""
         self._makers[name] = make
 
     def _provided(self, name: str) -> Any:
@@ -107,13 +107,13 @@ class WorldHandle:
 
     @property
     def path(self) -> Path:
-        """An empty folder that belongs to this run alone."""
+        """A temporary directory that starts empty in each run."""
         if self._folder is None:
             self._folder = tempfile.TemporaryDirectory(prefix="sagaproof-")
         return Path(self._folder.name)
 
     def files(self) -> tuple[tuple[str, int], ...]:
-        """The files in that folder and checksums of what they hold, whoever wrote them."""
+        """Return the relative path and checksum of each file in `path`."""
         if self._folder is None:
             return ()
         files = (path for path in self.path.rglob("*") if path.is_file())
@@ -135,18 +135,20 @@ class WorldHandle:
         errors: ErrorFor | None = None,
         name: str | None = None,
     ) -> Callable[..., Any]:
-        """Put a tap around a callable, sync or async, and return the callable to use instead.
+        """Wrap a callable, sync or async, so that its calls get faults and each success counts as an effect.
 
-        `cls` is its effect class, `undo` the tool (or its name) that takes it back, `ref` the argument or
-        the field of the result that names the object (a dotted path such as `data.id`; any name if the
-        callable returns just the id), `amount` the one in minor units; `escalates` says that a person is
-        told by it.
+        `effect` is its effect class, as for `operation`; `cls` gives it as a number instead. `undo` is the
+        tool that compensates it, or that tool's name. `ref` is the argument or result field that identifies
+        the object: a dotted path such as `data.id`, or any name if the callable returns just the id. `amount`
+        is the one that holds minor units. `escalates` says that a call alerts a person. `name` replaces the
+        callable's name in plans.
 
-        Each success counts as an effect. `idempotent` says whether a second one with the same arguments, or
-        an undo of what is not there, changes nothing; unless said, that is taken for true of undos of class
-        3 or less, and of a repeated call that has an idempotency key among its arguments and returns the
-        same reference. `errors` makes, for a status such as 503, the exception that the callable's own client
-        would raise; without it a status arrives as `ToolError`.
+        `idempotent` says whether repeating a call, or undoing what does not exist, changes nothing. By
+        default that is assumed for undos that are at most "reversible", and for a repeated call that has an
+        idempotency key among its arguments and returns the same reference.
+
+        `errors` returns the exception that the callable's client would raise for a status such as 503.
+        Without it, a status is raised as `ToolError`.
         """
         called = name or str(getattr(fn, "__name__", ""))
         if not called.isidentifier():
@@ -161,42 +163,42 @@ class WorldHandle:
             idempotent,
             errors,
         )
-        tap = self._tools.wrap(fn, self._current, spec)
+        wrapper = self._tools.wrap(fn, self._current, spec)
         self.state.declare(self._tools.operations().values())
-        return tap
+        return wrapper
 
     def sink(self, fn: Callable[..., Any], *, name: str | None = None) -> Callable[..., Any]:
-        """Put a tap around a function that takes logs, traces or metrics, and return the one to use instead.
+        """Wrap a function that receives logs, traces or metrics.
 
-        It is called as before, but for the faults of family `telemetry`: it raises, or takes as long as its
-        caller waits. A saga that ends differently because of that depends on being watched.
+        It gets only the faults of the `telemetry` family: it raises, or blocks until its caller times out.
+        These should not change how the saga ends.
         """
         called = name or str(getattr(fn, "__name__", ""))
         if not called.isidentifier():
             raise UsageError(f"{fn!r} has no usable name", advice="Pass name=, an identifier.")
-        tap = self._tools.wrap(fn, self._current, ToolSpec(called, EffectClass.READ, sink=True))
+        wrapper = self._tools.wrap(fn, self._current, ToolSpec(called, EffectClass.READ, sink=True))
         self.state.declare(self._tools.operations().values())
-        return tap
+        return wrapper
 
     def require_undos(self) -> None:
-        """Raise `UsageError` for a tool whose undo is none of the tools that the body has wrapped."""
+        """Raise `UsageError` if the `undo=` of a tool names none of the wrapped tools."""
         self._tools.require_undos()
 
     def begin(self, gate: Gate) -> None:
-        """Start a new run: everything empty, calls go through this gate."""
+        """Start a new run with empty systems and this gate."""
         self.state.reset()
         self.gate = gate
         self._made.clear()
         self.close()
 
     def close(self) -> None:
-        """Remove the folder of the run, if it had one. The handle can be used on."""
+        """Remove the run's temporary directory. The world remains usable."""
         if self._folder is not None:
             self._folder.cleanup()
             self._folder = None
 
     def fresh_gate(self) -> Gate:
-        """A gate without faults, for use outside an exploration."""
+        """Return a gate without faults, for use outside a campaign."""
         return Gate(self.state, EMPTY)
 
     def _current(self) -> Gate:

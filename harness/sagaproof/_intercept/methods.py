@@ -12,7 +12,7 @@ from typing import Any, Final, Protocol
 from unittest import mock
 
 from sagaproof._inject.reply import Reply
-from sagaproof._intercept.direct import see
+from sagaproof._intercept.direct import result_or_raise
 from sagaproof._intercept.forwarding import is_forwarding
 from sagaproof._model.paths import read_path
 from sagaproof._sandbox.call_site import caller_site, is_foreign
@@ -114,7 +114,7 @@ class _Service:
         return Request(Target.call(self._system.name, name), send, params=_named(method, args, kwargs))
 
     def _result(self, reply: Reply) -> Any:
-        return reply.wire.value if reply.ok else see(reply, self._system.spec.errors)
+        return reply.wire.value if reply.ok else result_or_raise(reply, self._system.spec.errors)
 
     def watch(
         self, name: str, instance: object, method: Callable[..., Any], /, *args: Any, **kwargs: Any

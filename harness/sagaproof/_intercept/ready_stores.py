@@ -9,7 +9,7 @@ from collections.abc import MutableMapping, MutableSequence
 from pathlib import Path
 from typing import Any, Final
 
-from sagaproof._inject.store import Store
+from sagaproof._inject.storage_faults import Store
 
 __all__ = ["database", "file", "mapping", "sequence"]
 

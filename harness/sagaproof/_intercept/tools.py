@@ -1,4 +1,4 @@
-"""Callables of the user's as tools: a tap around each, and their successes as effects of `tools`."""
+"""`world.tool`: intercept calls of the user's functions, and record each success as an effect."""
 
 from __future__ import annotations
 
@@ -10,11 +10,10 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final, NamedTuple
 
-from sagaproof._inject.cancelling import settle
 from sagaproof._inject.gate import Gate
 from sagaproof._inject.reply import Admission
-from sagaproof._intercept.awaited import is_async, require_at_hand
-from sagaproof._intercept.direct import ErrorFor, see
+from sagaproof._intercept.async_callables import is_async, require_not_awaitable
+from sagaproof._intercept.direct import ErrorFor, result_or_raise
 from sagaproof._model.fault import CALLABLE, RAISES, Applied, Learnt
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.stable_values import Shown, steady
@@ -34,7 +33,7 @@ _KEY_NAME: Final = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class ToolSpec:
-    """What `world.tool` is told of a callable; see there for the fields."""
+    """The arguments of `world.tool`."""
 
     name: str
     cls: EffectClass
@@ -48,7 +47,7 @@ class ToolSpec:
 
 
 class Tools(System):
-    """The system behind `world.tool`: a row for each success of a wrapped callable that is not undone."""
+    """The system behind `world.tool`. It has a row for each successful call that is not undone."""
 
     name = "tools"
     key_length_max = None  # the wrapped callable decides
@@ -65,7 +64,7 @@ class Tools(System):
         self.outcomes: deque[_Outcome] = deque()
 
     def reset(self) -> None:
-        """Forget effects and callables: the body of each run wraps its own."""
+        """Forget effects and callables. The test body wraps them again in each run."""
         super().reset()
         self._declared = {}
         self._functions.clear()
@@ -74,11 +73,11 @@ class Tools(System):
         self.outcomes.clear()
 
     def wrap(self, fn: Callable[..., Any], gate: Callable[[], Gate], spec: ToolSpec) -> Callable[..., Any]:
-        """The callable with the tap around it; it is an operation of this system from now on.
+        """Declare a callable as an operation and return its wrapper.
 
-        A process that was started again may wrap its callables anew.
+        A restarted process may wrap it again.
         """
-        process = gate().process.restarts
+        process = gate().actor.process.restarts
         if self._wrapped_in.get(spec.name) == process:
             raise UsageError(f"two tools are called {spec.name!r}", advice="Pass name= for one of them.")
         immediate = is_async(fn)
@@ -98,8 +97,8 @@ class Tools(System):
         self._wrapped_in[spec.name] = process
         self._declare(described, fn)
         self._link_undoes()
-        tap = _Tap(self, spec, inspect.signature(fn), gate)
-        return functools.wraps(fn)(tap.around_async(fn) if immediate else tap.around_sync())
+        wrapper = _Wrapper(self, spec, inspect.signature(fn), gate)
+        return functools.wraps(fn)(wrapper.around_async(fn) if immediate else wrapper.around_sync())
 
     def _declare(self, described: Operation, fn: Callable[..., Any]) -> None:
         run = functools.partial(_run_tool, described, fn, inspect.signature(fn))
@@ -109,7 +108,7 @@ class Tools(System):
         )
 
     def _link_undoes(self) -> None:
-        """Tell each undo what it takes back, in whatever order the two were wrapped."""
+        """Link each undo to the tools that it compensates, in whichever order they were wrapped."""
         for forward, undo in self._undos.items():
             known = self._declared.get(self._name_of(undo))
             if known is None or forward in known.operation.undoes:
@@ -121,7 +120,7 @@ class Tools(System):
             self._declare(linked, self._functions[linked.name])
 
     def require_undos(self) -> None:
-        """Raise `UsageError` for a tool whose `undo=` is none of the tools: it would pass for one without."""
+        """Raise `UsageError` if an `undo=` names no tool, since it would silently count as missing."""
         for forward, undo in self._undos.items():
             if undo is not None and self._name_of(undo) not in self._declared:
                 name = self._name_of(undo) or repr(undo)
@@ -131,11 +130,11 @@ class Tools(System):
                 )
 
     def undo_functions(self) -> list[Callable[..., Any]]:
-        """The functions that were wrapped to take another one back."""
+        """Return the wrapped functions that are undos."""
         return [self._functions[name] for name, known in self._declared.items() if known.operation.undoes]
 
     def _name_of(self, undo: str | Callable[..., Any] | None) -> str:
-        """What an undo is called as a tool: it may be named, or be the tap or the callable within."""
+        """Return the tool name of an undo that is given as a name, a wrapper or the wrapped callable."""
         if undo is None or isinstance(undo, str):
             return undo or ""
         same = (undo, getattr(undo, "__wrapped__", undo))
@@ -147,7 +146,7 @@ class Tools(System):
 
 
 def _traits(spec: ToolSpec, immediate: bool) -> dict[str, bool]:  # noqa: FBT001  # one caller, beside it
-    """What the fault model and the rows have to know of a callable."""
+    """Return the traits that decide which faults apply and how rows are kept."""
     converges = spec.cls <= EffectClass.REVERSIBLE if spec.idempotent is None else spec.idempotent
     return {
         "immediate": immediate,
@@ -161,13 +160,13 @@ def _traits(spec: ToolSpec, immediate: bool) -> dict[str, bool]:  # noqa: FBT001
 
 
 class _Outcome(NamedTuple):
-    """What an async callable came to; it is run before its call is applied."""
+    """The result of an async callable, which is awaited before its call is applied."""
 
     value: Any
     error: Exception | None = None
 
     def get(self) -> Any:
-        """The value, or the error raised."""
+        """Return the value, or raise the error."""
         if self.error is not None:
             raise self.error
         return self.value
@@ -180,7 +179,7 @@ def _run_tool(
     tools: Tools,
     args: Mapping[str, Any],
 ) -> Any:
-    """Run the callable (an async one has been run already) and keep or drop its row."""
+    """Run a callable, or take the result of an async one, and add or remove its row."""
     if tools.outcomes:
         result = tools.outcomes.popleft().get()
     else:
@@ -213,8 +212,8 @@ def _has_key(args: Mapping[str, Any]) -> bool:
     )
 
 
-class _Tap:
-    """The tap around one callable."""
+class _Wrapper:
+    """Passes the calls of one callable through the gate."""
 
     def __init__(
         self, tools: Tools, spec: ToolSpec, signature: inspect.Signature, gate: Callable[[], Gate]
@@ -229,33 +228,30 @@ class _Tap:
         return Delivery(self._spec.name, {name: steady(value) for name, value in given.items()})
 
     def around_sync(self) -> Callable[..., Any]:
-        def tap(*args: Any, **kwargs: Any) -> Any:
-            door = self._gate()
-            admission = door.admit(self._tools, self._delivery(args, kwargs))
-            reply = door.settle(admission, door.resolve_user_code(admission))
-            door.pause_after(admission)
-            require_at_hand(self._spec.name, reply.body)
-            return see(reply, self._spec.errors)
+        def wrapper(*args: Any, **kwargs: Any) -> Any:
+            gate = self._gate()
+            admission = gate.admit(self._tools, self._delivery(args, kwargs))
+            reply = gate.reply(admission, gate.resolve(admission, user_code=True))
+            require_not_awaitable(self._spec.name, reply.body)
+            return result_or_raise(reply, self._spec.errors)
 
-        return tap
+        return wrapper
 
     def around_async(self, fn: Callable[..., Awaitable[Any]]) -> Callable[..., Awaitable[Any]]:
-        async def tap(*args: Any, **kwargs: Any) -> Any:
-            door = self._gate()
-            admission = door.admit(self._tools, self._delivery(args, kwargs), awaits=True)
+        async def wrapper(*args: Any, **kwargs: Any) -> Any:
+            gate = self._gate()
+            admission = gate.admit(self._tools, self._delivery(args, kwargs), awaits=True)
             outcomes = [await _outcome(fn, args, kwargs) for _ in range(_deliveries(admission))]
             self._tools.outcomes.extend(outcomes)  # from here on nothing else can run in between
             try:
-                reply = door.resolve_user_code(admission)
+                reply = gate.resolve(admission, user_code=True)
             finally:
                 self._tools.outcomes.clear()
             if reply.learnt is Learnt.CANCELLED or reply.wait_s:
-                return see(await settle(door, admission, reply), self._spec.errors)
-            reply = door.settle(admission, reply)
-            door.pause_after(admission)
-            return see(reply, self._spec.errors)
+                return result_or_raise(await gate.reply_async(admission, reply), self._spec.errors)
+            return result_or_raise(gate.reply(admission, reply), self._spec.errors)
 
-        return tap
+        return wrapper
 
 
 async def _outcome(
@@ -268,7 +264,7 @@ async def _outcome(
 
 
 def _deliveries(admission: Admission) -> int:
-    """How often an async callable is to be run beforehand; a second time, too, with the parameters it has."""
+    """Return how often to await an async callable. A duplicate has the same arguments."""
     applied = Applied.YES if admission.fault is None else admission.fault.applied
     counts = {Applied.NO: 0, Applied.LATE: 0, Applied.TWICE: 2, Applied.TWICE_CHANGED: 2}
     return counts.get(applied, 1)

@@ -91,11 +91,11 @@ def _is_past(known: Known, scenarios: tuple[ScenarioPart, ...], today: date) -> 
 def _marked(scenario: ScenarioPart, known: list[Known], today: date) -> ScenarioPart:
     valid = [one for one in known if one.expires >= today]
     findings = tuple(_with_reason(finding, scenario.name, valid) for finding in scenario.findings)
-    let_pass = {key_of(finding) for finding in findings if finding.known is not None}
-    if not let_pass:
+    advance_time = {key_of(finding) for finding in findings if finding.known is not None}
+    if not advance_time:
         return scenario
     values: dict[str, Any] = {"findings": findings}
-    values["surplus"] = tuple(text for text in scenario.surplus if text not in let_pass)
+    values["surplus"] = tuple(text for text in scenario.surplus if text not in advance_time)
     if scenario.expected_met is not None:
         values["expected_met"] = not values["surplus"] and not scenario.missing
     marked = scenario.model_copy(update=values)

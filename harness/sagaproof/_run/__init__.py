@@ -1,1 +1,1 @@
-"""Script and plan to history: one run in one fresh world, in virtual time, driven to rest."""
+"""Run a script under a plan in a fresh world, and record the history."""

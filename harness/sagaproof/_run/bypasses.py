@@ -42,7 +42,7 @@ _ACCOUNTED_FOR: Final = (
 )
 """Modules whose I/O is tapped, is a server's response or a log line, or is judged by the dispatcher."""
 
-_RUNNER: Final = "sagaproof._run.runner"
+_RUN_MODULES: Final = ("sagaproof._run.supervisor", "sagaproof._run.runner")
 
 
 class Bypasses:
@@ -145,7 +145,7 @@ def _site(frame: FrameType) -> str:
     site = ""
     for outer in frames_of(frame):
         module = str(outer.f_globals.get("__name__"))
-        if module == _RUNNER:
+        if module in _RUN_MODULES:
             break
         if module.startswith(_ACCOUNTED_FOR):
             return ""

@@ -1,4 +1,4 @@
-"""What somebody else does to a service while an agent is at work: no call of the saga, and no point of it."""
+"""A write by another client while the agent is at work. It is not a call of the saga and gets no faults."""
 
 from __future__ import annotations
 
@@ -8,13 +8,13 @@ from sagaproof._model.script import OtherWrite
 from sagaproof._world.delivery import Delivery
 from sagaproof.errors import UsageError, suggest
 
-__all__ = ["write_as_another"]
+__all__ = ["apply_concurrent_write"]
 
 
-def write_as_another(world: WorldHandle, write: OtherWrite) -> None:
-    """Let another writer call an operation; what the service refuses is not done, and nobody hears of it."""
+def apply_concurrent_write(world: WorldHandle, write: OtherWrite) -> None:
+    """Call an operation as another client. A rejection is ignored."""
     state = world.state
-    world.gate.process.refuse_the_dead()
+    world.gate.actor.process.raise_if_dead()
     if write.operation not in state.operations:
         raise UsageError(
             f"another writer calls {write.operation!r}, which is no operation of the world",

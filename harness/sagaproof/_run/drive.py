@@ -1,4 +1,4 @@
-"""Driving a saga through its script, up to what it claims. The same steps serve sync and async sagas."""
+"""Drive one process of a saga through its script, and report how it ended."""
 
 from __future__ import annotations
 
@@ -15,85 +15,85 @@ from sagaproof._model.claim import Claim, Ending
 from sagaproof._model.script import AfterRestart, Script
 from sagaproof._run.feed import feed
 from sagaproof._run.pytest_outcomes import is_outcome, tells_pytest
-from sagaproof._run.steps import done
+from sagaproof._run.sync_async import result_of
 from sagaproof._sandbox.interrupts import SagaStopped
 from sagaproof._sandbox.where import is_of_user
 from sagaproof.errors import SagaproofError
 
-__all__ = ["drive", "drive_on", "recover_only"]
+__all__ = ["drive", "drive_after_crash", "recover_only"]
 
 _CANCELLATIONS_MAX = 4
-"""How often a recovery that is cancelled is begun again: two faults cancel no more than that."""
+"""How often a cancelled recovery is started again. Two faults cause at most this many cancellations."""
 
 ReadClaim = Callable[[Any], object] | None
 
 
 async def drive(driver: Driver, world: WorldHandle, script: Script, claim: ReadClaim) -> Ending:
-    """Run a saga to its end and say how it ended. Only a stop of the whole session gets out of here."""
+    """Run the first process of a saga. Only exceptions that stop the whole session propagate."""
     return await _ending(driver, _begin(driver, world, script), claim)
 
 
-async def drive_on(driver: Driver, world: WorldHandle, script: Script, claim: ReadClaim) -> Ending:
-    """Recover a saga whose process died, and let its agent do what the script says of that."""
-    return await _ending(driver, _go_on(driver, world, script), claim)
+async def drive_after_crash(driver: Driver, world: WorldHandle, script: Script, claim: ReadClaim) -> Ending:
+    """Recover a saga after a crash, and continue its script as `after_restart` says."""
+    return await _ending(driver, _continue(driver, world, script), claim)
 
 
 async def recover_only(driver: Driver, world: WorldHandle) -> Ending:
-    """Start a process that finds the saga at rest; what it says of itself does not matter any more."""
-    return await _ending(driver, _recovered(driver, world), lambda _: Claim.COMPLETED)
+    """Run the recovery of a saga that has ended. Its reported outcome is ignored."""
+    return await _ending(driver, _recover(driver, world), lambda _: Claim.COMPLETED)
 
 
 async def _begin(driver: Driver, world: WorldHandle, script: Script) -> Any:
-    await done(driver, driver.start(world, script))
-    return await (done(driver, driver.claim()) if script.opaque else feed(driver, world, script))
+    await result_of(driver, driver.start(world, script))
+    return await (result_of(driver, driver.claim()) if script.opaque else feed(driver, world, script))
 
 
-async def _recovered(driver: Driver, world: WorldHandle) -> Any:
-    return await done(driver, driver.restart(world))
+async def _recover(driver: Driver, world: WorldHandle) -> Any:
+    return await result_of(driver, driver.restart(world))
 
 
-async def _go_on(driver: Driver, world: WorldHandle, script: Script) -> Any:
-    recovered = await _recovered_at_last(driver, world)
+async def _continue(driver: Driver, world: WorldHandle, script: Script) -> Any:
+    recovered = await _recover_until_not_cancelled(driver, world)
     if script.opaque:
         return recovered
     if script.after_restart is AfterRestart.GIVE_UP:
-        return await done(driver, driver.give_up())
+        return await result_of(driver, driver.give_up())
     if isinstance(script.after_restart, tuple):
         script = replace(script, calls=script.after_restart, give_up_after=None)
     return await feed(driver, world, script)
 
 
-async def _recovered_at_last(driver: Driver, world: WorldHandle) -> Any:
-    """Recover; a recovery that is cancelled is begun again by whoever starts the process next."""
+async def _recover_until_not_cancelled(driver: Driver, world: WorldHandle) -> Any:
+    """Run the recovery, and start it again if it is cancelled."""
     for _ in range(_CANCELLATIONS_MAX):
         try:
-            return await _recovered(driver, world)
+            return await _recover(driver, world)
         except asyncio.CancelledError:
             task = asyncio.current_task()
             if task is not None:
                 task.uncancel()
-    return await _recovered(driver, world)
+    return await _recover(driver, world)
 
 
 async def _ending(driver: Driver, steps: Awaitable[Any], claim: ReadClaim) -> Ending:
     has_returned = False
     try:
-        said = await steps
+        result = await steps
         has_returned = True
-        return Ending("returned", read_claim(said, claim))
+        return Ending("returned", read_claim(result, claim))
     except SagaStopped as stop:
         return Ending("hung", None, where=stop.why)
-    except BaseException as error:  # noqa: BLE001  # whatever a saga raises is how it ends
+    except BaseException as error:  # noqa: BLE001  # any exception is a way for a saga to end
         for one in _members(error):
             if isinstance(one, KeyboardInterrupt | SagaproofError | GeneratorExit) or is_outcome(one):
-                raise one from one.__cause__  # not the saga's, whatever group of tasks it came out of
-        # What is left to raise once the saga has returned, is an assertion in claim=, which is the test's.
+                raise one from one.__cause__  # not an error of the saga, even inside a group
+        # After the saga has returned, only an assertion in the test's claim= can raise.
         how = "failed-assertion" if has_returned or _is_assertion_of(driver, error) else "raised"
         return Ending(how, Claim.RAISED, error_links(error), where=_innermost(error))
 
 
 def _members(error: BaseException) -> Iterator[BaseException]:
-    """The error itself, or all that its group and the groups in it hold."""
+    """Yield an exception, or the leaves of an exception group."""
     if not isinstance(error, BaseExceptionGroup):
         yield error
         return
@@ -102,7 +102,7 @@ def _members(error: BaseException) -> Iterator[BaseException]:
 
 
 def _is_assertion_of(driver: Driver, error: BaseException) -> bool:
-    """Whether the test body itself asserted; an assertion inside the saga is one of its errors."""
+    """Return whether the test body made the assertion. One inside the saga is an error of the saga."""
     if tells_pytest(error):
         return True
     body = getattr(driver, "body", None)
@@ -118,11 +118,11 @@ def _innermost_code(error: BaseException) -> object:
 
 
 def _innermost(error: BaseException) -> str:
-    """`file:line` of the innermost frame of the user's, of the innermost of all if none is theirs."""
-    trace, found, theirs = error.__traceback__, "", False
+    """Return `file:line` of the innermost frame of the user's code, or else of the innermost frame."""
+    trace, found, is_users = error.__traceback__, "", False
     while trace is not None:
         of_user = is_of_user(trace.tb_frame)
-        if of_user or not theirs:
-            found, theirs = f"{trace.tb_frame.f_code.co_filename}:{trace.tb_lineno}", of_user
+        if of_user or not is_users:
+            found, is_users = f"{trace.tb_frame.f_code.co_filename}:{trace.tb_lineno}", of_user
         trace = trace.tb_next
     return found

@@ -1,4 +1,4 @@
-"""Feeding a saga the calls of a script, and noting what its agent is told of each."""
+"""Play the agent: pass the tool calls of a script to a dispatcher, and log each result."""
 
 from __future__ import annotations
 
@@ -8,26 +8,26 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from sagaproof._drivers.protocol import Driver
-from sagaproof._inject.requested_calls import Wish
+from sagaproof._inject.logical_calls import RequestedCall
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.event import Answered, Asked
 from sagaproof._model.script import Answer, OtherWrite, Script, ToolCall, Turn, Wait, calls_of
-from sagaproof._run.concurrent_write import write_as_another
+from sagaproof._run.concurrent_write import apply_concurrent_write
 from sagaproof._run.pytest_outcomes import tells_pytest
-from sagaproof._run.steps import done
+from sagaproof._run.sync_async import result_of
 from sagaproof.errors import SagaproofError, UsageError
 
 __all__ = ["feed"]
 
 _FAILED: Final = object()
-"""The place of an answer that the agent has nothing to go on with."""
+"""The result of a call that gave the agent nothing to use."""
 
 
 async def feed(driver: Driver, world: WorldHandle, script: Script) -> Any:
-    """Feed the calls; one that fails makes the agent give up unless it says otherwise, as does the ending.
+    """Make the calls of a script, and return the outcome that the saga reports.
 
-    If the saga is cancelled during a call, the agent knows nothing of that call, and gives up. Under a fault,
-    so it does for an answer that lacks what a later call needs: it has nothing to go on with.
+    The agent gives up after a failed call, unless the script tolerates it. It also gives up if the saga is
+    cancelled during a call, or if a fault removes a field that a later call needs.
     """
     agent = _Agent(driver, world)
     claim = await _ending(driver, agent, script)
@@ -39,18 +39,18 @@ async def feed(driver: Driver, world: WorldHandle, script: Script) -> Any:
 async def _ending(driver: Driver, agent: _Agent, script: Script) -> Any:
     for number, turn in enumerate(script.calls, start=1):
         try:
-            went_well = await agent.take_turn(turn)
+            continues = await agent.take_turn(turn)
         except asyncio.CancelledError:
             agent.cancelled()
-            went_well = False
-        agent.has_taken_a_turn()
-        if not went_well or script.give_up_after == number:
-            return await done(driver, driver.give_up())
-    return await done(driver, driver.claim())
+            continues = False
+        agent.after_turn()
+        if not continues or script.give_up_after == number:
+            return await result_of(driver, driver.give_up())
+    return await result_of(driver, driver.claim())
 
 
 class _Agent:
-    """The agent of one incarnation: the answers it has so far, in the order of its calls."""
+    """The agent of one process, with the results that it has received so far."""
 
     def __init__(self, driver: Driver, world: WorldHandle) -> None:
         self._driver = driver
@@ -58,33 +58,33 @@ class _Agent:
         self._answers: list[Any] = []
         self._asked = 0
         self._by_id: dict[str, int] = {}
-        self._waiting: dict[int, Wish] = {}
+        self._waiting: dict[int, RequestedCall] = {}
 
     async def take_turn(self, turn: Turn) -> bool:
-        """Do what comes next; False if the agent is to give up after it."""
+        """Play one turn. Return False if the agent gives up after it."""
         if isinstance(turn, Wait):
-            self._world.gate.process.refuse_the_dead()
-            self._world.gate.let_pass(turn.seconds)
+            self._world.gate.actor.process.raise_if_dead()
+            self._world.gate.advance_time(turn.seconds)
             return True
         if isinstance(turn, OtherWrite):
-            write_as_another(self._world, turn)
+            apply_concurrent_write(self._world, turn)
             return True
         return await self.take(calls_of(turn))
 
     async def call_afterwards(self, calls: Sequence[ToolCall]) -> None:
-        """Make calls after the end, whatever becomes of them."""
+        """Make calls after the end, and ignore their results."""
         for call in calls:
             await self.take([call])
-            self.has_taken_a_turn()
+            self.after_turn()
 
-    def has_taken_a_turn(self) -> None:
-        """Let those look who want to see the world between two turns."""
+    def after_turn(self) -> None:
+        """Run the hook that checks the world between turns."""
         gate = self._world.gate
-        if gate.after_turn is not None and not gate.process.dead:
-            gate.after_turn()
+        if gate.hooks.after_turn is not None and not gate.actor.process.dead:
+            gate.hooks.after_turn()
 
     async def take(self, turn: Sequence[ToolCall]) -> bool:
-        """Make the calls of one turn, and those instead of what failed; False if it is to give up then."""
+        """Make the calls of one turn, and the fallbacks of those that fail. Return False to give up."""
         answers = await self._answers_of(turn)
         if answers is None:
             return False
@@ -100,9 +100,9 @@ class _Agent:
         return True
 
     async def _answers_of(self, turn: Sequence[ToolCall]) -> list[Any] | None:
-        """What the calls of one turn were answered; None if one of them cannot be made at all."""
+        """Return the results of one turn, or None if a call lacks an argument."""
         try:
-            calls = [_filled(call, self._answers, self._by_id) for call in turn]
+            calls = [_with_results(call, self._answers, self._by_id) for call in turn]
         except UsageError:
             if not self._world.gate.plan and not any(answer is _FAILED for answer in self._answers):
                 raise
@@ -110,66 +110,66 @@ class _Agent:
         first, self._asked = len(self._answers) + 1, len(self._answers) + len(calls)
         for step, call in enumerate(calls, start=first):
             self._log(Asked(self._now, step, call.tool, call.args, call.call_id))
-            self._waiting[step] = Wish(call.call_id or step, call.tool, repr(call.args))
-        wishes = self._world.gate.wishes
-        wishes.begin(self._waiting.values())
+            self._waiting[step] = RequestedCall(call.call_id or step, call.tool, repr(call.args))
+        requested = self._world.gate.actor.calls.requested
+        requested.begin(self._waiting.values())
         answers = [await self._one(calls[0], first)] if len(calls) == 1 else await self._all(calls, first)
-        wishes.end()
+        requested.end()
         self._answers += answers
         self._by_id |= {call.call_id: step for step, call in enumerate(calls, start=first) if call.call_id}
         return answers
 
     def cancelled(self) -> None:
-        """Note that the calls of this turn were cancelled: nobody was told what came of them."""
+        """Log that the calls of this turn were cancelled, with unknown results."""
         for step in sorted(self._waiting):
             self._log(Answered(self._now, step, "unknown", "cancelled"))
         self._waiting.clear()
         self._answers += [_FAILED] * (self._asked - len(self._answers))  # their numbers are used up
-        self._world.gate.wishes.end()
+        self._world.gate.actor.calls.requested.end()
         task = asyncio.current_task()
         if task is not None:
             task.uncancel()
 
     async def _one(self, call: ToolCall, step: int) -> Any:
         try:
-            answer = await done(self._driver, self._driver.call(call))
+            answer = await result_of(self._driver, self._driver.call(call))
         except SagaproofError:
             raise
-        except Exception as error:  # whatever the tool raised is what the agent sees
+        except Exception as error:  # the agent receives any exception of a tool
             if tells_pytest(error):
                 raise
-            return self._told(step, error)
+            return self._received(step, error)
         if inspect.isgenerator(answer) or inspect.isasyncgen(answer):
             raise UsageError(
                 f"{call.tool} was answered with a generator, of which nothing has run",
                 advice="Have call() go through it, and return what the agent sees in the end.",
             )
-        return self._told(step, answer)
+        return self._received(step, answer)
 
     async def _all(self, calls: Sequence[ToolCall], first: int) -> list[Any]:
-        """One turn of several calls: at once, if the saga can."""
+        """Make the calls of a turn, concurrently if the saga supports that."""
         together = self._driver.call_all(calls)
         if together is not None:
-            answers = await done(self._driver, together)
-            return [self._told(step, answer) for step, answer in enumerate(answers, start=first)]
+            answers = await result_of(self._driver, together)
+            return [self._received(step, answer) for step, answer in enumerate(answers, start=first)]
         numbered = enumerate(calls, start=first)
         if self._driver.asynchronous:
             return await asyncio.gather(*(self._one(call, step) for step, call in numbered))
         return [await self._one(call, step) for step, call in numbered]
 
-    def _told(self, step: int, answer: Any) -> Any:
-        """Note what the agent was told, and return what it goes on with."""
+    def _received(self, step: int, answer: Any) -> Any:
+        """Log a result, and return the value that later calls can use."""
         outcome = _outcome(answer)
         text = str(getattr(answer, "text", answer)) if outcome != "ok" else ""
         self._log(Answered(self._now, step, outcome, text))
-        wish = self._waiting.pop(step)
+        request = self._waiting.pop(step)
         if outcome != "ok":
             return _FAILED
-        self._world.gate.wishes.grant(wish)
+        self._world.gate.actor.calls.requested.mark_succeeded(request)
         return getattr(answer, "value", answer) if hasattr(answer, "outcome") else answer
 
     def _log(self, event: Asked | Answered) -> None:
-        self._world.gate.process.refuse_the_dead()
+        self._world.gate.actor.process.raise_if_dead()
         self._world.state.log.append(event)
 
     @property
@@ -178,7 +178,7 @@ class _Agent:
 
 
 def _outcome(answer: Any) -> str:
-    """`ok`, `failed` or `unknown`: what an answer says by its `outcome`, an exception being unknown else."""
+    """Return `ok`, `failed` or `unknown` by the result's `outcome`. A plain exception is unknown."""
     said = getattr(answer, "outcome", None)
     if said is None:
         return "unknown" if isinstance(answer, Exception) else "ok"
@@ -186,8 +186,8 @@ def _outcome(answer: Any) -> str:
     return next((known for known in ("ok", "failed") if word.startswith(known)), "unknown")
 
 
-def _filled(call: ToolCall, answers: list[Any], by_id: Mapping[str, int]) -> ToolCall:
-    """The call with its `Answer` arguments replaced by what the earlier steps returned."""
+def _with_results(call: ToolCall, answers: list[Any], by_id: Mapping[str, int]) -> ToolCall:
+    """Return the call with each `Answer` argument replaced by the result of an earlier step."""
     args = {name: _lookup(value, answers, by_id) for name, value in call.args.items()}
     return call._replace(args=args)
 

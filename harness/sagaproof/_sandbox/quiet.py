@@ -24,11 +24,11 @@ class Quiet:
     """Between `begin` and `end`, standard output and error of this process lead nowhere.
 
     Log records reach the handlers that the user has set up; pytest's own collectors, and the last resort that
-    prints to standard error, are set aside. With `aloud` set, it does nothing: a replay shows all.
+    prints to standard error, are set aside. With `show_output` set, it does nothing: a replay shows all.
     """
 
     def __init__(self) -> None:
-        self.aloud = False
+        self.show_output = False
         self._sink: Any = _Sink()
         self._streams: tuple[TextIO, TextIO] | None = None
         self._handlers: list[logging.Handler] = []
@@ -36,7 +36,7 @@ class Quiet:
 
     def begin(self) -> None:
         """A run begins."""
-        if self.aloud:
+        if self.show_output:
             return
         self._streams = (sys.stdout, sys.stderr)
         sys.stdout = sys.stderr = self._sink

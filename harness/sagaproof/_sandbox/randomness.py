@@ -55,11 +55,11 @@ class Randomness:
             self._seed = _SEED + 2 * self.variant + set_up
             random.seed(self._seed)
 
-    def state(self) -> object:
+    def export(self) -> object:
         """How far the sequences have come."""
         return (random.getstate(), None if self._source is None else self._source.getstate())
 
-    def adopt(self, state: Any) -> None:
+    def restore(self, state: Any) -> None:
         """Go on where these sequences have come to."""
         of_module, of_source = state
         random.setstate(of_module)

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from sagaproof._checks.campaign_check import Fold
 from sagaproof._model.history import History
+from sagaproof._run.environment import Notes
 from sagaproof._search.candidates import Candidates, cells_of
 from sagaproof._search.coverage import Coverage
 from sagaproof._search.facts import FactBook
@@ -37,7 +38,7 @@ class PartialResult(NamedTuple):
     met: frozenset[str]
     excluded: Mapping[tuple[str, str], str]
     told: Sequence[CheckError]
-    said: tuple[Any, ...]
+    said: Notes
 
 
 class BatchResult(NamedTuple):
@@ -105,7 +106,7 @@ class Evaluator:
         if self._unjoined:
             self._histories.append(history.bare())
 
-    def export(self, said: tuple[Any, ...]) -> PartialResult:
+    def export(self, said: Notes) -> PartialResult:
         """Return the accumulated statistics, with the runner's notes (`said`)."""
         folds, unjoined = self.judge.folds.export()
         return PartialResult(

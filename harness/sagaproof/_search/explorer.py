@@ -109,7 +109,7 @@ class Explorer:
             store = self._stores[script.name] = ResultStore()
             self._fault_free(script, store)
             other = None if beside is None else self._compared(*beside)
-            with self._runner.aloud():
+            with self._runner.show_output():
                 history = self._runner.run(script, plan, self._baselines[script.name])
             if plan:
                 self._scheduler.take(

@@ -150,7 +150,7 @@ class Scheduler:
             yield from returned.results
             if returned.partial_result is not None:
                 self._evaluator.join(returned.partial_result, self._baselines[script.name])
-                self._runner.hear(returned.partial_result.said)
+                self._runner.merge_notes(returned.partial_result.said)
             if returned.error is not None:
                 raise returned.error
 

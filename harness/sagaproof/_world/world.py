@@ -7,7 +7,7 @@ import traceback
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 from types import MappingProxyType
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from sagaproof._model.effect import Binding, Change, Effect
 from sagaproof._model.event import Applied, Broke, Event, Rejected, Wrote
@@ -18,11 +18,33 @@ from sagaproof._world.clock import Clock, Ids
 from sagaproof._world.delivery import Delivery, Emission, Handled
 from sagaproof._world.references import amount_of, reference_of, unread_declaration
 from sagaproof._world.system import System
+from sagaproof._world.table import Table
 from sagaproof.errors import HostClash, SagaproofError, UsageError
 
 __all__ = ["World"]
 
 _LIBRARIES: Final = (str(Path(__file__).parent), sysconfig.get_path("stdlib"), sysconfig.get_path("purelib"))
+
+
+_NOT_TRANSFERRED: Final = frozenset(vars(System)) | {
+    *("clock", "ids", "keys", "tables", "on_outside_write", "on_outside_event"),
+    *("_writes", "_emitted", "_table_by_name", "_invariant_methods"),
+    *("_declared", "_functions", "_undos", "_wrapped_in", "outcomes"),  # the callables of `world.tool`
+}
+"""The attributes that sagaproof sets on a system. Any other attribute is state of the user's fake."""
+
+
+class WorldState(NamedTuple):
+    """The state of a `World`, for transfer to another operating system process."""
+
+    new_events: list[Event]
+    clock: Clock
+    ids: Ids
+    standing: Standing
+    outbox: list[tuple[System, Emission]]
+    error: SagaproofError | None
+    declared: dict[str, Operation]
+    systems: dict[str, tuple[dict[str, Any], Any]]
 
 
 class World:
@@ -86,6 +108,31 @@ class World:
         self.error = None
         for system in self.systems.values():
             system.reset()
+
+    def export(self, logged: int) -> WorldState:
+        """Return the state for a forked process that already has the first `logged` events."""
+        return WorldState(
+            new_events=self.log[logged:],
+            clock=self.clock,
+            ids=self.ids,
+            standing=self.standing,
+            outbox=self.outbox,
+            error=self.error,
+            declared=self.declared,
+            systems={name: (_attributes(one), one.snapshot()) for name, one in self.systems.items()},
+        )
+
+    def restore(self, state: WorldState) -> None:
+        """Continue from the state that another process exported."""
+        self.log += state.new_events
+        for ours, theirs in ((self.clock, state.clock), (self.ids, state.ids)):  # the systems refer to ours
+            for name in ours.__slots__:
+                setattr(ours, name, getattr(theirs, name))
+        self.standing, self.outbox, self.error = state.standing, state.outbox, state.error
+        self.declare(state.declared.values())
+        for name, (attributes, snapshot) in state.systems.items():
+            vars(self.systems[name]).update(attributes)
+            self.systems[name].restore(snapshot)
 
     def end_set_up(self) -> None:
         """Keep what earlier calls wrote as the initial state, and drop the calls from the log."""
@@ -231,3 +278,11 @@ def _error_of_fake(system: System, delivery: Delivery, error: Exception) -> Usag
         where=f"{frame.filename}:{frame.lineno}",
         advice="Fix the fake. To refuse a call, raise sagaproof.Refusal.",
     )
+
+
+def _attributes(system: System) -> dict[str, Any]:
+    """Return the state that a system keeps outside its tables and idempotency keys."""
+    own = vars(system).items()
+    return {
+        name: value for name, value in own if name not in _NOT_TRANSFERRED and not isinstance(value, Table)
+    }

@@ -266,7 +266,7 @@ def test_what_another_thread_was_writing_down_when_the_process_died_is_written_d
 
 def test_what_a_second_process_did_before_it_died_as_well_is_found(restarted: Restarted) -> None:
     def recover(world: Any) -> str:
-        if world.gate.process.restarts == 1:
+        if world.gate.actor.process.restarts == 1:
             body(world)
         return "refused"
 

@@ -121,16 +121,19 @@ def test_one_undo_has_no_order(judged: Judged) -> None:
 
 
 def test_overlapping_calls_are_free(judged: Judged) -> None:
+    finished = []
+
     def saga(world: Any) -> str:
         gate, bank, hotel = world.gate, world.bank, world.hotel
-        one = gate.arrive(bank, Delivery("issue", {"to": "ann", "amount": 3}, "k1"))
-        other = gate.arrive(hotel, Delivery("book", {"guest": "ann"}))
-        gate.tell(one)
-        gate.tell(other)
-        oldest_first(world, one.body["id"], other.body["id"])
+        one = gate.admit(bank, Delivery("issue", {"to": "ann", "amount": 3}, "k1"))
+        other = gate.admit(hotel, Delivery("book", {"guest": "ann"}))
+        ids = [gate.reply(call, gate.resolve(call)).body["id"] for call in (one, other)]
+        oldest_first(world, *ids)
+        finished.append(True)
         return "compensated"
 
     assert judged(saga)[SLUG].state is State.NOT_REACHED
+    assert finished
 
 
 class TakesTurns:

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from sagaproof._inject.gate import DEFAULT_TIMEOUT_S, LATENCY_S
-from sagaproof._inject.requested_calls import Wish
+from sagaproof._inject.logical_calls import RequestedCall
 from sagaproof._intercept.direct import ToolError
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.effect import Binding
@@ -20,7 +20,7 @@ from sagaproof._world.delivery import Delivery
 from sagaproof.errors import UsageError
 
 Under = Callable[..., WorldHandle]
-SEND = Wish("c1", "send", "{'order': 'o_1'}")
+SEND = RequestedCall("c1", "send", "{'order': 'o_1'}")
 
 
 def called(world: WorldHandle) -> list[Called]:
@@ -100,25 +100,27 @@ def test_other_arguments_are_another_call(under: Under) -> None:
     assert [event.call for event in called(world)] == [0, 1, 0]
 
 
-def asks_again(world: WorldHandle, first: Wish, second: Wish, *, granted: bool) -> list[str]:
+def asks_again(
+    world: WorldHandle, first: RequestedCall, second: RequestedCall, *, granted: bool
+) -> list[str]:
     """The points of a call whose answer is lost, made for `first`, and made once more for `second`."""
-    wishes = world.gate.wishes
-    for wish in (first, second):
-        wishes.begin([wish])
+    requested = world.gate.actor.calls.requested
+    for request in (first, second):
+        requested.begin([request])
         try_to(lambda: world.direct.shop.send(order="o_1"))
-        wishes.end()
+        requested.end()
         if granted:
-            wishes.grant(wish)
+            requested.mark_succeeded(request)
     return points(world)
 
 
 def test_what_an_agent_was_told_is_done_and_asks_for_once_more_is_another_call(under: Under) -> None:
-    asked = asks_again(under("shop.send.1=lost"), SEND, SEND._replace(who="c2"), granted=True)
+    asked = asks_again(under("shop.send.1=lost"), SEND, SEND._replace(call="c2"), granted=True)
     assert asked == ["shop.send.1", "shop.send.2"]
 
 
 def test_what_an_agent_was_not_told_is_done_is_asked_for_again_by_the_same_call(under: Under) -> None:
-    asked = asks_again(under("shop.send.1=lost"), SEND, SEND._replace(who="c2"), granted=False)
+    asked = asks_again(under("shop.send.1=lost"), SEND, SEND._replace(call="c2"), granted=False)
     assert asked == ["shop.send.1", "shop.send.1:2"]
 
 
@@ -128,7 +130,7 @@ def test_what_an_agent_asks_for_under_the_same_id_is_the_same_call(under: Under)
 
 
 def test_what_a_saga_does_again_while_an_agent_asks_for_other_things_is_the_same_call(under: Under) -> None:
-    other = Wish("c2", "tell", "{}")
+    other = RequestedCall("c2", "tell", "{}")
     asked = asks_again(under("shop.send.1=lost"), SEND, other, granted=True)
     assert asked == ["shop.send.1", "shop.send.1:2"]
 
@@ -184,9 +186,9 @@ def test_what_an_agent_sets_back_itself_is_no_undo(under: Under) -> None:
     shop = world.direct.shop
     order = shop.buy(item="tea")["id"]
     shop.set_place(order=order, place="there")
-    world.gate.wishes.begin([Wish("c1", "put", repr({"order": order, "to": "here"}))])
+    world.gate.actor.calls.requested.begin([RequestedCall("c1", "put", repr({"order": order, "to": "here"}))])
     shop.set_place(order=order, place="here")
-    world.gate.wishes.end()
+    world.gate.actor.calls.requested.end()
     shop.set_place(order=order, place="there")
     assert [phase for _, phase in phases(world)] == ["forward", "forward", "forward", "undo"]
     assert called(world)[-1].undoes == Binding(2, 2, certain=False)
@@ -238,7 +240,7 @@ def test_a_fault_after_a_restart_waits_for_it(under: Under) -> None:
     world = under("shop.send.1@1=503")
     assert isinstance(try_to(lambda: world.direct.shop.send(order="a")), dict)
     world = under("shop.send.1@1=503")
-    world.gate.process.restarts = 1
+    world.gate.actor.process.restarts = 1
     assert isinstance(try_to(lambda: world.direct.shop.send(order="a")), ToolError)
 
 
@@ -253,7 +255,7 @@ def test_several_late_effects_land_in_the_order_they_were_sent(under: Under) -> 
     world = under("shop.send.1=late-end,shop.send.2=late-end")
     for order in ("a", "b"):
         try_to(lambda order=order: world.direct.shop.send(order=order))  # type: ignore[misc]
-    world.gate.land_everything()
+    world.gate.deliver_late_calls()
     assert [event.call for event in world.state.log if isinstance(event, Landed)] == [0, 1]
 
 
@@ -288,8 +290,8 @@ def test_who_calls_too_often_is_stopped_and_stays_so(under: Under) -> None:
 
 def test_arrivals_that_mean_no_operation_count_too(under: Under) -> None:
     world = under(calls_max=2)
-    world.gate.turn_away()
-    world.gate.turn_away()
+    world.gate.count_unrouted()
+    world.gate.count_unrouted()
     with pytest.raises(SagaStopped, match="more than 2 calls"):
         world.direct.shop.send(order="a")
 
@@ -333,10 +335,11 @@ def test_calls_of_many_threads_are_each_counted_once(under: Under) -> None:
 def test_calls_may_overlap_and_each_is_told_its_own_answer(under: Under) -> None:
     world = under()
     gate = world.gate
-    first = gate.resolve(gate.admit(world.shop, Delivery("send", {"order": "a"})))
-    second = gate.resolve(gate.admit(world.shop, Delivery("send", {"order": "b"})))
-    gate.tell(second)
-    gate.tell(first)
+    first = gate.admit(world.shop, Delivery("send", {"order": "a"}))
+    second = gate.admit(world.shop, Delivery("send", {"order": "b"}))
+    first_reply, second_reply = gate.resolve(first), gate.resolve(second)
+    gate.reply(second, second_reply)
+    gate.reply(first, first_reply)
     told = [(e.call, e.body["order"]) for e in world.state.log if isinstance(e, Told)]
     assert told == [(1, "b"), (0, "a")]
 
@@ -344,9 +347,10 @@ def test_calls_may_overlap_and_each_is_told_its_own_answer(under: Under) -> None
 def test_while_a_call_is_in_flight_its_repetition_is_its_second_attempt(under: Under) -> None:
     world = under()
     gate = world.gate
-    reply = gate.resolve(gate.admit(world.shop, Delivery("send", {"order": "a"})))
+    first = gate.admit(world.shop, Delivery("send", {"order": "a"}))
+    reply = gate.resolve(first)
     gate.resolve(gate.admit(world.shop, Delivery("send", {"order": "a"})))
-    gate.tell(reply)
+    gate.reply(first, reply)
     assert points(world) == ["shop.send.1", "shop.send.1:2"]
 
 
@@ -382,7 +386,7 @@ def test_called_code_that_breaks_when_nobody_waits_for_it_breaks_no_other_call(
     answer = try_to(lambda: tap("o_1"))
     assert isinstance(answer, TimeoutError if fault != "duplicate" else dict)
     world.direct.shop.send(order="a")
-    world.gate.land_everything()
+    world.gate.deliver_late_calls()
     (rejected,) = (event for event in world.state.log if isinstance(event, Rejected))
     assert (rejected.code, rejected.late) == ("ZeroDivisionError", fault != "duplicate")
     landed = [event.outcome for event in world.state.log if isinstance(event, Landed)]

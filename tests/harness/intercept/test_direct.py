@@ -138,7 +138,7 @@ def test_a_late_callable_is_run_later(under: Under) -> None:
     with pytest.raises(TimeoutError):
         pay("o_1")
     assert ran == []
-    world.gate.land_everything()
+    world.gate.deliver_late_calls()
     assert (ran, len(effects(world))) == (["o_1"], 1)
 
 

@@ -48,4 +48,4 @@ def test_without_invariants_nobody_looks() -> None:
 
     with Idle._trials() as trials:
         trials.fault_free(sales(1))
-        assert trials.runner.world.gate.after_turn is None
+        assert trials.runner.world.gate.hooks.after_turn is None

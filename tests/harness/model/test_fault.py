@@ -295,7 +295,7 @@ def test_a_late_effect_lands_at_its_moment(under: Under, name: str, expected: li
     attempt(world, lambda: world.direct.shop.buy(item="tea"))
     world.direct.bank.release(hold=hold["id"])
     world.direct.shop.send(order="x")
-    world.gate.land_everything()
+    world.gate.deliver_late_calls()
     assert moments(world) == expected
     assert all(e.late is (e.effect.operation == "buy") for e in world.state.log if isinstance(e, Applied))
 
@@ -304,8 +304,8 @@ def test_a_late_effect_lands_at_its_moment(under: Under, name: str, expected: li
 def test_what_is_late_lands_at_the_end_at_the_latest_and_once(under: Under, name: str) -> None:
     world = under(f"shop.buy.1={name}")
     attempt(world, lambda: world.direct.shop.buy(item="tea"))
-    world.gate.land_everything()
-    world.gate.land_everything()
+    world.gate.deliver_late_calls()
+    world.gate.deliver_late_calls()
     assert moments(world) == ["shop.buy", "landed applied"]
 
 
@@ -314,7 +314,7 @@ def test_a_late_effect_is_fenced_absorbed_or_refused_as_the_world_is_by_then(und
         world = under(plan)
         for call in calls:
             attempt(world, lambda call=call: call(world.direct.shop))  # type: ignore[misc]
-        world.gate.land_everything()
+        world.gate.deliver_late_calls()
         return moments(world)[-1]
 
     late = "shop.buy.1=late-end"

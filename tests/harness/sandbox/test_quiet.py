@@ -58,7 +58,7 @@ def test_a_handler_of_the_users_still_gets_the_records() -> None:
 
 def test_aloud_changes_nothing(capsys: pytest.CaptureFixture[str]) -> None:
     quiet = Quiet()
-    quiet.aloud = True
+    quiet.show_output = True
     quiet.begin()
     sys.stdout.write("during\n")
     quiet.end()

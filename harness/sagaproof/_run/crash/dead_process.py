@@ -1,4 +1,4 @@
-"""Take back the files that a process writes after its simulated death.
+"""Revert the files that a process writes after its simulated crash.
 
 A simulated crash is an exception, so `finally` blocks still run and buffered files are still flushed.
 """
@@ -25,7 +25,7 @@ _GAP: Final = "files written after a simulated crash"
 _ADVICE: Final = 'Keep such files below world.path, or pass crash="real"'
 _FILE_EVENTS: Final = ("open", "os.remove", "os.rename", "os.truncate")
 _WRITING: Final = os.O_WRONLY | os.O_RDWR
-_NOT_STATE: Final = ("importlib", "logging")
+_NOT_STATE: Final = ("importlib", "logging", "sagaproof._run.supervisor", "sagaproof._run.runner")
 
 
 class DeadProcess:
@@ -63,7 +63,7 @@ class DeadProcess:
         if folder is not None and path.is_relative_to(folder):
             return
         for frame in frames_of(sys._getframe(1)):  # noqa: SLF001
-            if str(frame.f_globals.get("__name__")).startswith((*_NOT_STATE, "sagaproof._run.runner")):
+            if str(frame.f_globals.get("__name__")).startswith(_NOT_STATE):
                 return
             if is_of_user(frame):
                 self._note(f"a file was written at {place(frame)} after a simulated crash. {_ADVICE}", _GAP)

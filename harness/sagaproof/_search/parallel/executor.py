@@ -93,7 +93,7 @@ class Worker:
                 evaluator.keep(history)
         except SagaproofError as ended:
             error = ended
-        return BatchResult(results, evaluator.export(self.runner.said()), error)
+        return BatchResult(results, evaluator.export(self.runner.export_notes()), error)
 
     def compare(self, script: str, pairs: Iterable[Pair]) -> AuditResult:
         """Compare pairs up to the first error."""

@@ -42,7 +42,7 @@ def launched(world: WorldHandle, made: Callable[[], Database], config: Mapping[s
         database.prepare(world.path)
         engine: Any = DBOS(config=_config(database, config))
         try:
-            if world.gate.process.restarts:
+            if world.gate.actor.process.restarts:
                 _poll_often(engine)
             DBOS.launch()
             tap_writes(engine._sys_db, world)  # noqa: SLF001  # DBOS has no hook for them
@@ -89,7 +89,7 @@ def _refuse(world: WorldHandle) -> None:
     """Raise where the workflow that is waited for has been stopped, which leaves it unfinished."""
     if world.gate.closed:
         raise SagaStopped(world.gate.closed)
-    world.gate.process.refuse_the_dead()
+    world.gate.actor.process.raise_if_dead()
     if lost:
         raise lost[0]
 

@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from sagaproof._inject.store import Store
+from sagaproof._inject.storage_faults import Store
 from sagaproof._intercept.handle import WorldHandle
 
 __all__ = ["DatabaseAway", "lost", "tap_writes"]

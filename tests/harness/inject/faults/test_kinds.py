@@ -193,7 +193,7 @@ def test_both_halves_of_a_fault_are_as_its_row_says(
     seen = call(world, kind.operation, kind.key, **kind.args)
     assert seen == (kind.seen.over_http if on_the_wire else kind.seen.directly)
     assert rows(world) == kind.at_once
-    world.gate.land_everything()
+    world.gate.deliver_late_calls()
     assert rows(world) == kind.in_the_end
     assert list(world.gate.injected.values()) == [1]
 

@@ -1,4 +1,4 @@
-"""Steps that are written once and serve sync and async sagas: coroutines that a sync saga never suspends."""
+"""Run the same coroutines for synchronous and asynchronous sagas. For the former they never suspend."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from typing import Any, TypeVar
 from sagaproof._drivers.protocol import Driver
 from sagaproof.errors import UsageError
 
-__all__ = ["done", "finish_sync"]
+__all__ = ["finish_sync", "result_of"]
 
 T = TypeVar("T")
 
 
-async def done(driver: Driver, value: Any) -> Any:
-    """What a method of the driver returned, awaited where the saga is asynchronous."""
+async def result_of(driver: Driver, value: Any) -> Any:
+    """Return what a driver method returned, awaited if the saga is asynchronous."""
     if not inspect.isawaitable(value):
         return value
     if driver.asynchronous:
@@ -26,7 +26,7 @@ async def done(driver: Driver, value: Any) -> Any:
 
 
 def finish_sync(steps: Coroutine[Any, Any, T]) -> T:
-    """Run a coroutine that never really waits, without an event loop."""
+    """Run a coroutine that never suspends, without an event loop."""
     try:
         steps.send(None)
     except StopIteration as stop:

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from sagaproof._run.crash.packing import Absent, Packer, Unpacker
+from sagaproof._run.crash.transfer import Placeholder, StatePickler, StateUnpickler
 from sagaproof._world.system import System
 from sagaproof._world.world import World
 from sagaproof.errors import InternalError
@@ -36,12 +36,12 @@ def there() -> World:
 
 def _packed(value: object, world: World) -> bytes:
     file = io.BytesIO()
-    Packer(file, world).dump(value)
+    StatePickler(file, world).dump(value)
     return file.getvalue()
 
 
 def _carried(value: object, there: World, here: World) -> Any:
-    return Unpacker(io.BytesIO(_packed(value, there)), here).load()
+    return StateUnpickler(io.BytesIO(_packed(value, there)), here).load()
 
 
 def test_a_system_and_its_world_are_those_of_the_process_that_reads(here: World, there: World) -> None:
@@ -58,11 +58,15 @@ def test_a_system_of_another_world_is_copied(here: World, there: World) -> None:
 
 def test_what_cannot_be_copied_leaves_its_text(here: World, there: World) -> None:
     lock, nameless = threading.Lock(), lambda: None
-    assert _carried([lock, nameless, 1], there, here) == [Absent(repr(lock)), Absent(repr(nameless)), 1]
+    assert _carried([lock, nameless, 1], there, here) == [
+        Placeholder(repr(lock)),
+        Placeholder(repr(nameless)),
+        1,
+    ]
 
 
 def test_an_object_that_refuses_to_be_copied_leaves_its_text(here: World, there: World) -> None:
-    assert _carried(Stubborn(), there, here) == Absent("<stubborn>")
+    assert _carried(Stubborn(), there, here) == Placeholder("<stubborn>")
 
 
 def test_a_view_of_a_mapping_is_one_again(here: World, there: World) -> None:

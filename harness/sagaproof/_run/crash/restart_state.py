@@ -1,9 +1,8 @@
-"""All that a new process can come upon: two runs with the same go on alike, whatever led there.
+"""Fingerprint everything that a restarted process can find, so that equivalent crashes can be pruned.
 
-It holds the rows and keys of the systems, what was written into stores of the saga's own, the leases of its
-journal, the files in the folder of the run, what is still on its way, and which faults last. Moments are left
-out, but for the seconds that have passed. Only a hash of it is kept: a campaign holds one for each of its
-runs, and processes hand it on.
+It covers the rows and keys of the systems, the durable writes, the journal's leases, the files in
+`world.path`, delayed deliveries and lasting faults. Of time, only the elapsed seconds count. Only a hash is
+kept, because a campaign holds one for each run and sends it between processes.
 """
 
 from __future__ import annotations
@@ -20,18 +19,19 @@ from sagaproof._world.system import System
 from sagaproof._world.table import Table
 from sagaproof._world.world import World
 
-__all__ = ["crash_state"]
+__all__ = ["restart_state"]
 
 
-def crash_state(
-    world: World, gate: Gate, kept: Callable[[], Hashable] = tuple, *, repeats: bool = False
+def restart_state(
+    gate: Gate, stored: Callable[[], Hashable] = tuple, *, repeats: bool = False
 ) -> bytes | None:
-    """The hash of the state at a restart; None if a fault is still to come, or nothing was written durably.
+    """Return the hash, or None if a fault is still to come or nothing was written durably.
 
-    A saga that keeps what it needs where nobody looks would seem to be in the same state when it is not.
-    `kept` reads what is known of its stores besides what was written into them through the gate, `repeats`
-    says whether the agent asks for the same more than once.
+    Without durable writes the saga may keep its state where we cannot see it, so different states would look
+    equal. `stored` describes the stores beyond the writes that passed the gate. `repeats` says whether the
+    agent requests the same call more than once.
     """
+    world = gate.world
     spoiled = {event.point: event.harm for event in world.log if isinstance(event, Spoiled)}
     written = [
         (e.point.operation, e.record, spoiled.get(e.point))
@@ -41,11 +41,11 @@ def crash_state(
     if not written or not all(gate.injected.values()):
         return None
     found = (
-        gate.process.restarts,
+        gate.actor.process.restarts,
         int(world.clock.elapsed),
         world.clock.skew,
         written,
-        kept(),
+        stored(),
         [_system(system) for system in world.systems.values()],
         [*_effects(world)],
         world.ids.state(),
@@ -55,15 +55,15 @@ def crash_state(
 
 
 def _bytes(found: Any) -> bytes:
-    """The same for equal values. What holds more than plain ones is made into text, which takes longer."""
+    """Serialize equal values to equal bytes. `marshal` is faster than `repr`, but takes only plain values."""
     try:
-        return marshal.dumps(found, 2)  # from version 3 on it matters which of them are one object
+        return marshal.dumps(found, 2)  # later versions depend on object identity
     except ValueError:
         return repr(found).encode(errors="surrogatepass")
 
 
 def _system(system: System) -> tuple[object, ...]:
-    """Its rows and keys as they are: bytes are made of all at once, for that is what costs."""
+    """Return the rows and keys without copying them."""
     tables = [(table.name, _rows(table)) for table in system.tables if table.rows]
     keys = [(key, e.state, e.operation, e.args, e.status) for key, e in system.keys.entries.items()]
     return (system.name, tables, keys)

@@ -116,9 +116,9 @@ def _it_is_done_after_the_end(under: Under, call: Call, name: str) -> None:
     world = under(f"depot.keep.1={name}")
     call(world, "keep", name="tea")
     if FAULTS[name].learnt is Learnt.DEATH:
-        world.gate.process.restart(())
+        world.gate.actor.process.restart(())
     assert call(world, "get", item="item_1") == (404, "not_found")
-    world.gate.land_everything()
+    world.gate.deliver_late_calls()
     assert names(world) == ["tea"]
     assert [event.outcome for event in world.state.log if isinstance(event, Landed)] == ["applied"]
 
@@ -126,7 +126,7 @@ def _it_is_done_after_the_end(under: Under, call: Call, name: str) -> None:
 def test_what_is_never_done_leaves_nothing_on_its_way(under: Under, call: Call) -> None:
     world = under("depot.keep.1=accepted-lost")
     call(world, "keep", name="tea")
-    world.gate.land_everything()
+    world.gate.deliver_late_calls()
     assert names(world) == []
     assert not [event for event in world.state.log if isinstance(event, Landed)]
 
@@ -135,7 +135,7 @@ def test_a_call_that_was_accepted_and_undone_by_key_meanwhile_is_fenced(under: U
     world = under("depot.keep.1=accepted-end")
     call(world, "keep", name="tea", key="k")
     world.direct.depot.undo_by_key("keep", "k")
-    world.gate.land_everything()
+    world.gate.deliver_late_calls()
     assert names(world) == []
     assert [event.outcome for event in world.state.log if isinstance(event, Landed)] == ["fenced"]
 
@@ -264,7 +264,7 @@ def _it_comes_back_after_the_end(under: Under, call: Call, name: str) -> None:
     call(world, "send", name="tea")
     call(world, "send", name="coffee")
     assert [row["status"] for row in world.depot.parcels.rows.values()] == ["sent", "sent"]
-    world.gate.land_everything()
+    world.gate.deliver_late_calls()
     assert [row["status"] for row in world.depot.parcels.rows.values()] == ["bounced", "sent"]
     assert meddled(world) == [(0, "bounced")]
 
@@ -282,7 +282,7 @@ def test_a_field_that_is_set_is_meddled_with_without_a_method_for_it(under: Unde
 def test_nobody_meddles_with_what_was_refused_or_undone(under: Under, call: Call) -> None:
     world = under("depot.give_back.1=503,depot.rename.1=meddled")
     call(world, "rename", item="item_1", name="x")
-    world.gate.land_everything()
+    world.gate.deliver_late_calls()
     assert meddled(world) == []
 
 

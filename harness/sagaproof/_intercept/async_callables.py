@@ -1,4 +1,4 @@
-"""Whether what a callable does is done when it returns, or when its answer is awaited."""
+"""Tell asynchronous callables from synchronous ones."""
 
 from __future__ import annotations
 
@@ -9,25 +9,25 @@ from typing import Any, Final
 
 from sagaproof.errors import UsageError
 
-__all__ = ["is_async", "require_at_hand"]
+__all__ = ["is_async", "require_not_awaitable"]
 
 _PLAIN: Final = (FunctionType, BuiltinFunctionType, MethodType)
-"""What has no `__call__` of its own to look at, which would take longer than all else here."""
+"""Callables whose `__call__` need not be inspected, which is slow."""
 
 
 def is_async(fn: Callable[..., Any]) -> bool:
-    """Whether a call has to be awaited: of a coroutine function, or an object that is called like one."""
+    """Return whether `fn` is a coroutine function, or an object whose `__call__` is one."""
     if isinstance(fn, _PLAIN):
         return inspect.iscoroutinefunction(fn)
     return inspect.iscoroutinefunction(fn) or inspect.iscoroutinefunction(type(fn).__call__)
 
 
-def require_at_hand(name: str, value: object) -> None:
-    """Raise `UsageError` for an answer that is still to be awaited, so that nothing has been done yet."""
+def require_not_awaitable(name: str, value: object) -> None:
+    """Raise `UsageError` if a synchronous callable returned an awaitable, whose work has not run."""
     if not inspect.isawaitable(value):
         return
     if inspect.iscoroutine(value):
-        value.close()  # or it would complain that nobody awaited it
+        value.close()  # avoids the "never awaited" warning
     raise UsageError(
         f"{name!r} is no coroutine function, and what it returns has to be awaited all the same",
         advice="Wrap an `async def` that awaits it.",

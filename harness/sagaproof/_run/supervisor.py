@@ -1,0 +1,280 @@
+"""Run the processes of one saga: start it, restart it after each crash, and wait until the world is quiet."""
+
+from __future__ import annotations
+
+import asyncio
+import copy
+from asyncio import events, tasks
+from collections.abc import Callable, Coroutine, Iterator
+from contextlib import contextmanager, suppress
+from contextvars import Context
+from dataclasses import dataclass
+from typing import Any
+
+from sagaproof._drivers.claims import read_claim
+from sagaproof._drivers.protocol import Driver
+from sagaproof._inject.gate import Gate, Hooks
+from sagaproof._model.claim import Claim, Ending
+from sagaproof._model.event import Called, Ended, Noted, Slept
+from sagaproof._model.plan import Plan
+from sagaproof._model.point import Point
+from sagaproof._model.script import Script
+from sagaproof._run.crash.real_crash import RealCrash
+from sagaproof._run.crash.restart_state import restart_state
+from sagaproof._run.drive import ReadClaim, drive, drive_after_crash, recover_only
+from sagaproof._run.environment import Environment
+from sagaproof._run.sync_async import finish_sync
+from sagaproof._sandbox.greenlet_bridge import is_bridged
+from sagaproof._sandbox.interrupts import SagaStopped
+from sagaproof._sandbox.loop import LoopReport, run_async, run_on_current_loop
+
+__all__ = ["Supervisor"]
+
+Steps = Coroutine[Any, Any, Ending]
+
+
+@dataclass(slots=True)
+class _Instance:
+    """A running instance of the saga. `successor` is the ending of one that took over during its pause."""
+
+    driver: Driver
+    successor: Ending | None = None
+
+
+class Supervisor:
+    """Runs one script under one plan, and creates the gate for that run.
+
+    With `real`, each process of the saga is forked, and a crash kills it.
+    """
+
+    def __init__(
+        self,
+        environment: Environment,
+        driver: Driver,
+        script: Script,
+        plan: Plan,
+        *,
+        claim: ReadClaim,
+        hooks: Hooks,
+        sites: bool,
+        real: RealCrash | None,
+    ) -> None:
+        self._env = environment
+        self._world = environment.world
+        self._driver = driver
+        self._script = script
+        self._claim = claim
+        self._real = real
+        self._instance = _Instance(driver)
+        hooks = hooks._replace(
+            delay=environment.delay,
+            on_pause=self._pause,
+            on_death=environment.simulate_death if real is None else real.kill,
+            read_claim=self._claim_of_handler,
+        )
+        calls_max = environment.limits.calls_max
+        self.gate = Gate(self._world.state, plan, hooks=hooks, calls_max=calls_max, sites=sites)
+        self._actor = self.gate.actor
+
+    def run(self) -> None:
+        """Run the saga to its end, through any number of crashes, and close the gate."""
+        if self._real is None:
+            self._run_process()
+        else:
+            self._real.fork(self.gate, self._run_process)
+        while self._actor.process.dead:
+            self._spawn(self._restart)
+        if self._needs_final_recovery():
+            self.gate.disable_faults()
+            self._actor.process.restart(self._env.threads_left, at_rest=True)
+            self._spawn(self._recover_at_rest)
+        self.gate.close("called after its run had ended")
+
+    def _spawn(self, process: Callable[[], None]) -> None:
+        if self._real is None:
+            process()
+        else:
+            self._real.fork(self.gate, process)
+
+    def _restart(self) -> None:
+        process = self._actor.process
+        process.restart(self._env.threads_left)
+        process.restart_state = restart_state(self.gate, self._env.stored, repeats=self._script.repeats)
+        self._run_process(drive_after_crash)
+
+    def _run_process(self, begin: Callable[..., Steps] = drive) -> None:
+        """Run one process until it dies, or until it ends and has received its late calls and events."""
+        actor, state = self._actor, self._world.state
+        self._instance = _Instance(self._driver)
+        ending = self._in_environment(begin(self._driver, self._world, self._script, self._claim))
+        if actor.process.was_paused:
+            actor.process.restart_state = None  # the memory of a paused process is unknown
+        if actor.process.dead:
+            return
+        actor.storage.lose_unsynced()
+        if self._dies_of_store_error(ending):
+            return
+        state.log.append(Ended(state.clock.elapsed, self._instance.successor or ending))
+        actor.events.mark_end()
+        self._deliver_late()
+
+    def _dies_of_store_error(self, ending: Ending) -> bool:
+        """Mark the process dead if an error of its store ended it, since it would be restarted."""
+        process, at = self._actor.process, self._actor.storage.error_at
+        if (
+            not self._driver.restarts
+            or ending.how != "raised"
+            or at is None
+            or at.restart != process.restarts
+        ):
+            return False
+        process.mark_dead(at)
+        return True
+
+    def _needs_final_recovery(self) -> bool:
+        actor = self._actor
+        has_store_failed = actor.storage.was_damaged or actor.storage.error_at is not None
+        return self._driver.restarts and bool(
+            actor.process.restarts or actor.escalation_failed or has_store_failed
+        )
+
+    def _recover_at_rest(self) -> None:
+        """Run the recovery once more, without faults. At most an unsent escalation should be left."""
+        ending = self._in_environment(recover_only(self._driver, self._world))
+        if ending.how != "returned" and not self._actor.storage.was_damaged:
+            why = ending.errors[0] if ending.errors else ending.where
+            self._env.note(f"the recovery of a saga that had ended did not return ({ending.how}: {why})")
+        self._deliver_late()
+
+    def _deliver_late(self) -> None:
+        """Deliver late calls and events. The calls that handlers make get no faults."""
+        gate = self.gate
+        gate.deliver_late_calls()
+        if gate.closed or not self._actor.events.has_pending():
+            return
+        gate.disable_faults()
+        ending = self._in_environment(self._late_events())
+        if ending.how == "hung":
+            self._env.note(f"a saga that had ended was told of an event, and did not stop: {ending.where}")
+        gate.deliver_late_calls()
+
+    async def _late_events(self) -> Ending:
+        await self._actor.events.deliver_late()
+        return Ending("returned", None)
+
+    def _claim_of_handler(self, result: Any) -> Claim | None:
+        """Return the outcome that an event handler reports, if its return value is one."""
+        if result is None:
+            return None
+        try:
+            return read_claim(result, self._claim)
+        except Exception:  # noqa: BLE001  # the user's claim= may not know what handlers return
+            return None
+
+    # Process pauses
+
+    def _pause(self, point: Point) -> None:
+        """Pause the process while another one takes its saga over and runs to the end.
+
+        This models a pause that outlasts a lease, and two workers that were given the same saga.
+        """
+        paused, process, log = self._instance, self._actor.process, self._world.state.log
+        logged = len(log)
+        process.pause(point)
+        process.restart()
+        with _outside_loop():
+            # The new process shares neither the driver's state nor context variables with the paused one.
+            ending = Context().run(self._run_successor, copy.copy(paused.driver))
+        self._instance = paused
+        process.resume()
+        if any(isinstance(event, Called | Noted) for event in log[logged:]):  # else it found nothing to do
+            paused.successor = ending
+
+    def _run_successor(self, driver: Driver) -> Ending:
+        """Run a process, and its restarts, inside the environment of a paused one."""
+        while True:
+            self._instance = instance = _Instance(driver)
+            ending = self._execute(
+                drive_after_crash(driver, self._world, self._script, self._claim), LoopReport()
+            )
+            if not self._actor.process.dead and not self._dies_of_store_error(ending):
+                return instance.successor or ending
+            self._env.dead_process.clean_up()
+            self._actor.process.restart()
+
+    # Running the code of one process
+
+    def _in_environment(self, steps: Steps) -> Ending:
+        """Run `steps` in virtual time and under the watchdog. The result is void if the process dies."""
+        process = self._actor.process
+        loop = LoopReport() if self._driver.asynchronous else None
+        self._env.begin(self._on_sleep, anew=process.restarts == 0)
+        try:
+            return self._execute(steps, loop)
+        finally:
+            self._env.end(loop, died=process.dead)
+
+    def _execute(self, steps: Steps, loop: LoopReport | None) -> Ending:
+        try:
+            if not self._driver.asynchronous:
+                ending = finish_sync(steps)
+                finish_sync(self._actor.events.drain())
+                return ending
+            if is_bridged():
+                return run_on_current_loop(self._root_task(steps), loop or LoopReport())
+            return run_async(
+                self._root_task(steps),
+                self._world.clock,
+                self._on_sleep,
+                seconds_max=self._env.limits.virtual_s_max,
+                report=loop,
+                on_stop=lambda stop: None if self._actor.process.dead else self.gate.close(stop.why),
+            )
+        except SagaStopped as stop:
+            return Ending("hung", None, where=stop.why)
+
+    async def _root_task(self, steps: Steps) -> Ending:
+        """Run an asynchronous saga, then wait for the tasks and event handlers that it leaves running."""
+        gate, process, log = self.gate, self._actor.process, self._world.state.log
+        older = asyncio.all_tasks()
+        with self._actor.as_root_task():
+            ending = await steps
+        returned_at = len(log)
+        with suppress(asyncio.CancelledError):  # a cancellation after the end has no effect
+            await asyncio.sleep(0)
+        if ending.how != "hung":
+            await self._env.background_tasks.finish(
+                older, lambda: process.dead or bool(gate.closed), is_fault_free=not gate.plan
+            )
+            if len(log) > returned_at:
+                ending = ending._replace(background=returned_at)
+        await self._actor.events.drain()
+        return ending
+
+    def _on_sleep(self, seconds: float) -> None:
+        self._actor.process.raise_if_dead()
+        state = self._world.state
+        if not self._env.delay.is_due():
+            state.log.append(Slept(state.clock.elapsed, seconds))
+        if state.outbox and not self._driver.asynchronous:
+            self._actor.events.deliver_due()
+
+
+@contextmanager
+def _outside_loop() -> Iterator[None]:
+    """Allow another event loop to run inside a callback of the current one."""
+    loop = events._get_running_loop()  # noqa: SLF001  # asyncio has no public way to leave a loop
+    if loop is None:
+        yield
+        return
+    task = asyncio.current_task()
+    swap = getattr(tasks, "_swap_current_task", None)  # since 3.12, the current task is per thread
+    if swap is not None:
+        swap(loop, None)
+    events._set_running_loop(None)  # noqa: SLF001
+    try:
+        yield
+    finally:
+        events._set_running_loop(loop)  # noqa: SLF001
+        if swap is not None:
+            swap(loop, task)
