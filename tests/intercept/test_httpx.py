@@ -6,6 +6,7 @@ import asyncio
 import json
 import threading
 from collections.abc import Callable, Iterator, MutableMapping
+from http.cookiejar import CookieJar
 from pathlib import Path
 from types import MappingProxyType
 from typing import Any
@@ -483,3 +484,48 @@ def test_a_private_name_that_has_moved_is_reported_and_nothing_stays_patched(mon
     assert httpx.Client.send is send
     with Stage().tap:
         assert send_sync("GET", f"{URL}/credits/cr_1").status_code == 200
+
+
+def test_every_request_to_a_fake_is_built_by_httpx_and_resolved_by_respx(monkeypatch):
+    resolved = []
+    resolve = respx.Router.resolve
+
+    def recording(router, request):
+        resolved.append(str(request.url))
+        return resolve(router, request)
+
+    monkeypatch.setattr(respx.Router, "resolve", recording)
+    build_request = httpx.Client.build_request
+    world = World([Billing()])
+    url = f"https://{Billing.hosts[0]}/nowhere"
+
+    with Dispatcher(world.systems, lambda: Gate(world)):
+        assert httpx.Client.build_request is build_request
+        assert [httpx.get(url).status_code for _ in range(2)] == [404, 404]
+
+    assert resolved == [url, url]
+
+
+def test_cookies_work_while_requests_are_intercepted():
+    seen = []
+
+    class Jar(CookieJar):
+        def extract_cookies(self, response, request):
+            seen.append((response, request))
+
+    def client_after_one_response(headers, jar=None):
+        transport = httpx.MockTransport(lambda _: httpx.Response(200, headers=headers))
+        client = httpx.Client(transport=transport, cookies=jar)
+        client.get("http://localhost/credits")
+        return client
+
+    extract = httpx.Cookies.extract_cookies
+    world = World([Billing()])
+
+    with Dispatcher(world.systems, lambda: Gate(world)):
+        assert dict(client_after_one_response({"Set-Cookie": "id=s1; Path=/"}).cookies) == {"id": "s1"}
+        assert dict(client_after_one_response({}).cookies) == {}
+        client_after_one_response({}, Jar())
+
+    assert len(seen) == 1
+    assert httpx.Cookies.extract_cookies is extract

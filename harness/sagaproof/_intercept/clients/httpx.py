@@ -8,22 +8,24 @@ from __future__ import annotations
 
 import asyncio
 import importlib
+import os
+import ssl
 import sys
 import time
 from collections.abc import AsyncIterator, Callable, Generator, Iterator
 from contextlib import AsyncExitStack, ExitStack, contextmanager, suppress
 from functools import cache, partial
+from http.cookiejar import CookieJar
 from types import ModuleType
 from typing import Any, Final
+from unittest import mock
 
 import httpx
 import respx
 from respx.models import ResolvedRoute, SideEffectError
 
 from sagaproof._intercept.forwarding import Send, is_forwarding
-from sagaproof._intercept.httpx_kept import Kept
 from sagaproof._intercept.interceptors import PATCHES, Handler, Result, handler_for, is_active, tagged
-from sagaproof._intercept.ssl_cache import SslCache
 from sagaproof._sandbox.greenlet_bridge import wait
 from sagaproof._sandbox.patching import require
 from sagaproof._wire.messages import Failure, Request, Response, Target, Truncated
@@ -38,17 +40,36 @@ _ERRORS: Final = {
 _BACKOFF_S: Final = 0.5
 _SERVE: Final = "sagaproof_serve"
 
+_ssl_contexts: Final[dict[tuple[object, ...], ssl.SSLContext]] = {}
+
 
 def install(library: ModuleType, stack: ExitStack) -> None:
     """Intercept the clients of httpx or httpx2."""
     transports = importlib.import_module(f"{library.__name__}._transports.default")
     require(library.Client, "_transport_for_url")
-    require(transports, "create_ssl_context")
-    stack.enter_context(SslCache(transports))
+    create = partial(_shared_ssl_context, require(transports, "create_ssl_context"))
+    stack.enter_context(mock.patch.object(transports, "create_ssl_context", create))
     if library is httpx:
-        stack.enter_context(Kept())
+        PATCHES.wrap(httpx.Cookies, "extract_cookies", _extract_cookies)
     PATCHES.wrap(library.Client, "send", _send)
     PATCHES.wrap(library.AsyncClient, "send", _send_async)
+
+
+def _shared_ssl_context(create: Callable[..., ssl.SSLContext], *args: Any, **kwargs: Any) -> ssl.SSLContext:
+    """Create a default SSL context only once. Loading its certificates would take most of a run."""
+    if args or kwargs.get("cert") is not None or not isinstance(kwargs.get("verify", True), bool):
+        return create(*args, **kwargs)
+    key = (create, os.environ.get("SSL_CERT_FILE"), os.environ.get("SSL_CERT_DIR"), *sorted(kwargs.items()))
+    if key not in _ssl_contexts:
+        _ssl_contexts[key] = create(**kwargs)
+    return _ssl_contexts[key]
+
+
+def _extract_cookies(extract: Callable[..., None], cookies: httpx.Cookies, response: httpx.Response) -> None:
+    """Skip a response that sets no cookie. The jar would read the clock, which turns pruning rules off."""
+    sets_cookies = "set-cookie" in response.headers or "set-cookie2" in response.headers
+    if sets_cookies or type(cookies.jar) is not CookieJar or not is_active():
+        extract(cookies, response)
 
 
 def _send(send: Callable[..., Any], client: Any, request: Any, **options: Any) -> Any:
