@@ -94,7 +94,7 @@ def test_dbos_points_and_settings(page):
 
     text = page("docs/reference/dbos.md").text
     points = re.findall(r"^\| `(dbos\.\w+)\.N` \|", text, re.MULTILINE)
-    assert set(points) == {name for name, _ in writes._WRITES.values()}
+    assert set(points) == set(writes._RECORDS)
     assert [name for name in process._CONFIG if f"`{name}`" not in text] == []
 
 

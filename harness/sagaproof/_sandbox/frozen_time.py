@@ -14,6 +14,7 @@ from typing import Any, Final
 
 from sagaproof._sandbox import real_time
 from sagaproof._sandbox.active_run import run_of_thread
+from sagaproof._sandbox.patching import require
 from sagaproof._world.clock import START
 
 __all__ = ["is_frozen", "patch_freezegun", "unfrozen"]
@@ -34,9 +35,9 @@ def unfrozen(name: str, function: Callable[..., Any]) -> Callable[..., Any]:
 def patch_freezegun(patches: ExitStack, wall_ns: Callable[[], int | None]) -> bool:
     """Make freezegun's clocks advance with virtual time until `patches` closes. False if it is not loaded."""
     api: Any = sys.modules.get(_API)
-    if not hasattr(api, "_get_fake_monotonic_ns"):
+    if not hasattr(api, "freeze_time"):  # it may be half imported
         return False
-    seconds, nanoseconds = api._get_fake_monotonic, api._get_fake_monotonic_ns  # noqa: SLF001
+    seconds, nanoseconds = require(api, "_get_fake_monotonic"), require(api, "_get_fake_monotonic_ns")
     tick = api.TickingDateTimeFactory.__call__
 
     def elapsed() -> float:

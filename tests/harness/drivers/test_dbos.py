@@ -27,7 +27,7 @@ from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE
 from sagaproof._run.runner import Limits, Runner
 from sagaproof.engines import Dbos
-from sagaproof.errors import UsageError
+from sagaproof.errors import InternalError, UsageError
 
 RunUnder = Callable[..., History]
 TAPPED: list[Callable[..., Any]] = []
@@ -231,3 +231,17 @@ assert "dbos" not in sys.modules
     assert "order-dbos" in shown
     assert "pip install dbos" in shown
     assert shown.endswith("code 3\n")
+
+
+@pytest.mark.parametrize(
+    ("owner", "name"),
+    [("dbos._sys_db.SystemDatabase", "init_child_workflow"), ("dbos._queue", "generate_uuid")],
+)
+def test_a_private_name_that_dbos_has_moved_is_an_error(world, monkeypatch, owner, name):
+    monkeypatch.delattr(f"{owner}.{name}")
+
+    with (
+        pytest.raises(InternalError, match=f"dbos.* is not supported: .*{name} has changed"),
+        Dbos().launched(world),
+    ):
+        pass

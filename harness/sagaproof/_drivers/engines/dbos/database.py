@@ -1,4 +1,4 @@
-"""The system database of DBOS, empty for each run: a copy of a file, or tables that are emptied."""
+"""The system database of DBOS, which starts empty in each run."""
 
 from __future__ import annotations
 
@@ -10,12 +10,13 @@ from typing import Any, Final, Protocol
 import sqlalchemy as sa
 from dbos import DBOS
 
+from sagaproof._drivers.engines.dbos.compat import create_engine
 from sagaproof.errors import UsageError
 
 __all__ = ["VERSION", "Database", "database"]
 
 VERSION: Final = "sagaproof"
-"""The version of the application under which runs start workflows, by which these are known."""
+"""The application version of the workflows that runs start. It tells them from any others."""
 
 _FILE: Final = "dbos.sqlite"
 _MARK: Final = "dbos.emptied"
@@ -23,32 +24,32 @@ _VERSIONS: Final = "dbos_migrations"
 
 
 class Database(Protocol):
-    """Where DBOS keeps what outlives its process. `engine` is one for all runs; None: each makes its own."""
+    """A system database. `engine` is shared by all runs; if it is None, each launch creates its own."""
 
     engine: sa.Engine | None
 
     @property
     def url(self) -> str:
-        """Where it is, in the words of SQLAlchemy."""
+        """The SQLAlchemy URL."""
 
     def prepare(self, folder: Path) -> None:
-        """Make ready for a process of the run whose folder this is: empty, unless it was restarted."""
+        """Empty the database, unless the run that owns this folder has used it before."""
 
 
 def database(url: str, schema: str) -> Database:
-    """The database behind a URL, with the tables of DBOS in that schema; without a URL, SQLite files."""
+    """Return the database at a URL, with the tables of DBOS in `schema`. Without a URL, use SQLite."""
     return _Server(url, schema) if url else _File()
 
 
 class _File:
-    """A file in the folder of the run, copied from one with all tables: to make these takes long."""
+    """A SQLite file in the run's folder. It is copied from a template, because migrations are slow."""
 
     def __init__(self) -> None:
         with tempfile.TemporaryDirectory(prefix="sagaproof-dbos-") as folder:
             self._path = Path(folder) / _FILE
             DBOS.migrate(self.url)
             self._template = self._path.read_bytes()
-        self.engine = _engine(self.url, None, creator=self._connect)
+        self.engine = create_engine(self.url, None, creator=self._connect)
 
     @property
     def url(self) -> str:
@@ -60,7 +61,7 @@ class _File:
             self._path.write_bytes(self._template)
 
     def _connect(self) -> sqlite3.Connection:
-        """A connection to the file of the current run, for the engine of all runs."""
+        """Connect to the file of the current run."""
         return sqlite3.connect(self._path, check_same_thread=False)
 
 
@@ -70,7 +71,7 @@ class _Server:
     def __init__(self, url: str, schema: str) -> None:
         self._url = url
         DBOS.migrate(url, schema=schema)
-        self.engine = _engine(url, schema)
+        self.engine = create_engine(url, schema)
         self._own = sa.create_engine(url, poolclass=sa.NullPool)
         tables = sa.MetaData()
         tables.reflect(self._own, schema=schema)
@@ -82,7 +83,7 @@ class _Server:
         return self._url
 
     def prepare(self, folder: Path) -> None:
-        """Delete the few rows of the last run: to truncate tables takes PostgreSQL longer than the run."""
+        """Delete the rows of the last run. TRUNCATE would take PostgreSQL longer than a run."""
         mark = folder / _MARK
         if not mark.exists():
             mark.touch()
@@ -91,7 +92,7 @@ class _Server:
                     connection.execute(sa.delete(table))
 
     def _refuse_others(self, workflows: Any) -> None:
-        """Raise `UsageError` for a database that somebody works with: it would be emptied."""
+        """Raise `UsageError` for a database that is in use, since it would be emptied."""
         if workflows is None:
             return
         others = sa.select(sa.func.count()).where(workflows.c.application_version.is_distinct_from(VERSION))
@@ -103,25 +104,3 @@ class _Server:
                 where=sa.make_url(self._url).render_as_string(hide_password=True),
                 advice="Give Dbos the URL of a database for tests alone; one that is not there is made.",
             )
-
-
-def _engine(url: str, schema: str | None, **more: Any) -> sa.Engine | None:
-    """The engine that DBOS would make, to be used by all launches: half of a run is compiling statements.
-
-    DBOS has no public way to make one as it would; without it each launch goes the slow way.
-    """
-    try:
-        from dbos._serialization import DefaultSerializer  # noqa: PLC0415  # private, and may be gone
-        from dbos._sys_db import SystemDatabase  # noqa: PLC0415  # as above
-
-        made: sa.Engine = SystemDatabase.create(
-            system_database_url=url,
-            engine_kwargs={"pool_size": 20, "max_overflow": 0, "pool_timeout": 30, **more},
-            engine=None,
-            schema=schema,
-            serializer=DefaultSerializer(),
-            executor_id=None,
-        ).engine
-    except (ImportError, AttributeError, TypeError):
-        return None
-    return made

@@ -1,4 +1,4 @@
-"""One process of DBOS: launched, asked, and ended with all of its threads."""
+"""Launch DBOS for one process of a run, wait for its workflows, and destroy it."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ from contextlib import ExitStack, contextmanager
 from typing import Any, Final
 
 from dbos import DBOS, SetWorkflowID
-from dbos._context import get_local_dbos_context
 
-from sagaproof._drivers.engines.dbos.clock import POLL_S, apart, nap
+from sagaproof._drivers.engines.dbos import compat
+from sagaproof._drivers.engines.dbos.clock import POLL_S, own_clock, real_sleep
 from sagaproof._drivers.engines.dbos.database import VERSION, Database, database
-from sagaproof._drivers.engines.dbos.writes import lost, tap_writes
+from sagaproof._drivers.engines.dbos.writes import intercept_writes, lost
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.faults import FAULTS
 from sagaproof._sandbox.interrupts import SagaStopped
@@ -22,7 +22,7 @@ __all__ = ["database", "last_workflow", "launched", "start", "wait"]
 
 _CONFIG: Final[Mapping[str, Any]] = {
     "name": "sagaproof",
-    # Pinned: by default a hash of the source, and after an edit nothing of before is recovered.
+    # The default is a hash of the source, so an edit would prevent recovery.
     "application_version": VERSION,
     "executor_id": "sagaproof",
     "log_level": "CRITICAL",
@@ -34,21 +34,21 @@ _JOIN_S: Final = 1.0
 
 @contextmanager
 def launched(world: WorldHandle, made: Callable[[], Database], config: Mapping[str, Any]) -> Iterator[None]:
-    """A process of DBOS for the current run. At its end none of its threads is left."""
+    """Launch DBOS for the current run. None of its threads survives the block."""
     _refuse_pauses(world)
-    _require_none()
-    with apart(lambda: _refuse(world)):
+    _require_not_launched()
+    with own_clock(lambda: _raise_if_stopped(world)):
         database = made()
         database.prepare(world.path)
         engine: Any = DBOS(config=_config(database, config))
         try:
             if world.gate.actor.process.restarts:
-                _poll_often(engine)
+                compat.set_poll_interval(engine, POLL_S)
             DBOS.launch()
-            tap_writes(engine._sys_db, world)  # noqa: SLF001  # DBOS has no hook for them
+            intercept_writes(engine, world)
             yield
         finally:
-            _end(engine)
+            _destroy(engine)
             if database.engine is not None:
                 database.engine.dispose()
 
@@ -61,32 +61,31 @@ def _config(database: Database, given: Mapping[str, Any]) -> Any:
 
 
 def start(workflow: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
-    """The handle of a workflow that was just started."""
-    context = get_local_dbos_context()
+    """Start a workflow and return its handle."""
     with ExitStack() as stack:
-        if context is None or not context.id_assigned_for_next_workflow:
+        if not compat.has_workflow_id():
             stack.enter_context(SetWorkflowID(getattr(workflow, "__name__", "workflow")))
         return DBOS.start_workflow(workflow, *args, **kwargs)
 
 
 def wait(handle: Any) -> Any:
-    """The result of a workflow, also where the process dies over it."""
+    """Return the result of a workflow. Raises if the process dies meanwhile."""
     with polling():
         return handle.get_result()
 
 
 def last_workflow(world: WorldHandle) -> Any:
-    """The handle of the workflow that was started last, once none is unfinished; None if there is none."""
+    """Wait until no workflow is unfinished, and return the handle of the last one started, or None."""
     with polling():
         while DBOS.list_workflows(status=_UNFINISHED, limit=1, load_input=False, load_output=False):
-            _refuse(world)
-            nap()
+            _raise_if_stopped(world)
+            real_sleep()
     started = DBOS.list_workflows(has_parent=False, sort_desc=True, limit=1)
     return DBOS.retrieve_workflow(started[0].workflow_id) if started else None
 
 
-def _refuse(world: WorldHandle) -> None:
-    """Raise where the workflow that is waited for has been stopped, which leaves it unfinished."""
+def _raise_if_stopped(world: WorldHandle) -> None:
+    """Raise if the awaited workflow was stopped, since it will never finish."""
     if world.gate.closed:
         raise SagaStopped(world.gate.closed)
     world.gate.actor.process.raise_if_dead()
@@ -95,7 +94,7 @@ def _refuse(world: WorldHandle) -> None:
 
 
 def _refuse_pauses(world: WorldHandle) -> None:
-    """Say ahead what would only fail in a step, where DBOS takes it for one to be tried again."""
+    """Reject a pause in advance. Inside a step, DBOS would retry the error."""
     if any(FAULTS[injection.fault].pauses for injection in world.gate.plan):
         raise UsageError(
             "a process with DBOS cannot stand still here",
@@ -104,10 +103,8 @@ def _refuse_pauses(world: WorldHandle) -> None:
         )
 
 
-def _require_none() -> None:
-    import dbos._dbos as module  # noqa: PLC0415  # its name is that of the package
-
-    if module._dbos_global_instance is not None:  # noqa: SLF001  # there is no public way to ask
+def _require_not_launched() -> None:
+    if compat.is_launched():
         raise UsageError(
             "DBOS was launched already",
             advice="Dbos launches it for each run, with a database of its own: call DBOS() and DBOS.launch() "
@@ -115,20 +112,9 @@ def _require_none() -> None:
         )
 
 
-def _poll_often(engine: Any) -> None:
-    """Have what a dead process left behind taken up at once.
-
-    It goes through a queue of DBOS' own, which looks once a second and has no public setting for that. If
-    this version of DBOS keeps it elsewhere, nothing is changed, and a restart takes a second of real time.
-    """
-    queue: Any = getattr(engine._registry, "get_internal_queue", lambda: None)()  # noqa: SLF001
-    if hasattr(queue, "_polling_interval_sec"):
-        queue._polling_interval_sec = POLL_S  # noqa: SLF001
-
-
-def _end(engine: Any) -> None:
-    """End DBOS, and wait for its workers: a thread that outlives its run is one of the saga's."""
-    workers = getattr(engine, "_executor_field", None)
+def _destroy(engine: Any) -> None:
+    """Destroy DBOS and join its workers, which would otherwise be reported as threads of the saga."""
+    workers = compat.worker_threads(engine)
     DBOS.destroy()
-    for thread in tuple(getattr(workers, "_threads", ())):
+    for thread in workers():
         thread.join(_JOIN_S)

@@ -1,4 +1,4 @@
-"""A saga that is a DBOS workflow, driven as its users start it; it need not know anything of sagaproof."""
+"""`sagaproof.engines.Dbos`: run an unmodified DBOS workflow as the saga under test."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ __all__ = ["Dbos"]
 
 
 class Dbos:
-    """DBOS for the runs of a test: launched anew in each process, over a database that is empty in each run.
+    """Launches DBOS in each process of each run, with a database that starts empty.
 
-    `url` is that of a PostgreSQL database for tests alone, made unless it is there: each run empties its
-    tables, and a database with workflows of others is refused. Without a URL it is a SQLite file in
-    `world.path`. `config` is passed on to DBOS, over what is set here.
+    `url` names a PostgreSQL database that is only for tests. It is created if it is missing and emptied for
+    each run; one that holds other workflows is refused. Without a URL, a SQLite file in `world.path` is used.
+    `config` is passed to DBOS and overrides sagaproof's settings.
 
-    DBOS knows one instance for each process, so no other may be there when a run begins.
+    DBOS allows one instance per process, so none may be running when a run begins.
     """
 
     def __init__(self, url: str = "", *, config: Mapping[str, Any] | None = None) -> None:
@@ -31,45 +31,47 @@ class Dbos:
         self._database: Any = None
 
     def run(self, world: WorldHandle, workflow: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
-        """Start a workflow, wait for it, and return what it returns or raise what it raises.
+        """Start a workflow, wait for it, and return its result or raise its exception.
 
-        A `SetWorkflowID` around the call holds; without one the id is the name of the workflow.
+        The workflow id is that of an enclosing `SetWorkflowID`, or else the workflow's name.
         """
         with self.launched(world):
-            engine = _engine()
+            engine = _process_module()
             return engine.wait(engine.start(workflow, args, kwargs))
 
     def recover(self, world: WorldHandle) -> Any:
-        """Launch DBOS as a new process does, and wait until it has brought to an end what it finds.
+        """Launch DBOS as a restarted process would, and wait until it has finished the pending workflows.
 
-        The result is that of the workflow that was started last and has no parent: what it returned, or
-        raised. If the process died before DBOS had taken one in, it is `Claim.REFUSED`.
+        Returns the result, or raises the exception, of the last top-level workflow. Returns `Claim.REFUSED`
+        if the process died before DBOS had registered one.
         """
         with self.launched(world):
-            engine = _engine()
+            engine = _process_module()
             found = engine.last_workflow(world)
             return Claim.REFUSED if found is None else engine.wait(found)
 
     @contextmanager
     def launched(self, world: WorldHandle) -> Iterator[None]:
-        """DBOS between launch and end, for a body that does more than start one workflow."""
-        with _engine().launched(world, self._made, self._config):
+        """Launch DBOS for the duration of the block, for a test that does more than start one workflow."""
+        with _process_module().launched(world, self._get_database, self._config):
             yield
 
-    def _made(self) -> Any:
-        """The database, made when it is first asked for."""
+    def _get_database(self) -> Any:
+        """Return the database, creating it on first use."""
         if self._database is None:
-            self._database = _engine().database(self.url, self._config.get("dbos_system_schema", "dbos"))
+            self._database = _process_module().database(
+                self.url, self._config.get("dbos_system_schema", "dbos")
+            )
         return self._database
 
 
-def _engine() -> ModuleType:
-    """The half of this that needs DBOS."""
+def _process_module() -> ModuleType:
+    """Import the module that needs DBOS."""
     if find_spec("dbos") is None:
         raise UsageError(
             "this saga runs on DBOS, which is not installed",
             advice='Install it: pip install "dbos>=3.4"',
         )
-    from sagaproof._drivers.engines.dbos import process as dbos_process  # noqa: PLC0415  # with it comes all of DBOS
+    from sagaproof._drivers.engines.dbos import process as dbos_process  # noqa: PLC0415  # imports DBOS
 
     return dbos_process

@@ -1,63 +1,65 @@
-"""The writes of DBOS into its system database: points at which the process dies, or the database is away."""
+"""Turn the writes of DBOS to its system database into points for crashes and storage faults."""
 
 from __future__ import annotations
 
 import time
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Any, Final
 
+from sagaproof._drivers.engines.dbos.compat import wrap_write
 from sagaproof._inject.storage_faults import Store
 from sagaproof._intercept.handle import WorldHandle
 
-__all__ = ["DatabaseAway", "lost", "tap_writes"]
+__all__ = ["DatabaseAway", "intercept_writes", "lost"]
 
 Record = Callable[..., dict[str, Any]]
 
 _WAITS_S: Final = (1.0, 2.0, 4.0, 8.0)
-"""DBOS waits for its database that long between its tries, and has no last one."""
+"""The waits between attempts to write. DBOS itself would retry for ever."""
 
 
 class DatabaseAway(BaseException):
-    """DBOS waits for its database in vain, until whoever watches over the process starts it anew."""
+    """The database stayed unavailable, so the process has to be restarted."""
 
 
-class _Refused(Exception):
-    """One try to write has failed."""
+class _WriteFailed(Exception):
+    """One attempt to write has failed."""
 
 
 lost: Final[list[DatabaseAway]] = []
-"""Why the workflow that somebody waits for has stopped without an outcome. There is one DBOS in a process."""
+"""Why the awaited workflow stopped without an outcome. A process has only one DBOS."""
 
 
-def tap_writes(database: Any, world: WorldHandle) -> None:
-    """Put a tap around the writes of one instance. What this DBOS does not have is left out."""
+def intercept_writes(instance: Any, world: WorldHandle) -> None:
+    """Make the writes of a launched instance crash points."""
     lost.clear()
-    for method, (name, record) in _WRITES.items():
-        write = getattr(database, method, None)
-        if write is not None:
-            setattr(database, method, _tapped(write, name, record, world))
+    for name, record in _RECORDS.items():
+        wrap_write(instance, name, partial(_intercepted, name=name, record=record, world=world))
 
 
-def _tapped(write: Callable[..., Any], name: str, record: Record, world: WorldHandle) -> Callable[..., Any]:
-    store = Store(fails=lambda error: _Refused(str(error)))
+def _intercepted(
+    write: Callable[..., Any], name: str, record: Record, world: WorldHandle
+) -> Callable[..., Any]:
+    store = Store(fails=lambda error: _WriteFailed(str(error)))
 
-    def tapped(*args: Any, **kwargs: Any) -> Any:
-        if name == _STEP:  # by which DBOS knows a try of the same write
+    def intercepted(*args: Any, **kwargs: Any) -> Any:
+        if name == _STEP:  # DBOS recognizes a repeated write by this timestamp
             kwargs["completed_at_epoch_ms"] = kwargs.get("completed_at_epoch_ms") or int(time.time() * 1000)
-        # What is noted of a write must be the same in each run: no times, no tokens.
+        # The record must be the same in each run, so it has no times or tokens.
         durable = world.durable(lambda _: write(*args, **kwargs), name=name, store=store)
-        return _insist(lambda: durable(record(*args, **kwargs)))
+        return _retry_until_stored(lambda: durable(record(*args, **kwargs)))
 
     world.durable(write, name=name, store=store)  # so that plans may name it before it is first written
-    return tapped
+    return intercepted
 
 
-def _insist(write: Callable[[], Any]) -> Any:
-    """Write as DBOS does when the connection to its database is lost: again and again, and nothing else."""
+def _retry_until_stored(write: Callable[[], Any]) -> Any:
+    """Retry a write, as DBOS does when it loses its database connection."""
     for wait_s in _WAITS_S:
         try:
             return write()
-        except _Refused:
+        except _WriteFailed:
             time.sleep(wait_s)
     lost.append(DatabaseAway("DBOS waits for its database"))
     raise lost[0]
@@ -68,8 +70,8 @@ def _started(status: Mapping[str, Any], *_: Any, **__: Any) -> dict[str, Any]:
 
 
 def _step(result: Mapping[str, Any], *_: Any, **__: Any) -> dict[str, Any]:
-    said = "error" if result["error"] is not None else "result"
-    return {"step": result["function_id"], "function": result["function_name"], "is": said}
+    kind = "error" if result["error"] is not None else "result"
+    return {"step": result["function_id"], "function": result["function_name"], "is": kind}
 
 
 def _outcome(workflow: str, status: str, *_: Any, **__: Any) -> dict[str, Any]:
@@ -77,13 +79,9 @@ def _outcome(workflow: str, status: str, *_: Any, **__: Any) -> dict[str, Any]:
 
 
 _STEP: Final = "dbos.step"
-_WRITES: Final[Mapping[str, tuple[str, Record]]] = {
-    "init_child_workflow": ("dbos.child", _started),
-    "record_operation_result": (_STEP, _step),
-    "update_workflow_outcome": ("dbos.outcome", _outcome),
-}
-"""By method: what plans call the write, and what is noted of it.
+_RECORDS: Final[Mapping[str, Record]] = {"dbos.child": _started, _STEP: _step, "dbos.outcome": _outcome}
+"""For each write, the function that extracts its record for the history.
 
-The write that takes in a workflow is none of them: a process that dies before it has begun nothing, and one
-that dies after it dies before the first call.
+The write that registers a workflow is no crash point. A crash before it leaves nothing to recover, and one
+after it is a crash before the first call.
 """
