@@ -21,7 +21,7 @@ from sagaproof.saga._text import on_one_line
 from sagaproof.saga.decision import Choice, approval_choices, escalation_choices
 from sagaproof.saga.journal import as_json
 
-__all__ = ["CallableDesk", "Case", "CaseStep", "Desk", "LogDesk", "Opened", "UndoFailure", "build_case"]
+__all__ = ["CallableDesk", "Case", "CaseStep", "Desk", "LogDesk", "UndoFailure", "build_case"]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

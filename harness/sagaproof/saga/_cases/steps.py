@@ -13,7 +13,6 @@ __all__ = [
     "CaseStep",
     "StepOutcome",
     "UndoOutcome",
-    "arguments_text",
     "numbered",
     "pivot_line",
     "sections",

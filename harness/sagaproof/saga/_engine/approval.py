@@ -16,7 +16,7 @@ from sagaproof.saga._tools.result import Outcome, Result, refused
 from sagaproof.saga.journal import to_text
 from sagaproof.saga.tool import Tool
 
-__all__ = ["approval_fields", "approval_package", "require_approval", "send_questions"]
+__all__ = ["approval_fields", "require_approval", "send_questions"]
 
 
 def approval_package(core: Core, tool: Tool, args: dict[str, Any], call_id: str) -> dict[str, Any]:

@@ -15,7 +15,7 @@ from sagaproof.saga._tools.schema import KEY
 from sagaproof.saga.errors import NothingToUndo
 from sagaproof.saga.tool import Tool
 
-__all__ = ["undo", "unwind"]
+__all__ = ["unwind"]
 
 
 class _EffectRemains(Exception):

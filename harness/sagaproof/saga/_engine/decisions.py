@@ -27,7 +27,7 @@ from sagaproof.saga._tools.schema import BadArguments
 from sagaproof.saga.decision import Decision, DecisionRefused
 from sagaproof.saga.tool import EffectClass
 
-__all__ = ["apply_pending_decision", "complete_forward", "record_decision", "run_ending"]
+__all__ = ["apply_pending_decision", "record_decision", "run_ending"]
 
 
 def record_decision(core: Core, decision: Decision, by: str, name: str | None, case: int | None) -> None:

@@ -16,7 +16,6 @@ from sagaproof.saga._tools.classify import Verdict, classify
 from sagaproof.saga.errors import NotApplied
 
 __all__ = [
-    "classify_desk_error",
     "close_saga",
     "escalate",
     "report_parked",

@@ -17,7 +17,7 @@ from typing import Any, Final, Protocol, TypeVar
 
 from sagaproof.saga.errors import SagaMisuse
 
-__all__ = ["Latch", "LoopPort", "Port", "SyncPort", "is_async", "raise_most_severe", "run_sync", "shielded"]
+__all__ = ["Latch", "LoopPort", "Port", "SyncPort", "is_async", "run_sync", "shielded"]
 
 
 T = TypeVar("T")

@@ -21,15 +21,7 @@ from sagaproof.saga._journal.state import Decided, SagaState
 from sagaproof.saga.decision import Decision, DecisionRefused
 from sagaproof.saga.journal import Journal, JournalError, Leased, Parked, UnreadableJournal
 
-__all__ = [
-    "Recovery",
-    "WriteOffs",
-    "read_partial_state",
-    "recover_saga",
-    "settled_as",
-    "write_off",
-    "written_off_state",
-]
+__all__ = ["Recovery", "read_partial_state", "recover_saga", "settled_as", "write_off", "written_off_state"]
 
 
 async def recover_saga(core: Core) -> None:

@@ -14,16 +14,12 @@ __all__ = [
     "attribute",
     "aws_code",
     "earlier_requests",
-    "frames",
     "header",
     "is_a",
     "is_invalid",
     "is_unsent",
-    "package",
-    "response_of",
     "smtp_codes",
     "status_of",
-    "unwrapped",
 ]
 
 

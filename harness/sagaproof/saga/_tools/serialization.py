@@ -17,7 +17,6 @@ from sagaproof.saga._tools.client_errors import attribute, is_a
 from sagaproof.saga.journal import to_text
 
 __all__ = [
-    "SerializedAnswer",
     "holds_secret",
     "is_plain",
     "is_same",
