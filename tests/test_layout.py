@@ -15,7 +15,7 @@ REPO = Path(__file__).parents[1]
 
 # A stray file in a root can be imported from a checkout and is missing from the wheel.
 ROOTS = {
-    "harness": {"sagaproof", "_sagaproof_pytest.py"},
+    "harness": {"sagaproof", "_sagaproof_options", "_sagaproof_pytest.py"},
     "fake_systems": {"sagaproof_fakes"},
     "scenarios": {"sagaproof_scenarios"},
 }
@@ -52,7 +52,7 @@ def test_root_holds_only_what_the_wheel_packs(root: str) -> None:
     found = strays(REPO / root, packed)
     assert not found, (
         f"{root}/ holds {', '.join(found)}, importable here and missing from the wheel. Move it into "
-        f"{root}/{min(packed - {'_sagaproof_pytest.py'})}/, or to tests/ if only tests use it."
+        f"{root}/{max(packed)}/, or to tests/ if only tests use it."
     )
 
 

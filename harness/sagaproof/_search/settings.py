@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 
+from _sagaproof_options import CampaignOptions
 from sagaproof._model.event import Called
 from sagaproof._model.fault import Fault
 from sagaproof._model.faults import FAULTS
@@ -57,7 +58,7 @@ class Condition:
 
 
 @dataclass(frozen=True, slots=True)
-class Settings:
+class Settings(CampaignOptions):
     """The settings of a campaign. Invalid values raise `UsageError`.
 
     Attributes:
@@ -84,25 +85,11 @@ class Settings:
         redact: Additional field names whose values reports must hide.
     """
 
-    faults: int = 2
-    statuses: str = "representative"
-    durations: tuple[str, ...] = ("once", "all")
-    families: tuple[str, ...] = ()
+    # All fields are declared in the option table. These have types that it cannot import.
     exclude: tuple[Exclusion, ...] = ()
     when: tuple[Condition, ...] = ()
-    runs_max: int = 100_000
-    seconds_max: float | None = None
-    reduce: bool = True
-    audit: float = 0.02
-    seed: int = 0
-    require_sometimes: bool | tuple[str, ...] = False
-    crash: str = "simulated"
     shard: Shard | None = None
-    coverage: bool = False
-    workers: int = 1
-    executor: str = ""
     limits: Limits = field(default_factory=Limits)
-    redact: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         if self.faults < 0:
