@@ -1,63 +1,75 @@
-"""From seconds to the figures that are published, each with its unit in its name."""
+"""Compute the published figures from the measurements, and render their table."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import NamedTuple
+import re
+from pathlib import Path
 
-from tests.bench.crashes import PROCESSES
+PAGE = Path(__file__).parents[2] / "docs" / "internals" / "benchmarks.md"
+
+_TABLE = re.compile(r"(<!-- bench -->\n).*?(<!-- end -->)", re.DOTALL)
+
+# name: (label, numerator, denominator). Both are seconds, timed side by side.
+RATIOS = {
+    "ours_over_floor": (
+        "**Runs per second over httpx, with all checks, relative to the floor**",
+        "floor",
+        "ours",
+    ),
+    "direct_over_floor": ("The same with `world.direct` instead of httpx", "floor", "direct"),
+    "respx_4_routes_over_floor": ("respx alone with 4 routes, of which the last matches", "floor", "respx_4"),
+    "respx_20_routes_over_floor": ("respx alone with 20 routes", "floor", "respx_20"),
+    "respx_60_routes_over_floor": ("respx alone with 60 routes", "floor", "respx_60"),
+    "two_workers_over_one": ("Speed-up of a campaign from a second worker", "one_worker", "two_workers"),
+    "crash_over_plain": (
+        "Time of a run with a simulated crash, relative to none",
+        "run_crashed",
+        "run_plain",
+    ),
+    "real_kill_over_bare": ("Time of a real crash, relative to a bare fork and SIGKILL", "kill", "bare_kill"),
+    "recover_over_commits": ("Time to recover sagas, relative to as many bare commits", "recover", "commits"),
+}
+
+# name: (label, unit, function of the measurements). These depend on the machine.
+RATES = {
+    "floor_runs_per_s": ("The floor", "runs/s", lambda m: 1 / m["floor"]),
+    "runtime_us_per_call_memory": (
+        "Overhead of a call in `sagaproof.saga`, journal in memory",
+        "µs",
+        lambda m: (m["runtime_memory"] - m["bare_tool"]) * 1e6,
+    ),
+    "runtime_ms_per_call_file": (
+        "The same with the journal in a file",
+        "ms",
+        lambda m: (m["runtime_file"] - m["bare_tool"]) * 1e3,
+    ),
+    "plugin_start_ms": (
+        "Time that the plugin adds to an unrelated session",
+        "ms",
+        lambda m: m["plugin"] * 1e3,
+    ),
+    "campaign_mb_per_10000_runs": ("Memory of a campaign per 10,000 runs", "MB", lambda m: m["campaign_mb"]),
+    "recover_peak_mb": ("Peak memory of a recovery", "MB", lambda m: m["recover_mb"]),
+}
 
 
-class Figures(NamedTuple):
-    """`rates` are absolute and speak of one machine only; `ratios` compare what was timed side by side."""
-
-    rates: dict[str, float]
-    ratios: dict[str, float]
-
-
-class Memory(NamedTuple):
-    """Megabytes: the most that a recovery holds, and what a campaign holds per ten thousand runs."""
-
-    recover_peak_mb: float
-    campaign_mb_per_10000_runs: float
-
-
-def figures(seconds: Mapping[str, float], campaign_runs: int, memory: Memory) -> Figures:
-    """The figures; `campaign_runs` is how many runs the timed campaign made."""
-    per_s = {name: 1 / taken for name, taken in seconds.items()}
-    rates = {
-        "floor_runs_per_s": per_s["floor"],
-        "httpx_runs_per_s": per_s["ours"],
-        "direct_runs_per_s": per_s["direct"],
-        "fakes_runs_per_s": per_s["fakes"],
-        "checks_us_per_run": seconds["judged"] * 1e6,
-        "client_in_world_ms": seconds["client_in_world"] * 1e3,
-        "snapshot_us": seconds["snapshot"] * 1e6,
-        "restore_us": seconds["restore"] * 1e6,
-        "compare_us": seconds["compare"] * 1e6,
-        "runtime_us_per_call_memory": (seconds["runtime_memory"] - seconds["bare_tool"]) * 1e6,
-        "runtime_ms_per_call_file": (seconds["runtime_file"] - seconds["bare_tool"]) * 1e3,
-        "journal_us_per_append_memory": seconds["journal_append"] * 1e6,
-        **memory._asdict(),
-        "real_kill_ms": seconds["kill"] * 1e3,
-        "bare_kill_ms": seconds["bare_kill"] * 1e3,
-        "real_kill_large_ms": seconds["run_killed"] / PROCESSES * 1e3,
-        "six_steps_k2_seconds": seconds["two_workers"],
-        "credit_k2_seconds": seconds["credit"],
-        "credit_k2_runs_per_s": campaign_runs / seconds["credit"],
-        "report_10000_runs_s": seconds["report"],
-        "pytest_without_plugin_ms": seconds["pytest"] * 1e3,
-        "plugin_start_ms": seconds["plugin"] * 1e3,
+def figures(measured):
+    return {
+        "ratios": {name: measured[over] / measured[under] for name, (_, over, under) in RATIOS.items()},
+        "rates": {name: compute(measured) for name, (_, _, compute) in RATES.items()},
     }
-    ratios = {
-        "ours_over_floor": per_s["ours"] / per_s["floor"],
-        "respx_4_routes_over_floor": per_s["respx_4_routes"] / per_s["floor"],
-        "respx_20_routes_over_floor": per_s["respx_20_routes"] / per_s["floor"],
-        "respx_60_routes_over_floor": per_s["respx_60_routes"] / per_s["floor"],
-        "ours_over_respx_60_routes": per_s["ours"] / per_s["respx_60_routes"],
-        "recover_over_commits": seconds["recover"] / seconds["recover_commits"],
-        "crash_over_plain": seconds["run_crashed"] / seconds["run_plain"],
-        "two_workers_over_one": seconds["one_worker"] / seconds["two_workers"],
-        "machine_over_bare": seconds["machine"] / seconds["bare_machine"],
-    }
-    return Figures(rates, ratios)
+
+
+def table(found):
+    rows = [("Benchmark", "Result"), ("---", "---:")]
+    rows += [(label, f"{found['ratios'][name]:.2f}") for name, (label, _, _) in RATIOS.items()]
+    rows += [(label, f"{_rounded(found['rates'][name])} {unit}") for name, (label, unit, _) in RATES.items()]
+    return "\n".join(f"| {' | '.join(row)} |" for row in rows)
+
+
+def with_table(page, found):
+    return _TABLE.sub(lambda part: f"{part[1]}\n{table(found)}\n\n{part[2]}", page)
+
+
+def _rounded(value):
+    return f"{value:,.0f}" if value >= 10 else f"{value:.2f}"

@@ -13,6 +13,6 @@ from tests.bench.saga import ANSWER, over_http
 
 @contextmanager
 def floor() -> Iterator[Once]:
-    """What httpx itself takes: nothing over httpx can be faster."""
+    """The cost of httpx alone. Neither this nor a run of ours caches requests or URLs."""
     with httpx.Client(transport=httpx.MockTransport(lambda _: httpx.Response(200, json=ANSWER))) as client:
         yield partial(over_http, client)

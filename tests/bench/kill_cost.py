@@ -1,7 +1,7 @@
 """What a real kill costs in a process like that of a test session: `python -m tests.bench.kill_cost ROUNDS`.
 
-A fork costs by the memory of its parent. The process of the benchmarks holds campaigns, reports and machines,
-so this is timed in one that has loaded pytest and sagaproof alone.
+A fork costs by the memory of its parent. The process of the benchmarks is large, so this is timed in one that
+has loaded only pytest and sagaproof.
 """
 
 from __future__ import annotations

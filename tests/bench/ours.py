@@ -7,7 +7,7 @@ from contextlib import AbstractContextManager, contextmanager
 
 import httpx
 from tests.bench.rounds import Once
-from tests.bench.saga import as_methods, in_world, over_http, set_up, systems
+from tests.bench.saga import in_world, over_http, set_up, systems
 
 from sagaproof._checks.catalogue import checks
 from sagaproof._drivers.callable import CallableDriver
@@ -35,41 +35,6 @@ def over_httpx() -> Iterator[Once]:
 def direct() -> AbstractContextManager[Once]:
     """The runs of a saga whose calls are Python calls."""
     return _runs(in_world)
-
-
-@contextmanager
-def judged() -> Iterator[Once]:
-    """What every check together takes for the history of one run, from which nothing has been worked out."""
-    judge = _judge()
-    with Runner(WorldHandle(systems()), CallableDriver(in_world)) as runner:
-        twin, history = runner.run(OPAQUE, EMPTY), runner.run(OPAQUE, EMPTY)
-
-    def once() -> None:
-        fresh = history.bare()
-        fresh.twin = twin
-        judge.judge(fresh)
-
-    yield once
-
-
-@contextmanager
-def fakes_alone() -> Iterator[Once]:
-    """What the fakes take for the same run as plain objects: no run of ours can be quicker than that."""
-    world = WorldHandle(systems())
-
-    def once() -> None:
-        world.state.reset()
-        set_up(world)
-        as_methods(world)
-
-    yield once
-
-
-@contextmanager
-def client_in_world() -> Iterator[Once]:
-    """Making a client inside of a world, as sagas do in each run."""
-    with Runner(WorldHandle(systems()), CallableDriver(lambda _: None)):
-        yield lambda: httpx.Client().close()
 
 
 @contextmanager

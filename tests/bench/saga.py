@@ -84,16 +84,3 @@ def directly(world: WorldHandle) -> None:
     crm.add_note(ticket_id="9104", text="Credited in full.")
     billing.get_credit(credit_id=credit["id"])
     mail.send(to="ada@acme.test", subject="Your credit", body="Done.")
-
-
-def as_methods(world: WorldHandle) -> None:
-    """The same eight operations as methods of the fakes, which is what their code takes by itself."""
-    crm, billing, mail = world.crm, world.billing, world.mail
-    crm.get_ticket("9104")
-    crm.get_order("4921")
-    crm.get_contact("cus_7")
-    credit = billing.issue_credit(customer="cus_7", amount=250000, reference="4921")
-    crm.set_ticket_status("9104", "solved")
-    crm.add_note("9104", "Credited in full.")
-    billing.get_credit(credit_id=credit["id"])
-    mail.send(to="ada@acme.test", subject="Your credit", body="Done.")
