@@ -1,8 +1,8 @@
-"""sagaproof: pytest for the undo path.
+"""A fault-injection harness for sagas and their compensations.
 
-Breaks every call of a saga, alone and in combination, also inside the compensations, and shows the smallest
-case in which the world differs from what the code says. Names are resolved on first use, so that importing
-one part loads no other.
+It makes every call fail, alone and in combination, including the calls that compensate. It reports the
+smallest case in which the state of the services contradicts the outcome that the code reported. Names are
+imported on first use.
 """
 
 from __future__ import annotations

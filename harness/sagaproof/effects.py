@@ -1,6 +1,6 @@
-"""What a system is told of a call: its effect, and the rows that it changed.
+"""The `Effect` of a call and the rows that it changed.
 
-The methods that `meanwhile=` of an operation names are called with an `Effect`.
+The methods named in an operation's `meanwhile=` receive an `Effect`.
 """
 
 from __future__ import annotations

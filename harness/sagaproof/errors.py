@@ -1,4 +1,4 @@
-"""What sagaproof raises at its callers. Findings are values and never raised as such."""
+"""The exceptions that sagaproof raises. Findings are values, not exceptions."""
 
 from __future__ import annotations
 
@@ -21,9 +21,9 @@ __all__ = [
 
 
 class SagaproofError(Exception):
-    """Base of all: says what went wrong (with the value), where, and what to do.
+    """The base class of sagaproof's exceptions. The message says what went wrong, where, and what to do.
 
-    `run` is the script and the plan of the run that it ended, if it ended one.
+    `run` is the script and plan of the run that it ended, if any.
     """
 
     slug: ClassVar[str] = "error"
@@ -36,7 +36,7 @@ class SagaproofError(Exception):
         super().__init__(what, where, advice)
 
     def under(self, script: str, plan: str, *, opaque: bool) -> None:
-        """Say which run it ended; the first that says so counts. No fault needs no plan."""
+        """Record the run that this error ended. Only the first call has an effect."""
         if self.run is not None:
             return
         self.run = (script, plan)
@@ -57,19 +57,19 @@ def _rebuild(kind: type[SagaproofError], what: str, where: str, advice: str) -> 
 
 
 class UsageError(SagaproofError):
-    """Something in the caller's code or settings has to change."""
+    """The caller's code or settings have to change."""
 
     slug = "usage"
 
 
 class HostClash(UsageError):
-    """Two systems answer for one host."""
+    """Two systems are declared for the same host."""
 
     slug = "host-clash"
 
 
 class PlanError(UsageError):
-    """A plan text cannot be read; `column` (from 1) is where."""
+    """A plan cannot be parsed. `column` is the position of the error, counted from 1."""
 
     slug = "plan"
 
@@ -87,37 +87,37 @@ def _rebuild_plan_error(what: str, text: str, column: int, advice: str) -> PlanE
 
 
 class LeakError(UsageError):
-    """A connection to a host that is neither faked nor loopback was about to leave the world."""
+    """The code under test tried to connect to a host that is not faked, allowed or loopback."""
 
     slug = "leak"
 
 
 class NotDeterministic(UsageError):
-    """The same plan gave two different histories."""
+    """The same plan produced two different histories."""
 
     slug = "not-deterministic"
 
 
 class WorkerDied(SagaproofError):
-    """Two workers died over the same runs, which can therefore not be judged."""
+    """Two workers died while making the same runs, so those runs have no result."""
 
     slug = "worker-died"
 
 
 class InternalError(SagaproofError):
-    """A fault of sagaproof itself: please report it, with the plan."""
+    """A bug in sagaproof. Please report it, with the plan."""
 
     slug = "internal"
 
 
 class NotInjected(InternalError):
-    """A fault was planned and never met its point, so the run proves nothing."""
+    """The run never reached the point of a planned fault, so it proves nothing."""
 
     slug = "not-injected"
 
 
 def suggest(name: str, known: object) -> str:
-    """Advice that names the nearest of the `known` names, or lists a few of them."""
+    """Return advice that names the closest of the `known` names, or lists some of them."""
     names = sorted(str(k) for k in known) if hasattr(known, "__iter__") else []
     near = get_close_matches(name, names, n=1, cutoff=0.5)
     if near:

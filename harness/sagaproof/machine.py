@@ -1,9 +1,9 @@
-"""What scripts of agents can say beyond plain calls, and what belongs to `AgentMachine`.
+"""Script elements for agents, and helpers for `AgentMachine`.
 
-`IfFailed`, `Wait` and `OtherWrite` are words of scripts. `recorded` makes a script of the run of a real
-agent, and `around` the scripts that differ from it in one thing: `@explore(scripts=[*around(RUN)], ...)`.
-`replay` is one script under one plan of an explored test or a scenario, as `sagaproof keep` writes it.
-`PROFILES` says how much a machine tries under which profile of Hypothesis.
+`IfFailed`, `Wait` and `OtherWrite` extend scripts. `recorded` turns the conversation of a real agent into a
+script, and `around` generates its close variants: `@explore(scripts=[*around(RUN)], ...)`. `replay` runs one
+script and plan of an explored test or a scenario; `sagaproof keep` writes such calls. `PROFILES` sets the
+effort of a machine for each Hypothesis profile.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""What a package needs to bring planted bugs of its own: `sagaproof selfcheck` finds them by entry points.
+"""Add your own planted bugs to `sagaproof selfcheck`.
 
-Register a `Planted`, a list of them, or a function that returns one of these in the group
+Register a `Planted`, a list of them, or a function that returns either, in the entry point group
 `sagaproof.planted`.
 """
 

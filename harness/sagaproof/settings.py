@@ -1,4 +1,4 @@
-"""How far a scenario is explored: `Scenario(settings=Settings(faults=1))`; `@explore` takes it by name."""
+"""The settings of a scenario, as in `Scenario(settings=Settings(faults=1))`. `@explore` takes keywords."""
 
 from __future__ import annotations
 

@@ -1,8 +1,7 @@
-"""What a test needs for sometimes properties of its own: `@explore(sometimes=[Sometimes(...)])`.
+"""Declare states that a campaign should reach: `@explore(sometimes=[Sometimes(...)])`.
 
-A `Sometimes` is a state that at least one run of a campaign should reach, in stages; each stage is a
-sentence with a function of the history that says whether a run got there. The built-in ones are made of the
-same.
+A `Sometimes` consists of stages. Each has a description and a function that tells from a history whether the
+run reached it.
 """
 
 from __future__ import annotations

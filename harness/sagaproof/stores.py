@@ -1,7 +1,7 @@
-"""How a store of your own comes to harm: `world.durable(write, store=stores.file(path))`.
+"""Storage faults for your own stores: `world.durable(write, store=stores.file(path))`.
 
-Ready-made are `file` (lines that are appended, or a file that is rewritten), `database` (SQLite), `mapping`
-(a dict) and `sequence` (a list). For any other write a `Store`: functions, each of which may be left out.
+Use `file` for a file that is appended to or rewritten, `database` for SQLite, `mapping` for a dict and
+`sequence` for a list. Write a `Store` for anything else.
 """
 
 from __future__ import annotations

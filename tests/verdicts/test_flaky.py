@@ -11,7 +11,7 @@ from itertools import count
 import pytest
 from tests.intercept.support import explored, findings
 
-from sagaproof._sandbox import processor
+from sagaproof._sandbox import cpu_time
 
 
 def credit(world):
@@ -92,9 +92,9 @@ print("applied-once" in [one.check for one in campaign.findings], "flaky" in str
 
 def test_patience_leaves_out_the_time_that_a_thread_waited_for_a_processor(monkeypatch):
     now, waited = [0.0], [5.0]
-    monkeypatch.setattr(processor.real_time, "monotonic", lambda: now[0])
-    monkeypatch.setattr(processor, "share_of", lambda _: processor.Share(0.0, waited[0]))
-    patience = processor.Patience()
+    monkeypatch.setattr(cpu_time.real_time, "monotonic", lambda: now[0])
+    monkeypatch.setattr(cpu_time, "cpu_times", lambda _: cpu_time.CpuTimes(0.0, waited[0]))
+    patience = cpu_time.CpuAwareStopwatch()
     assert patience.elapsed() == 0
     now[0], waited[0] = 3.0, 7.5
     assert patience.elapsed() == 0.5

@@ -1,6 +1,6 @@
-"""What a check over a campaign is: all its runs, one after the other, to one verdict that compares them.
+"""The interface of a check that compares the runs of a campaign.
 
-It never has two histories at once: what it has to remember of a run it takes out of its history at once.
+It sees one history at a time, and extracts what it needs to remember.
 """
 
 from __future__ import annotations
@@ -14,46 +14,46 @@ __all__ = ["CampaignCheck", "Check", "Fold", "JoinedFold"]
 
 
 class Fold(Protocol):
-    """What one campaign comes to for a check that compares its runs."""
+    """The state of a campaign check during one campaign."""
 
     def observe(self, history: History) -> None:
-        """Take in one run. Histories come once each, in the order of the runs, and are not to be kept."""
+        """Process one run. Each history arrives once, in order, and must not be retained."""
 
     def conclude(self) -> Verdict:
-        """The verdict over all runs; asked for once, at the end, also of a campaign that was cut short.
+        """Return the verdict. This is called once, at the end, even if the campaign was cut short.
 
-        A violated one names the `run` that shows it and, if there is one, the run `beside` it to hold
-        against: each by `(history.script.name, history.plan)`. Its `calls` are those of `run`.
+        A violation names the `run` that shows it and optionally a run `beside` it, each as
+        `(history.script.name, history.plan)`. Its `calls` belong to `run`.
         """
 
 
 @runtime_checkable
 class JoinedFold(Fold, Protocol):
-    """One that workers can each make a part of. It has to be picklable.
+    """A picklable fold that workers can compute in parts.
 
-    Of one that is not, the workers send back whole histories, which takes far longer.
+    For any other fold, workers send whole histories, which is much slower.
     """
 
     def join(self, later: Any) -> None:
-        """Take in what another of its class has seen of the runs that came next."""
+        """Merge another instance that observed the following runs."""
 
 
 @runtime_checkable
 class CampaignCheck(Protocol):
     """A check that compares the runs of a campaign. `slug` names it in output, docs and settings.
 
-    `applies` and `faults_needed` are as with a `RunCheck`; a check may be both, and is then judged for each
-    run and once more over all of them. A replay leaves this out unless it is given a run beside its own.
+    `applies` and `faults_needed` are as for `RunCheck`. A check may implement both protocols. A replay skips
+    a campaign check unless it is given a second run.
     """
 
     slug: str
 
     def applies(self, facts: Facts) -> bool:
-        """Whether the check speaks of anything that this saga does."""
+        """Return whether the check is relevant to this saga."""
 
     def begin(self) -> Fold:
-        """What takes in the runs of a new campaign; it knows nothing of earlier ones."""
+        """Return a new fold for a new campaign."""
 
 
 Check: TypeAlias = RunCheck | CampaignCheck
-"""Any check: of each run, over the campaign, or both."""
+"""A run check, a campaign check, or both."""

@@ -1,6 +1,6 @@
-"""What a check is: history to verdict, held, violated or not reached.
+"""The interface of a check: from a history to a verdict of held, violated or not reached.
 
-A check whose antecedent never held has proved nothing; it must say so instead of passing.
+A check whose precondition never occurred has proved nothing, and must not report that it held.
 """
 
 from __future__ import annotations
@@ -26,11 +26,11 @@ __all__ = [
 ]
 
 RunName: TypeAlias = tuple[str, Plan]
-"""A run of a campaign: the name of its script, and its plan."""
+"""Identifies a run by the name of its script and its plan."""
 
 
 class State(StrEnum):
-    """The three values of a verdict."""
+    """The result of a check."""
 
     HELD = "held"
     VIOLATED = "violated"
@@ -38,11 +38,12 @@ class State(StrEnum):
 
 
 class Verdict(NamedTuple):
-    """What a check says of one run, or of all runs of a campaign.
+    """The result of a check for one run, or for all runs of a campaign.
 
-    `claim` is one sentence: what the saga said or did, *but* what the world shows. `because` names the
-    event that proves it. `calls` are the logical calls it is about, most telling first. Over a campaign,
-    `run` is the one that shows it, and `beside` the one to hold against it.
+    `claim` is one sentence that contrasts what the saga reported or did with the state of the world.
+    `because` names the event that proves it. `calls` are the logical calls concerned, the most relevant
+    first. For a campaign check, `run` is the run that shows the violation and `beside` the run to compare it
+    with.
     """
 
     state: State
@@ -65,12 +66,12 @@ def violated(
     run: RunName | None = None,
     beside: RunName | None = None,
 ) -> Verdict:
-    """A violation; see `Verdict` for the fields."""
+    """Return the verdict for a violation. See `Verdict` for the arguments."""
     return Verdict(State.VIOLATED, claim, because, tuple(calls), run, beside)
 
 
 def verdict_of(answer: object) -> Verdict:
-    """What a check of the user has answered. Raises `TypeError` for what is no verdict, such as a bool."""
+    """Validate the result of a user's check. Raises `TypeError` for anything else, such as a bool."""
     if isinstance(answer, Verdict):
         return answer
     msg = f"it answered {answer!r}; return HELD, NOT_REACHED or violated(...)"
@@ -79,16 +80,17 @@ def verdict_of(answer: object) -> Verdict:
 
 @dataclass(frozen=True, slots=True)
 class Facts:
-    """What a campaign has seen so far of the saga under test, over all its runs.
+    """What a campaign has observed of the saga so far. Checks use it to decide whether they apply.
 
-    `called` holds full operation names, `undos` those that were ever meant to undo something, `classes` the
-    effect classes of forward calls in the fault-free run, `claims` what was ever claimed; `faults` the
-    kinds that were injected and `retried` whether any call was ever made twice. `undone` holds the operations
-    that were ever meant to be taken back (to shut an irreversible one out is none of that), `undone_by_key`
-    says whether that was ever done by key, and `undone_in_order` whether two of them follow one another: what
-    overlaps has no order. `past_pivot` says
-    whether the fault-free run writes anything after an irreversible call, `steps` whether an agent feeds it,
-    `durable` whether it writes into a store that outlives its process.
+    `called` has the full names of the called operations, `undos` those that were used as an undo, and
+    `undone` those that were the target of one (fencing an irreversible call does not count). `classes` has
+    the effect classes of the forward calls in the fault-free run, `claims` the reported outcomes and `faults`
+    the injected faults.
+
+    The flags say whether any call was `retried`; whether an undo was made by key (`undone_by_key`); whether
+    two undone calls ran one after the other (`undone_in_order`); whether the fault-free run writes after an
+    irreversible call (`past_pivot`); whether an agent requests the calls (`steps`); and whether the saga
+    writes to a store that outlives its process (`durable`).
     """
 
     called: frozenset[str]
@@ -112,15 +114,15 @@ class Facts:
 class RunCheck(Protocol):
     """A check of one run. `slug` names it in output, docs and settings.
 
-    `applies` says whether the saga does what the check speaks of at all; if it does and no run ever
-    reached the antecedent, the campaign is incomplete. A check whose antecedent takes more than one fault
-    says so by an attribute `faults_needed`; with fewer faults that is only noted.
+    If it `applies` and no run reaches its precondition, the campaign is incomplete. A check whose
+    precondition needs several faults says so in an attribute `faults_needed`; a campaign with fewer only gets
+    a note.
     """
 
     slug: str
 
     def applies(self, facts: Facts) -> bool:
-        """Whether the check speaks of anything that this saga does."""
+        """Return whether the check is relevant to this saga."""
 
     def judge(self, history: History) -> Verdict:
-        """The verdict on one run."""
+        """Return the verdict for one run."""

@@ -11,7 +11,7 @@ from typing import Any
 
 from sagaproof._model.operation import Operation
 from sagaproof._model.point import Phase
-from sagaproof._sandbox.call_site import is_foreign
+from sagaproof._sandbox.stacks import is_foreign
 
 __all__ = ["Sites", "code_of"]
 

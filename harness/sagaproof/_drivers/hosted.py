@@ -18,8 +18,8 @@ from sagaproof._drivers.callable import CallableDriver
 from sagaproof._drivers.entry_point import EntryPoint
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.claim import Claim
-from sagaproof._sandbox.call_site import is_foreign
 from sagaproof._sandbox.greenlet_bridge import bridged
+from sagaproof._sandbox.stacks import is_foreign
 from sagaproof._wire.declarations import Route
 from sagaproof.errors import SagaproofError, UsageError
 

@@ -17,7 +17,7 @@ from unittest import mock
 from sagaproof._intercept.audit_targets import WATCHED, is_loopback, normal
 from sagaproof._intercept.forwarding import refuse_remote
 from sagaproof._sandbox.audit_hook import listen
-from sagaproof._sandbox.call_site import caller_site
+from sagaproof._sandbox.stacks import caller_site
 from sagaproof.errors import LeakError, UsageError
 
 __all__ = ["Leak", "LeakGuard", "unguarded"]

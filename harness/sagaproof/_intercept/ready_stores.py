@@ -1,4 +1,4 @@
-"""Hooks for the stores that most sagas have: lines in a file, a SQLite database, a dict, a list."""
+"""The `Store` implementations of `sagaproof.stores`: a file, a SQLite database, a dict and a list."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ from sagaproof._inject.storage_faults import Store
 __all__ = ["database", "file", "mapping", "sequence"]
 
 _NOISE: Final = 0x15
-"""Flips bits of a byte, and leaves it in ASCII if it was."""
+"""Flips bits of a byte, and keeps ASCII within ASCII."""
 
 _NEWLINE: Final = 0x0A
 
 
 def file(path: Path | str) -> Store:
-    """A file that is appended to, as JSON lines are, or rewritten: a write is lost, torn or garbled."""
+    """Return a store for a file that is appended to or rewritten. Writes can be lost, torn or garbled."""
     place = Path(path)
 
     def before() -> bytes | None:
@@ -46,9 +46,9 @@ def file(path: Path | str) -> Store:
 
 
 def _split(now: bytes, old: bytes | None) -> tuple[bytes, bytes]:
-    """What was there before, and what was added; what was rewritten is all new.
+    """Split the content into the old part and the new part. A rewritten file is all new.
 
-    A last line that was torn may be cut off before another is added: the lines before it are kept.
+    A torn last line may have been removed before the append; the lines before it count as old.
     """
     whole = old[: old.rfind(b"\n") + 1] if old else b""
     for kept in (old, whole):
@@ -58,9 +58,10 @@ def _split(now: bytes, old: bytes | None) -> tuple[bytes, bytes]:
 
 
 def database(place: sqlite3.Connection | Path | str) -> Store:
-    """A SQLite database: a transaction of it is whole or gone, never torn; errors are those of sqlite3.
+    """Return a store for a SQLite database. A transaction can be lost but not torn.
 
-    A path is opened anew each time, a connection must not be inside a transaction when a write has returned.
+    Errors are those of `sqlite3`. A path is opened each time. A connection must not be inside a transaction
+    when a write returns.
     """
 
     def opened() -> sqlite3.Connection:
@@ -85,7 +86,7 @@ def database(place: sqlite3.Connection | Path | str) -> Store:
 
 
 def _as_sqlite(error: OSError) -> sqlite3.OperationalError:
-    """What SQLite makes of an error of the operating system: sqlite.org/rescode.html."""
+    """Convert an operating system error as SQLite does (sqlite.org/rescode.html)."""
     known = sqlite3.OperationalError(_SAID_BY_SQLITE.get(error.errno or 0, "disk I/O error"))
     known.__cause__ = error
     return known
@@ -98,7 +99,7 @@ _SAID_BY_SQLITE: Final = {
 
 
 def mapping(entries: MutableMapping[Any, Any]) -> Store:
-    """A dict that stands for a key-value store: a write is lost, or torn, so that its entry is empty."""
+    """Return a store for a dict. A write can be lost, or torn so that its value is empty."""
 
     def before() -> dict[Any, Any]:
         return copy.deepcopy(dict(entries))
@@ -116,7 +117,7 @@ def mapping(entries: MutableMapping[Any, Any]) -> Store:
 
 
 def sequence(entries: MutableSequence[Any]) -> Store:
-    """A list that stands for a log: what was appended is lost, or torn, so that there is nothing in it."""
+    """Return a store for a list that is used as a log. An appended item can be lost, or torn and empty."""
 
     def lose(length: int) -> None:
         del entries[length:]

@@ -1,1 +1,1 @@
-"""Frozen values that all other layers speak in: no I/O, no clock, no randomness."""
+"""Immutable values that all other layers share. Nothing here uses I/O, a clock or randomness."""

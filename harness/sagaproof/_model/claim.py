@@ -1,4 +1,4 @@
-"""What a saga says of itself at the end."""
+"""The outcome that a saga reports at its end."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ from typing import Final, NamedTuple
 __all__ = ["CALL_HEADER", "Claim", "Ending", "ErrorLink"]
 
 CALL_HEADER: Final = "x-sagaproof-call"
-"""The header of an error response that holds the number of its call; it links an exception to that call."""
+"""The response header with the number of a failed call, which links an exception to that call."""
 
 
 class Claim(StrEnum):
-    """The five things a saga can say of itself; return one (or its name) from a test body."""
+    """The outcome that a saga reports. Return a member, or its name, from a test body."""
 
     COMPLETED = "completed"
     COMPENSATED = "compensated"
@@ -22,10 +22,7 @@ class Claim(StrEnum):
 
 
 class ErrorLink(NamedTuple):
-    """One exception of the chain that reached the caller, newest first.
-
-    `call` is the logical call whose failure it is, where that is known.
-    """
+    """One exception of the chain that reached the caller. `call` is the failed logical call, if known."""
 
     type: str
     text: str
@@ -33,10 +30,10 @@ class ErrorLink(NamedTuple):
 
 
 class Ending(NamedTuple):
-    """How a run of the saga ended. `claim` is None where it never got to say anything.
+    """How a saga ended. `claim` is None if it reported no outcome.
 
-    `how` is one of `returned`, `raised`, `hung`, `failed-assertion`. `background` is the position in the
-    history from which on only tasks that it left running were at work, if there were any.
+    `how` is `returned`, `raised`, `hung` or `failed-assertion`. `background` is the position in the history
+    after which only tasks that it left running were active, if there were any.
     """
 
     how: str

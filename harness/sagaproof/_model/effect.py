@@ -1,4 +1,4 @@
-"""Effects: committed changes in a system, with what they touched and what they undo."""
+"""Effects: the committed changes of a call, and the effect that they undo."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ from sagaproof._model.operation import EffectClass
 __all__ = ["Binding", "Change", "Effect", "Record"]
 
 Record = Mapping[str, Any]
-"""A row: JSON values under field names. A row is replaced, never changed in place."""
+"""A row of JSON values by field name. Rows are replaced, never changed in place."""
 
 
 class Change(NamedTuple):
-    """One row before and after; None where there was, or is, no row."""
+    """One row before and after a write. None means that the row does not exist."""
 
     table: str
     key: str
@@ -23,9 +23,9 @@ class Change(NamedTuple):
 
 
 class Binding(NamedTuple):
-    """What an undo is meant for: the logical call it takes back, and its effect if there is one.
+    """The target of an undo: a logical call, and its effect if it had one.
 
-    `certain` is False where the reference was inferred from the values written.
+    `certain` is False if the target was inferred from the written values.
     """
 
     call: int | None
@@ -34,7 +34,7 @@ class Binding(NamedTuple):
 
 
 class Effect(NamedTuple):
-    """A committed change. `undoes` is the id of the effect that it takes back.
+    """A committed change. `undoes` is the id of the effect that it compensates.
 
     `amount` is in minor units. `environment` marks an effect that no client could have prevented.
     """
@@ -54,5 +54,5 @@ class Effect(NamedTuple):
 
     @property
     def full(self) -> str:
-        """The operation with its system: `billing.issue_credit`."""
+        """The qualified name of the operation, such as `billing.issue_credit`."""
         return f"{self.system}.{self.operation}"

@@ -1,6 +1,6 @@
-"""The typed events of a history: what arrived, what was applied, what the caller was told.
+"""The events of a history.
 
-Each is a named tuple; `at` is virtual time in seconds since the run began. `call` numbers logical calls.
+`at` is the virtual time in seconds since the run began, and `call` is the number of a logical call.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ __all__ = [
 
 
 class Called(NamedTuple):
-    """A call arrived at the tap. `site` is the user's file:line; `fault` the one planned for here.
+    """An attempt was intercepted. `site` is the user's file:line, and `fault` the injected fault.
 
     `overtaken` marks a retry by the thread or task of the previous attempt, after another one made a call.
     """
@@ -58,7 +58,7 @@ class Called(NamedTuple):
 
 
 class Applied(NamedTuple):
-    """An effect was committed. `late` after its caller was told something; `again` by a second delivery."""
+    """An effect was committed: `late` after its caller got a response, or `again` by a duplicate."""
 
     at: float
     effect: Effect
@@ -67,7 +67,7 @@ class Applied(NamedTuple):
 
 
 class Rejected(NamedTuple):
-    """The system itself refused a delivery of a call (nothing was applied)."""
+    """The system rejected a call, and applied nothing."""
 
     at: float
     call: int
@@ -77,7 +77,7 @@ class Rejected(NamedTuple):
 
 
 class Landed(NamedTuple):
-    """A late delivery arrived. `outcome`: applied, fenced, absorbed (by its key) or refused."""
+    """A delayed call arrived. `outcome` is applied, fenced, absorbed (by its key) or refused."""
 
     at: float
     call: int
@@ -85,9 +85,9 @@ class Landed(NamedTuple):
 
 
 class Told(NamedTuple):
-    """What the caller was told for one arrival. `ok`: it learnt a success. `body` is the answer seen.
+    """The caller received the result of an attempt. `ok` means that it saw a success.
 
-    `status` is None where no status line reached the caller.
+    `status` is None if no status line reached the caller.
     """
 
     at: float
@@ -100,7 +100,7 @@ class Told(NamedTuple):
 
 
 class Broke(NamedTuple):
-    """An invariant did not hold. `system` is empty for the user's own over the whole world."""
+    """An invariant was violated. `system` is empty for an invariant of the test."""
 
     at: float
     system: str
@@ -109,7 +109,7 @@ class Broke(NamedTuple):
 
 
 class Wrote(NamedTuple):
-    """A row was written by no call: set-up by Python, or another writer."""
+    """A row was written outside a call: by the set-up, or by another writer."""
 
     at: float
     system: str
@@ -117,7 +117,7 @@ class Wrote(NamedTuple):
 
 
 class Meddled(NamedTuple):
-    """Somebody else comes to the object of a call, by a fault of that `kind`; what they write follows."""
+    """Another writer changes the object of a call, as a fault of this `kind`. Its writes follow."""
 
     at: float
     call: int
@@ -125,17 +125,14 @@ class Meddled(NamedTuple):
 
 
 class Slept(NamedTuple):
-    """The saga waited, in virtual time."""
+    """The saga slept, in virtual time."""
 
     at: float
     seconds: float
 
 
 class Noted(NamedTuple):
-    """The saga wrote into a store that outlives it: a record in its journal. `kept`: it got there.
-
-    `record` is what was written, as JSON values where it can be shown as such.
-    """
+    """The saga wrote `record` to a durable store. `kept` says whether the store has it."""
 
     at: float
     point: Point
@@ -146,12 +143,12 @@ class Noted(NamedTuple):
 
     @property
     def phase(self) -> Phase:
-        """What it was for, as for calls."""
+        """The phase of this write."""
         return Phase.JOURNAL
 
 
 class Spoiled(NamedTuple):
-    """A record that was kept has come to harm: by its point, and what has become of it (`Harm`)."""
+    """The record written at `point` was lost or corrupted. `harm` is a value of `Harm`."""
 
     at: float
     point: Point
@@ -159,10 +156,7 @@ class Spoiled(NamedTuple):
 
 
 class Sent(NamedTuple):
-    """A system sends an event to a saga that listens: it is handed over, unless a fault says otherwise.
-
-    `body` is the event as its handler gets it.
-    """
+    """A system sent an event to which the saga subscribes. `body` is what a handler receives."""
 
     at: float
     point: Point
@@ -172,12 +166,12 @@ class Sent(NamedTuple):
 
     @property
     def phase(self) -> Phase:
-        """What it was for, as for calls."""
+        """The phase of this event."""
         return Phase.EVENT
 
 
 class Notified(NamedTuple):
-    """The saga's handler is handed an event; what the handler does follows. `late`: after the saga's end."""
+    """An event was delivered to a handler. `late` means after the end of the saga."""
 
     at: float
     point: Point
@@ -186,7 +180,7 @@ class Notified(NamedTuple):
 
 
 class Heard(NamedTuple):
-    """What a handler said to an event: what the saga now claims, or the error with which it ended."""
+    """A handler returned a new outcome for the saga, or raised an error."""
 
     at: float
     point: Point
@@ -195,17 +189,16 @@ class Heard(NamedTuple):
 
 
 class Died(NamedTuple):
-    """The process died at a point; whatever it did not keep in a store is gone."""
+    """The process crashed. Only its durable writes survive."""
 
     at: float
     point: Point
 
 
 class Restarted(NamedTuple):
-    """A new process began, the `restart`-th after the first.
+    """Process number `restart` began.
 
-    `at_rest`: the saga had come to its end, and is asked once more, without faults, whether anything is left
-    for it to recover.
+    `at_rest` marks the extra recovery after the end of the saga, which has no faults.
     """
 
     at: float
@@ -214,7 +207,7 @@ class Restarted(NamedTuple):
 
 
 class Paused(NamedTuple):
-    """The process, the `restart`-th after the first, stands still at a point: it knows nothing of that."""
+    """Process number `restart` was paused, without noticing."""
 
     at: float
     point: Point
@@ -222,14 +215,14 @@ class Paused(NamedTuple):
 
 
 class Woke(NamedTuple):
-    """A process that stood still goes on, after another one has taken its saga up and come to the end."""
+    """A paused process resumed, after another one had taken its saga over and finished it."""
 
     at: float
     restart: int
 
 
 class Asked(NamedTuple):
-    """The agent called a tool of a saga that is fed: the `step`-th call of its script, from 1."""
+    """The agent made tool call number `step` of its script, counted from 1."""
 
     at: float
     step: int
@@ -239,9 +232,9 @@ class Asked(NamedTuple):
 
 
 class Answered(NamedTuple):
-    """What the agent was told of such a call: ok, failed (and not applied) or unknown, and the words.
+    """The agent received the result of a tool call: ok, failed (not applied) or unknown.
 
-    A tool that raised tells its agent `unknown`, unless the exception says more by an `outcome`.
+    An exception counts as unknown, unless it has an `outcome` attribute.
     """
 
     at: float
@@ -251,14 +244,14 @@ class Answered(NamedTuple):
 
 
 class Ended(NamedTuple):
-    """The saga under test came to its end; what is late may still land after this."""
+    """The saga ended. Delayed calls may still arrive."""
 
     at: float
     ending: Ending
 
 
 class Rested(NamedTuple):
-    """Everything late has landed and nothing moves any more."""
+    """All delayed calls have arrived, and the run is over."""
 
     at: float
 

@@ -1,7 +1,4 @@
-"""A history: the flat list of events of one run, and the views of it that checks and reports read.
-
-Everything here is derived from the events; nothing is asked of the world any more.
-"""
+"""The history of one run: a flat list of events, and the views of it that checks and reports read."""
 
 from __future__ import annotations
 
@@ -40,12 +37,11 @@ _ID_MIN: Final = 3
 
 
 class History:
-    """What happened in one run of one script under one plan.
+    """The events of one script under one plan.
 
-    `twin` is the fault-free history of the same script, or None for that history itself. `crash_state` is all
-    that the last process to be started before the end came upon; None if there was none, or it is not known.
-    `killed` says that its processes died of a signal, and not of an exception, `dated` that the wall clock
-    may have been looked at, `timed` the same of the monotonic one.
+    `twin` is the fault-free history of the same script, or None in that history itself. `crash_state` is a
+    fingerprint of what the last restarted process found, or None. `killed` says that the crashes were real.
+    `dated` says that the saga may have read the wall clock, and `timed` the monotonic clock.
     """
 
     def __init__(
@@ -76,7 +72,7 @@ class History:
         self.timed = timed
 
     def bare(self) -> History:
-        """This history without what was worked out from it, and without its twin: both can be had again."""
+        """Return a copy without cached views and without its twin."""
         return History(
             self.script,
             self.plan,
@@ -92,12 +88,12 @@ class History:
 
     @cached
     def index(self) -> Index:
-        """The events sorted out in one pass; most views begin here."""
+        """The events grouped by call and kind."""
         return Index(self.events, self.operations)
 
     @cached
     def calls(self) -> list[Call]:
-        """Logical calls in the order of their first arrival."""
+        """The logical calls, in the order of their first attempts."""
         return self.index.calls
 
     @cached
@@ -107,17 +103,17 @@ class History:
 
     @cached
     def applied_at(self) -> list[int]:
-        """The position in the history at which each effect was applied, by its id."""
+        """The position at which each effect was applied, by effect id."""
         return self.index.applied_at
 
     @cached
     def asked_at(self) -> list[int]:
-        """The positions at which an agent asked for anything."""
+        """The positions of the agent's tool calls."""
         return [at for at, event in enumerate(self.events) if isinstance(event, Asked)]
 
     @property
     def ended_at(self) -> int:
-        """The position at which the saga ended; the length of the history if it did not."""
+        """The position at which the saga ended, or the length of the history if it did not."""
         return self.index.ended_at
 
     @cached
@@ -128,37 +124,37 @@ class History:
 
     @property
     def claim(self) -> Claim | None:
-        """What the saga said of itself."""
+        """The outcome that the saga reported."""
         return self.ending.claim
 
     @cached
     def moments(self) -> frozenset[str]:
-        """The names of fields that never count as a difference, as in the answers of the systems."""
+        """The names of volatile fields, which are ignored in comparisons."""
         return frozenset().union(*(info.volatile for info in self.tables.values()))
 
     @property
     def restarted(self) -> bool:
-        """Whether the process died before the saga came to its end, so that another one had to go on."""
+        """Whether the process crashed before the saga ended."""
         return self.index.restarts > 0
 
     @property
     def decided_otherwise(self) -> bool:
-        """Whether the agent made other calls after a restart: what it then wanted, no fault-free run has."""
+        """Whether the agent made different calls after a restart, which no fault-free run matches."""
         return self.restarted and isinstance(self.script.after_restart, tuple)
 
     @property
     def smooth(self) -> bool:
-        """Whether every arrival of every call was answered with success: a quick look."""
+        """Whether every attempt of every call succeeded."""
         return self.index.failed == 0
 
     @property
     def asserted(self) -> bool:
-        """Whether it was the test body that ended the run, so that the saga itself has claimed nothing."""
+        """Whether an assertion of the test ended the run, so that the saga reported no outcome."""
         return self.ending.how == "failed-assertion"
 
     @cached
     def is_like_twin(self) -> bool:
-        """Whether just the same stands as after the fault-free run, in the same order: a quick look."""
+        """Whether the same effects remain as in the fault-free run, in the same order."""
         ours, theirs = self.standing, (self.twin or self).standing
         return len(ours) == len(theirs) and all(
             a.operation == b.operation and a.args == b.args and a.system == b.system
@@ -171,15 +167,15 @@ class History:
 
     @cached
     def undone_by(self) -> dict[int, list[Effect]]:
-        """For each effect that something took back: the effects that did so, or that deleted its resource."""
+        """For each compensated effect, the effects that undid it or deleted its resource."""
         return self._taken_back.undone_by
 
     def is_settled(self, system: str, table: str, key: str) -> bool:
-        """Whether a row no longer counts: an entry or its reversal, or the content of a deleted resource."""
+        """Return whether a row no longer counts: a reversed entry, its reversal, or deleted content."""
         return (system, table, key) in self._taken_back.settled_rows
 
     def is_undone(self, effect: Effect) -> bool:
-        """Whether an effect has been taken back, in full where amounts are known, and has not been redone."""
+        """Return whether an effect was compensated, in full if amounts are known, and not redone."""
         undos = self.undone_by.get(effect.id)
         if not undos:
             return False
@@ -188,7 +184,7 @@ class History:
 
     @cached
     def standing(self) -> list[Effect]:
-        """Forward effects that were not taken back; calls for help are not among them."""
+        """The forward effects that were not compensated, except escalations."""
         return [
             e
             for e in self.effects
@@ -197,10 +193,10 @@ class History:
 
     @cached
     def residue(self) -> list[Effect]:
-        """Standing effects that somebody would have to take back: class 3 to 5, not the environment's.
+        """The remaining effects that need attention: reversible to irreversible, and caused by the saga.
 
-        One of class 3 or 4 whose every trace is gone again, by whatever means, is none: an invoice that was
-        made, finalized and then voided by one call, a hold whose capture was refunded.
+        A reversible or compensable effect is omitted if no trace of it is left, such as an invoice that was
+        created, finalized and then voided by one call.
         """
         return [
             e
@@ -212,7 +208,7 @@ class History:
 
     @cached
     def differences(self) -> list[Difference]:
-        """Where the rows that this run touched are not as at its beginning; the environment's aside."""
+        """The differences between the initial and final rows, except those that the environment caused."""
         escalating = {name for name, op in self.operations.items() if op.escalates}
         found = differences(self.events, self.tables, escalating)
         excused = {(e.system, c.table, c.key) for e in self.effects if e.environment for c in e.changes}
@@ -221,7 +217,7 @@ class History:
 
     @cached
     def _traces(self) -> dict[tuple[str, str, str], set[str]]:
-        """The fields that are different at the end, by row."""
+        """The fields that differ at the end, by row."""
         traces: dict[tuple[str, str, str], set[str]] = {}
         for different in self.differences:
             at = (different.system, different.table, different.key)
@@ -239,7 +235,7 @@ class History:
         return False
 
     def is_hollow(self, effect: Effect) -> bool:
-        """Whether an effect changed nothing that counts: a value set to what it was, with a new version."""
+        """Return whether an effect changed only volatile fields."""
         settled = self._taken_back.settled_rows
         return not any(
             changed_fields(self.tables[effect.system, c.table], c)
@@ -249,13 +245,13 @@ class History:
 
     @cached
     def cases(self) -> list[Effect]:
-        """What a person was told: the effects of operations that escalate, except withdrawn ones."""
+        """The effects of escalations, except withdrawn ones."""
         opened = [e for e in self.effects if self.operations[e.full].escalates and e.undoes is None]
         return [case for case in opened if case.id not in self.withdrawn] if opened else opened
 
     @cached
     def withdrawn(self) -> dict[int, Effect]:
-        """The cases that the saga closed itself without resolving them: the closing effect, by case id."""
+        """The escalations that the saga closed without resolving them: the closing effect, by id."""
         opened = [e for e in self.effects if self.operations[e.full].escalates and e.undoes is None]
         closed = {
             case.id: closing
@@ -274,7 +270,7 @@ class History:
 
     @property
     def _is_resolved(self) -> bool:
-        """Whether nothing is left for a person: all is taken back, or all is as in a completed run."""
+        """Whether nothing needs a person: everything is compensated, or as in a completed run."""
         if not self.residue and not self.differences:
             return True
         twin = self.twin or self
@@ -283,20 +279,20 @@ class History:
 
     @cached
     def told_words(self) -> frozenset[str]:
-        """Every word of every case."""
+        """The words of all escalations."""
         return _words_of_cases(self.cases)
 
     def went_well_unaided(self, call: Call) -> bool:
-        """Whether a call succeeded, and was not failing still when a person was first told of anything."""
+        """Return whether a call succeeded, and was no longer failing at the first escalation."""
         return call.ok and not (
             self.cases and call.started < self.applied_at[self.cases[0].id] < call.arrivals[-1].position
         )
 
     def known_since(self, call: Call) -> int:
-        """The position from which the saga can know of the success of a call; -1 if it never can.
+        """Return the position from which the saga can know that a call succeeded, or -1 if it never can.
 
-        A process that dies before it keeps a record, or does anything else, takes the answer with it: to the
-        next one that is the same as a death in the call. Where no store is seen, nothing says that it is so.
+        A process that crashes before it stores a record or does anything else loses the response, as if it
+        had crashed during the call. This is not assumed if no durable store is visible.
         """
         if not self.restarted or Noted not in self.kinds:
             return call.answered
@@ -312,9 +308,9 @@ class History:
         return False
 
     def is_named(self, effect: Effect) -> bool:
-        """Whether an open case names an effect: by its object or key, or by its operation if it has neither.
+        """Return whether an open escalation names an effect by its object or key.
 
-        The operation is also enough where the saga never learnt of the effect.
+        The name of the operation is enough if the effect has neither, or if the saga never learned of it.
         """
         if not self.cases:
             return False
@@ -327,10 +323,7 @@ class History:
 
     @cached
     def routine(self) -> frozenset[str]:
-        """The undo operations that belong to the ordinary way: a hold that is released after use.
-
-        They are those that the fault-free run calls although nothing fails in it and it is not given up.
-        """
+        """The undo operations that a completed fault-free run also calls, such as releasing a hold."""
         twin = self.twin or self
         if twin.claim is not Claim.COMPLETED or twin.script.give_up_after is not None:
             return frozenset()
@@ -340,9 +333,9 @@ class History:
 
     @cached
     def undo_calls(self) -> list[Call]:
-        """The calls that were meant to undo something, in the order of their first arrival.
+        """The compensating calls, in the order of their first attempts.
 
-        Left out are routine, the closing of a case, and what takes back an undo: that is going forward again.
+        This omits `routine` calls, the closing of an escalation, and the undo of an undo.
         """
         found = [call for call in self.calls if call.arrivals[0].called.phase is Phase.UNDO]
         if not found:
@@ -355,7 +348,7 @@ class History:
         return target is not None and self.calls[target].operation.escalates
 
     def _redoes(self, call: Call) -> bool:
-        """Whether a call takes back an undo (or the undo of an undo of an undo)."""
+        """Return whether a call reverses an undo, and so moves forward again."""
         redoes = False
         target = None if call.undoes is None else call.undoes.effect
         while target is not None:
@@ -364,9 +357,9 @@ class History:
         return redoes
 
     def is_usual_twice(self, call: Call) -> bool:
-        """Whether the fault-free run asks for the very same more than once, and no oftener here.
+        """Return whether the fault-free run also repeats this request, at least as often.
 
-        Then nobody can tell from outside whether an arrival is another attempt or another intent.
+        In that case a retry cannot be told from a second intended call.
         """
         if self.twin is None or self.twin is self:
             return False
@@ -375,7 +368,7 @@ class History:
 
     @cached
     def undos_of(self) -> dict[int, list[Call]]:
-        """For each logical call that something was meant to take back: the calls that were meant to."""
+        """The compensating calls for each logical call that has any."""
         found: dict[int, list[Call]] = {}
         for call in self.undo_calls:
             if call.undoes is not None and call.undoes.call is not None:
@@ -384,21 +377,21 @@ class History:
 
     @property
     def unwind_began(self) -> int:
-        """The position of the first call that was meant to undo something; -1 if there was none."""
+        """The position of the first compensating call, or -1."""
         return self.undo_calls[0].started if self.undo_calls else -1
 
     @cached
     def net(self) -> Counter[Hashable]:
-        """The standing effects as a bag of meanings, with ids of this run masked."""
+        """The `meaning` of each remaining effect, as a multiset."""
         return Counter(self.meaning(effect) for effect in self.standing)
 
     def meaning(self, effect: Effect) -> Hashable:
-        """What an effect means, whatever ids and timestamps it got: its operation and masked arguments."""
+        """Return an effect's operation and arguments, with ids and timestamps masked."""
         return self._requests[effect.id].meaning
 
     @cached
     def _requests(self) -> dict[int, Request]:
-        """What each effect asked for, by id. Effects that stand are matched with the fault-free run first."""
+        """The request of each effect, by id. Remaining effects are matched with the fault-free run first."""
         requests = []
         volatile = {system: self._volatile(system) for system in {effect.system for effect in self.effects}}
         for effect in sorted(self.effects, key=self.is_undone):
@@ -412,12 +405,12 @@ class History:
         return volatile_fields(self.tables.values(), system)
 
     def _drift(self, at: float) -> Drift:
-        """How far clock readings that were made up to this time can be apart."""
+        """Return how far apart clock readings up to this time can be."""
         jumps = sum(abs(FAULTS[injection.fault].jump_s or 0.0) for injection in self.plan)
         return Drift(at + jumps, self.dated)
 
     def same_request(self, one: Call, other: Call) -> bool:
-        """Whether two calls ask for the same, apart from timestamps and volatile fields."""
+        """Return whether two calls are equal apart from timestamps and volatile fields."""
         if one.operation.full != other.operation.full:
             return False
         drift = self._drift(max(one.first.at, other.first.at))
@@ -425,16 +418,16 @@ class History:
 
     @cached
     def created(self) -> frozenset[str]:
-        """The ids of the rows that this run made."""
+        """The ids of the rows that this run created."""
         return frozenset([c.key for e in self.effects for c in e.changes if c.before is None])
 
     @cached
     def kinds(self) -> frozenset[type[Event]]:
-        """The kinds of event that occur: most checks speak of some that most runs have not."""
+        """The types of the events that occur."""
         return frozenset(map(type, self.events))
 
     def of(self, kind: type[Event]) -> Iterator[Any]:
-        """The events of one kind."""
+        """Return the events of one type."""
         return (event for event in self.events if event.__class__ is kind) if kind in self.kinds else iter(())
 
 
@@ -454,9 +447,9 @@ def _any_of(created: frozenset[str]) -> re.Pattern[str] | None:
 
 
 def mask(value: object, created: frozenset[str]) -> Hashable:
-    """A value with the ids that this run made blanked out, in a form that can be compared and hashed.
+    """Return a hashable form of a value, with the ids that this run created masked.
 
-    So are ids within longer texts (a link, a sentence), unless they are shorter than three characters.
+    Ids inside longer strings are masked too, unless they are shorter than three characters.
     """
     if isinstance(value, str):
         return "*" if value in created else _masked_text(value, created)

@@ -1,4 +1,4 @@
-"""What a system offers: an operation with its effect class and with what it undoes or restores."""
+"""The declaration of an operation: its effect class, and what it undoes or restores."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ __all__ = [
 EffectName = Literal["read", "convergent", "reversible", "compensable", "irreversible"]
 
 MEANWHILE = ("meddled", "consumed", "bounced")
-"""What somebody else may do to the object of a call: change it, use it up, send it back."""
+"""What another writer may do to the object of a call: change it, use it up, or send it back."""
 
 
 class EffectClass(IntEnum):
@@ -61,15 +61,10 @@ def effect_class(effect: object, cls: object, *, of: str) -> EffectClass:
 
 @dataclass(frozen=True, slots=True)
 class Operation:
-    """One operation of one system, as declared.
+    """One declared operation of a system. See `sagaproof.operation` for most fields.
 
-    `undoes` names operations of the same system whose effect this one takes back, found by `ref`.
-    `restores` is (table, field): writing the old value back takes the write back.
-    `ref` is the argument or answer field that names the object; `amount` the one in minor units. `bulk` is
-    the argument that holds a list of items, which are done one by one. `meanwhile` says, by kind, which
-    method of its system lets somebody else write to the object of the call. `key_lifetime_s` is for how long
-    its system remembers the key of a call. `deletes` are the writes inside the resource that this operation
-    deletes, each with its parameter that names the resource.
+    `key_lifetime_s` is how long its system remembers an idempotency key. `deletes` lists the writes inside
+    the resource that this operation deletes, each with the parameter that names the resource.
     """
 
     system: str
@@ -99,29 +94,22 @@ class Operation:
 
 
 STORE_HOOKS = ("lose", "tear", "garble", "outdate")
-"""What a store can be told to let come to harm: a record is gone, torn, corrupt, or of another version."""
+"""The kinds of damage to a store: a record is lost, torn, corrupted, or from another version."""
 
 
 def durable_write(store: str, name: str, hooks: Iterable[str] = ()) -> Operation:
-    """What a write into a store of the saga's own is taken for: it stands, and nobody has to undo it.
-
-    `hooks` are those of `STORE_HOOKS` that the store has.
-    """
+    """Return the operation for writes to a durable store. `hooks` is a subset of `STORE_HOOKS`."""
     return Operation(store, name, EffectClass.CONVERGENT, keyed=False, traits=frozenset({"store", *hooks}))
 
 
 def event_source(system: str) -> Operation:
-    """What the events that a system sends are taken for: each is a point, and none is a call."""
+    """Return the operation for the events of a system, which are points but not calls."""
     return Operation(system, "events", EffectClass.READ, keyed=False, traits=frozenset({"event"}))
 
 
 @dataclass(frozen=True, slots=True)
 class TableInfo:
-    """How the rows of a table compare: which of them count as gone, which fields never count.
-
-    `gone` maps a field to the values with which the service itself treats the row as not there
-    (a void invoice, a reversed credit). `volatile` fields (versions, times) are left out of diffs.
-    """
+    """The rules for comparing the rows of a table. See `Table` for `gone` and `volatile`."""
 
     system: str
     name: str

@@ -1,10 +1,8 @@
-"""A plan: which fault meets which point, and its one text form.
+"""A plan assigns faults to points. Its text form looks like `mail.send.1=503,billing.refund.1=503/all`.
 
-    mail.send.1=503,billing.reverse_credit.1=503/all
-
-OPERATION.N[:ATTEMPT][@RESTART]=FAULT[/TIMES|/all], joined by commas. N counts the logical calls of the
-operation from 1, ATTEMPT the arrivals of that call, RESTART the restarts before it. No character of it
-means anything to a shell. Spaces around the signs, and the order of the injections, make no difference.
+Each injection is OPERATION.N[:ATTEMPT][@RESTART]=FAULT[/TIMES|/all]. N counts the logical calls of the
+operation from 1, ATTEMPT the attempts of that call, and RESTART the restarts before it. No character needs
+quoting in a shell. Spaces around the separators and the order of the injections do not matter.
 """
 
 from __future__ import annotations
@@ -21,7 +19,7 @@ from sagaproof.errors import PlanError, suggest
 __all__ = ["ALL", "EMPTY", "Injection", "Plan"]
 
 ALL: Final = -1
-"""The duration 'until the caller gives up'."""
+"""The duration of a fault that lasts until the caller gives up."""
 
 _LENGTH_MAX: Final = 4000
 
@@ -32,7 +30,7 @@ _FAULT = re.compile(r"(?P<fault>[\w-]+?)(?:\s*/\s*(?P<times>\d+|all))?")
 
 
 class Injection(NamedTuple):
-    """One fault at one point, for `times` arrivals in a row of that logical call (ALL: every one)."""
+    """One fault at one point, for `times` consecutive attempts of that logical call, or for `ALL`."""
 
     point: Point
     fault: str
@@ -44,12 +42,12 @@ class Injection(NamedTuple):
 
     @property
     def cost(self) -> tuple[int, int, int]:
-        """Orders injections by simplicity: earlier attempts, simpler faults, shorter durations first."""
+        """A sort key that puts earlier attempts, simpler faults and shorter durations first."""
         return (self.point.attempt, simplicity(self.fault), 10**6 if self.times == ALL else self.times)
 
 
 class Plan(tuple[Injection, ...]):
-    """A sorted tuple of injections; `str` gives the text, `Plan.parse` reads it back."""
+    """A sorted tuple of injections. `str` formats it, and `Plan.parse` parses it."""
 
     __slots__ = ()
 
@@ -61,24 +59,24 @@ class Plan(tuple[Injection, ...]):
 
     @classmethod
     def of(cls, *injections: Injection) -> Plan:
-        """The plan of these injections, in canonical order."""
+        """Return the plan of these injections."""
         return cls(sorted(injections))
 
     def plus(self, injection: Injection) -> Plan:
-        """This plan with one injection more."""
+        """Return this plan with another injection."""
         return Plan.of(*self, injection)
 
     def proper_subsets(self) -> Iterator[Plan]:
-        """Every smaller plan made of some of these injections, smallest first."""
+        """Return every proper subset of this plan, smallest first."""
         for size in range(len(self)):
             for part in combinations(self, size):
                 yield Plan(part)
 
     @classmethod
     def parse(cls, text: str, operations: Collection[str] = ()) -> Plan:
-        """Read a plan text. Raises `PlanError` with the column and the nearest known name.
+        """Parse a plan. Raises `PlanError` with the column and the closest known name.
 
-        `operations` are the full names that may be used; empty means any.
+        `operations` are the qualified names that are allowed. If it is empty, any name is.
         """
         if len(text) > _LENGTH_MAX:
             raise PlanError(

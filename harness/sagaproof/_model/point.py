@@ -1,4 +1,4 @@
-"""Where a fault can be put: points (for replay) and point classes (for coverage)."""
+"""Where a fault can be injected: points for replay, and point classes for coverage."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ __all__ = ["Phase", "Point", "PointClass"]
 
 
 class Phase(StrEnum):
-    """What a call was for: the way there, the way back, a look during the way back, a call for help.
+    """The purpose of a call: forward, undo, a query during compensation, or escalation.
 
-    A write into the saga's own journal is a phase of its own, and so is an event that a system sends.
+    Durable writes and events have phases of their own.
     """
 
     FORWARD = "forward"
@@ -23,9 +23,9 @@ class Phase(StrEnum):
 
 
 class Point(NamedTuple):
-    """The `attempt`-th arrival of the `n`-th logical call of an operation; all counts from 1.
+    """Attempt number `attempt` of logical call number `n` of an operation, both counted from 1.
 
-    `restart` is 0 before the first restart of the saga.
+    `restart` is the number of restarts before it.
     """
 
     operation: str
@@ -40,7 +40,7 @@ class Point(NamedTuple):
 
 
 class PointClass(NamedTuple):
-    """A point with its counts dropped: the unit of coverage and of telling findings apart."""
+    """A point without its counts. It is the unit of coverage, and distinguishes findings."""
 
     operation: str
     phase: Phase

@@ -1,4 +1,4 @@
-"""What the agent does: tool calls and an ending. An axis of its own, not a fault."""
+"""A script lists the tool calls of an agent. Scripts vary independently of faults."""
 
 from __future__ import annotations
 
@@ -22,9 +22,9 @@ __all__ = [
 
 
 class Answer(NamedTuple):
-    """An argument that is only known at run time: `field` of what step `step` (from 1) answered.
+    """An argument taken from an earlier result: `field` of the result of step `step`, counted from 1.
 
-    A step can also be named by its call id; then it is what that call was answered last.
+    `step` may also be a call id, which refers to the latest result of that call.
     """
 
     step: int | str
@@ -32,17 +32,17 @@ class Answer(NamedTuple):
 
 
 class IfFailed(StrEnum):
-    """What the agent does when a call of it did not go well: it gives up, or it goes on with the next one."""
+    """The agent's reaction to a failed call: give up, or continue with the next one."""
 
     GIVE_UP = "give up"
     GO_ON = "go on"
 
 
 class ToolCall(NamedTuple):
-    """One tool call of the agent. `call_id` is what the model would have sent along.
+    """One tool call of the agent. `call_id` is the id that the model would send.
 
-    `if_failed` is what it does when it is told anything but *ok*: see `IfFailed`, or calls that it makes
-    instead, before it goes on. In a turn of several calls the agent goes on if all that failed say so.
+    `if_failed` applies to any result but "ok". It is an `IfFailed`, or fallback calls to make before
+    continuing. In a turn with several calls, the agent continues only if all failed ones allow it.
     """
 
     tool: str
@@ -52,32 +52,29 @@ class ToolCall(NamedTuple):
 
     @property
     def tolerates(self) -> bool:
-        """Whether the agent goes on after a failure."""
+        """Whether the agent continues after this call fails."""
         return self.if_failed is not IfFailed.GIVE_UP
 
 
 class Wait(NamedTuple):
-    """The agent does nothing for so many seconds of virtual time."""
+    """The agent waits for this many seconds of virtual time."""
 
     seconds: float
 
 
 class OtherWrite(NamedTuple):
-    """Somebody else calls `operation` (SYSTEM.OPERATION) of a service meanwhile; the saga is not asked."""
+    """Another client calls `operation` (SYSTEM.OPERATION), without involving the saga."""
 
     operation: str
     args: Mapping[str, Any]
 
 
 Turn: TypeAlias = ToolCall | tuple[ToolCall, ...] | Wait | OtherWrite
-"""What comes next in a script: a call, several at once, a pause, or what somebody else does."""
+"""One element of a script: a call, parallel calls, a wait or another client's write."""
 
 
 class AfterRestart(StrEnum):
-    """What the agent does once its saga has been recovered from a crash.
-
-    It goes on, making its calls again from the first with the same call ids; or it gives up.
-    """
+    """The agent's behaviour after a crash: repeat its calls with the same call ids, or give up."""
 
     GO_ON = "go on"
     GIVE_UP = "give up"
@@ -85,12 +82,12 @@ class AfterRestart(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Script:
-    """Calls and an ending. `give_up_after` i means: after i calls the agent gives up.
+    """The calls of an agent. With `give_up_after`, it gives up after that many.
 
-    A tuple of calls in `calls` is one turn in which the agent makes them all at once. `after_restart` is what
-    it does after a crash: see `AfterRestart`, or other calls that it makes instead. `afterwards` are calls
-    that it makes although it has come to its end; nothing of what they are told changes that. `is_cut`: it is
-    also explored given up after each of its calls. An opaque script has no calls: the test body decides them.
+    A tuple inside `calls` is one turn of parallel calls. `after_restart` is an `AfterRestart`, or the calls
+    that the agent makes instead after a crash. `afterwards` are calls that it makes after the end; their
+    results are ignored. With `is_cut`, giving up after each call is explored too. An `opaque` script has no
+    calls, because the test body makes them.
     """
 
     name: str
@@ -103,11 +100,11 @@ class Script:
 
     @property
     def tolerates(self) -> bool:
-        """Whether the agent goes on after any failure, so that two runs may differ in what was meant."""
+        """Whether the agent continues after any failure, so that runs may differ in their intent."""
         return any(call.tolerates for turn in self.calls for call in calls_of(turn))
 
     def every_call(self) -> Iterator[ToolCall]:
-        """All calls that the agent may make, also after a failure, a restart or its end."""
+        """Yield all calls that the agent may make, including fallbacks and those after a restart."""
         anew = self.after_restart if isinstance(self.after_restart, tuple) else ()
         for call in (*(call for turn in self.calls for call in calls_of(turn)), *anew, *self.afterwards):
             yield call
@@ -115,20 +112,20 @@ class Script:
 
     @property
     def repeats(self) -> bool:
-        """Whether the agent may ask for the same more than once, not only under the same call id."""
+        """Whether the agent may request the same more than once, with different call ids."""
         calls = list(self.every_call())
         return len({(call.tool, repr(call.args)) for call in calls}) < len(calls)
 
     @property
     def until_a_crash(self) -> Script:
-        """The same for all scripts that differ at most in their name and in what is done after a crash."""
+        """A key that is equal for scripts that differ only in their name and in `after_restart`."""
         return replace(self, name="", after_restart=AfterRestart.GO_ON)
 
     def endings(self) -> tuple[Script, ...]:
-        """This script, then the same one given up after each of its calls.
+        """Return this script, and a variant that gives up after each of its calls.
 
-        One that goes on otherwise after a restart is explored as it is: what leads up to a crash is that of
-        the script that goes on, and an unwind that is cut off by one is met under a pair of faults.
+        A script with different calls after a restart has no variants. Up to the crash it equals the ordinary
+        script, and a crash during compensation is reached with two faults.
         """
         is_other = self.give_up_after is not None or self.after_restart is not AfterRestart.GO_ON
         if self.opaque or is_other or not self.is_cut:
@@ -141,7 +138,7 @@ class Script:
 
 
 def calls_of(turn: Turn) -> tuple[ToolCall, ...]:
-    """The calls of a turn, if any: a single call is a tuple as well, of its fields."""
+    """Return the calls of a turn. A single `ToolCall` is itself a tuple, so it needs wrapping."""
     if isinstance(turn, ToolCall):
         return (turn,)
     return () if isinstance(turn, Wait | OtherWrite) else turn

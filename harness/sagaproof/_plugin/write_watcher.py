@@ -21,7 +21,7 @@ from greenlet import getcurrent
 
 from sagaproof._drivers.entry_point import address_of, request_line, watching_test_clients
 from sagaproof._intercept.interceptors import intercepting
-from sagaproof._sandbox.call_site import is_foreign
+from sagaproof._sandbox.stacks import is_foreign
 from sagaproof._wire.messages import Request, Target
 from sagaproof._wire.suggestions import route_for
 

@@ -19,7 +19,7 @@ from typing import Any, Final, Self
 from sagaproof._intercept.audit_targets import is_loopback, normal
 from sagaproof._sandbox.active_run import run_of_thread
 from sagaproof._sandbox.pool_work import current_job
-from sagaproof._sandbox.where import frames_of, is_of_user, place
+from sagaproof._sandbox.stacks import frames_of, is_of_user, place
 
 __all__ = ["Bypasses", "traffic_gap"]
 

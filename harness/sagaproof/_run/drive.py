@@ -13,11 +13,10 @@ from sagaproof._drivers.protocol import Driver
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.claim import Claim, Ending
 from sagaproof._model.script import AfterRestart, Script
-from sagaproof._run.feed import feed
-from sagaproof._run.pytest_outcomes import is_outcome, tells_pytest
-from sagaproof._run.sync_async import result_of
+from sagaproof._run.agent import feed
+from sagaproof._run.steps import is_outcome, result_of, tells_pytest
 from sagaproof._sandbox.interrupts import SagaStopped
-from sagaproof._sandbox.where import is_of_user
+from sagaproof._sandbox.stacks import is_of_user
 from sagaproof.errors import SagaproofError
 
 __all__ = ["drive", "drive_after_crash", "recover_only"]

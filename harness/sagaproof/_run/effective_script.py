@@ -1,7 +1,7 @@
-"""The script of what an agent has in fact gone on with: a run is held against that, without its faults.
+"""Derive the script that an agent effectively played, to find the fault-free run to compare with.
 
-An agent that goes on after a failure, or makes other calls instead, has meant less or something else in the
-end than it would have without the failure. What failed, and did nothing that stands, is left out.
+An agent that continues after a failure, or makes fallback calls, ends up with a different intent. Failed
+calls that left no effect are removed from its script.
 """
 
 from __future__ import annotations
@@ -18,13 +18,13 @@ from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import AfterRestart, IfFailed, OtherWrite, Script, ToolCall, Turn, Wait, calls_of
 
-__all__ = ["Twins", "as_played"]
+__all__ = ["FaultFreeRuns", "effective_script"]
 
 _KINDS: Final = frozenset({Asked, Answered, Applied})
 
 
 class _Outcomes:
-    """What the agent of one process was told of each of its steps, in their order."""
+    """The results that the agent of one process received, in order."""
 
     def __init__(self) -> None:
         self._asked: dict[int, Asked] = {}
@@ -34,9 +34,9 @@ class _Outcomes:
 
     @classmethod
     def of(cls, history: History) -> _Outcomes:
-        """Those of the last process that had an agent, unless that did nothing and came less far.
+        """Return the results of the last agent, unless it had no effect and got less far.
 
-        So it is with one that finds its saga at an end, and is refused what the one before it was granted.
+        That happens if it finds its saga finished, and is refused the calls that succeeded before.
         """
         gives_up = history.script.after_restart is AfterRestart.GIVE_UP
         processes = [cls()]
@@ -48,11 +48,11 @@ class _Outcomes:
         return reduce(lambda known, later: later if later.overtakes(known) else known, processes)
 
     def overtakes(self, earlier: _Outcomes) -> bool:
-        """Whether anything came about for this agent, or it was granted no less than an earlier one."""
+        """Return whether this agent had any effect, or as many successes as an earlier one."""
         return bool(self._did) or countOf(self._told.values(), "ok") >= countOf(earlier._told.values(), "ok")
 
     def note(self, event: object) -> None:
-        """Take in the next event of this process."""
+        """Process the next event."""
         if isinstance(event, Asked):
             self._asked[event.step] = event
         elif isinstance(event, Answered):
@@ -61,25 +61,25 @@ class _Outcomes:
             self._did.update(self._at_work(event.effect.key))
 
     def _at_work(self, key: str | None) -> list[int]:
-        """The step that an effect belongs to: the one whose call id is in its key, else the first at work."""
+        """Return the step of an effect: the one whose call id is in its key, else the first pending one."""
         waiting = [step for step in self._asked if step not in self._told]
         words = words_of(key)
         named = [step for step in waiting if mentions(words, self._asked[step].call_id)]
         return (named or waiting)[:1]
 
     def step(self) -> tuple[Asked | None, str]:
-        """The next step as it was asked for, None if it was not, and what the agent was told of it."""
+        """Return the next step as it was requested, or None, and its result."""
         number, self._next = self._next, self._next + 1
         return self._asked.get(number), self._told.get(number, "unknown")
 
     @property
     def did_anything(self) -> bool:
-        """Whether an effect came about during the step before."""
+        """Return whether the previous step had an effect."""
         return self._next - 1 in self._did
 
 
-def as_played(history: History) -> Script:
-    """The script without what failed and was got over; what was made instead stands where it was made."""
+def effective_script(history: History) -> Script:
+    """Return the script without tolerated failures, and with the fallback calls in their place."""
     outcomes = _Outcomes.of(history)
     turns: list[Turn] = []
     for turn in history.script.calls:
@@ -98,7 +98,7 @@ def as_played(history: History) -> Script:
 
 
 def _played(turn: tuple[ToolCall, ...], outcomes: _Outcomes) -> tuple[list[ToolCall], list[ToolCall], bool]:
-    """Of one turn: the calls that count, those that were made instead, and whether the agent went on."""
+    """Return a turn's effective calls, its fallback calls, and whether the agent continued."""
     asked = [(call, *outcomes.step(), outcomes.did_anything) for call in turn]
     kept: list[ToolCall] = []
     instead: list[ToolCall] = []
@@ -122,16 +122,16 @@ def _played(turn: tuple[ToolCall, ...], outcomes: _Outcomes) -> tuple[list[ToolC
     return kept, instead, goes_on
 
 
-class Twins:
-    """Fault-free runs of scripts as they were played, each made once."""
+class FaultFreeRuns:
+    """Caches the fault-free runs of effective scripts."""
 
     def __init__(self) -> None:
         self._known: dict[str, History] = {}
 
     def beside(self, history: History, run: Callable[[Script, Plan], History]) -> History:
-        """The history, with the twin that it can be held against.
+        """Return the history with the fault-free run to compare it with.
 
-        An agent that decided otherwise after a restart has one only if it had got over no failure before.
+        An agent that made different calls after a restart has one only if it tolerated no failure before.
         """
         twin = history.twin
         if twin is None:
@@ -140,9 +140,9 @@ class Twins:
             if _got_over_a_failure(history):
                 history.twin = None
             return history
-        played = as_played(history)
+        played = effective_script(history)
         text = _text(played)
-        if text == _text(as_played(twin)):
+        if text == _text(effective_script(twin)):
             return history
         if text not in self._known:
             found = self._known[text] = run(played, EMPTY)
@@ -152,7 +152,7 @@ class Twins:
 
 
 def _got_over_a_failure(history: History) -> bool:
-    """Whether the agent of one process made another call after one that had failed."""
+    """Return whether the agent of one process made another call after a failed one."""
     has_failed = False
     for event in history.events:
         if isinstance(event, Restarted):
@@ -165,6 +165,6 @@ def _got_over_a_failure(history: History) -> bool:
 
 
 def _text(script: Script) -> str:
-    """What tells two played scripts apart: their turns, whatever the ids of their calls, and their ending."""
+    """Return a key for a script's turns and ending that ignores call ids."""
     turns = [[(c.tool, c.args) for c in calls_of(turn)] or turn for turn in script.calls]
     return repr((turns, script.give_up_after is None))

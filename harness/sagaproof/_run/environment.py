@@ -19,14 +19,13 @@ from sagaproof._run.bypasses import traffic_gap
 from sagaproof._run.crash.dead_process import DeadProcess
 from sagaproof._sandbox.active_run import run_of_thread
 from sagaproof._sandbox.background_tasks import BackgroundTasks
-from sagaproof._sandbox.loop import LoopReport
-from sagaproof._sandbox.quiet import Quiet
+from sagaproof._sandbox.leftover_threads import ThreadsOfRun
+from sagaproof._sandbox.quiet_output import Quiet
 from sagaproof._sandbox.randomness import Randomness
-from sagaproof._sandbox.real_waits import RealWait
 from sagaproof._sandbox.response_delay import ResponseDelay
-from sagaproof._sandbox.stragglers import ThreadsOfRun
+from sagaproof._sandbox.virtual_loop import LoopReport
 from sagaproof._sandbox.virtual_time import SECONDS_MAX, VirtualTime
-from sagaproof._sandbox.watchdog import Watchdog
+from sagaproof._sandbox.watchdog import RealWait, Watchdog
 from sagaproof.errors import LeakError
 
 __all__ = ["Environment", "EnvironmentState", "Limits", "Notes", "Observer"]

@@ -20,7 +20,7 @@ from sagaproof._model.script import Script
 from sagaproof._run.bypasses import Bypasses
 from sagaproof._run.crash.real_crash import RealCrash
 from sagaproof._run.drive import ReadClaim
-from sagaproof._run.effective_script import Twins
+from sagaproof._run.effective_script import FaultFreeRuns
 from sagaproof._run.environment import Environment, Limits, Notes, Observer
 from sagaproof._run.invariants import Invariant, check_system_invariants, check_user_invariants
 from sagaproof._run.late_errors import report_late_errors
@@ -66,7 +66,7 @@ class Runner:
         self._sites = sites
         self._observer = observer
         self._env = Environment(world, limits, hosts, allow_hosts, observer)
-        self._twins = Twins()
+        self._fault_free_runs = FaultFreeRuns()
         self._real = RealCrash(self._env) if real else None
         self._host = host
         self._sampled: set[str] = set()
@@ -175,7 +175,11 @@ class Runner:
                 if plan:
                     run_once(script, self._reset(script, EMPTY), None)
                 history = run_once(script, self._reset(script, plan), twin)
-            return self._twins.beside(history, self.run) if script.tolerates and twin is not None else history
+            return (
+                self._fault_free_runs.beside(history, self.run)
+                if script.tolerates and twin is not None
+                else history
+            )
         except SagaproofError as error:
             error.under(script.name, str(plan), opaque=script.opaque)
             raise

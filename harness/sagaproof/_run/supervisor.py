@@ -23,10 +23,10 @@ from sagaproof._run.crash.real_crash import RealCrash
 from sagaproof._run.crash.restart_state import restart_state
 from sagaproof._run.drive import ReadClaim, drive, drive_after_crash, recover_only
 from sagaproof._run.environment import Environment
-from sagaproof._run.sync_async import finish_sync
+from sagaproof._run.steps import finish_sync
 from sagaproof._sandbox.greenlet_bridge import is_bridged
 from sagaproof._sandbox.interrupts import SagaStopped
-from sagaproof._sandbox.loop import LoopReport, run_async, run_on_current_loop
+from sagaproof._sandbox.virtual_loop import LoopReport, run_async, run_on_current_loop
 
 __all__ = ["Supervisor"]
 

@@ -12,12 +12,11 @@ from threading import get_ident
 from typing import Any, Final
 
 from sagaproof._sandbox.active_run import ActiveRun
-from sagaproof._sandbox.idle import is_blocked, is_idle
+from sagaproof._sandbox.cpu_time import CpuAwareStopwatch
+from sagaproof._sandbox.idle_threads import is_blocked, is_idle, is_polling
 from sagaproof._sandbox.interrupts import SagaStopped
-from sagaproof._sandbox.polling import is_polling
 from sagaproof._sandbox.pool_work import current_job, jobs_about_to_start, pending_jobs
-from sagaproof._sandbox.processor import Patience
-from sagaproof._sandbox.where import frames_of, is_of_user, stacks, tasks_of_user
+from sagaproof._sandbox.stacks import frames_of, is_of_user, stacks, tasks_of_user
 from sagaproof._world.clock import Clock
 
 __all__ = ["GRACE_S", "Events", "LoopWaiter", "next_timer", "too_long"]
@@ -110,7 +109,7 @@ class LoopWaiter(ABC):
             _waiting.pop(get_ident(), None)
 
     def _wait(self, clock: Clock, timeout: float | None) -> Events:
-        patience, elapsed = Patience(), clock.elapsed
+        patience, elapsed = CpuAwareStopwatch(), clock.elapsed
         events: Events = self._poll(0)
         step = _HANDOVER_S
         while not events and self._clock() is clock and clock.elapsed == elapsed:
@@ -119,7 +118,7 @@ class LoopWaiter(ABC):
                 if 0 < left < math.inf:
                     left -= patience.elapsed()
             else:
-                left, patience = self._hold(timeout), Patience()
+                left, patience = self._hold(timeout), CpuAwareStopwatch()
                 if left <= 0:
                     break
             if self._has_callbacks():

@@ -1,7 +1,6 @@
-"""What makes runs differ and cannot be put in place of: noticed where it is asked for, in one run.
+"""Detect sources of randomness that cannot be patched, with a profile function during one run.
 
-`Random()` without a seed and the generators of numpy draw on the system's entropy, in C. A run is looked at
-through a profile function.
+An unseeded `Random()` and the generators of numpy read the system's entropy in C.
 """
 
 from __future__ import annotations
@@ -11,18 +10,18 @@ import sys
 from types import FrameType
 from typing import Any, Final, Self
 
-from sagaproof._sandbox.where import frames_of, is_of_user, place
+from sagaproof._sandbox.stacks import frames_of, is_of_user, place
 
-__all__ = ["Unsteady"]
+__all__ = ["NondeterminismDetector"]
 
 _SEED_CODE: Final = random.Random.__init__.__code__
 _LIBRARY: Final = "numpy.random"
 
 
-class Unsteady:
-    """Looks at what the code of the user calls while it is entered; does nothing under another profiler.
+class NondeterminismDetector:
+    """Watches the calls of the user's code while it is entered, unless another profiler is active.
 
-    What libraries call for themselves does not count: a date in a log line is none of the saga's doing.
+    Calls that libraries make for their own purposes are ignored.
     """
 
     def __init__(self) -> None:
@@ -40,7 +39,7 @@ class Unsteady:
             sys.setprofile(None)
 
     def notes(self) -> list[str]:
-        """A line for each place that asked for chance in such a way."""
+        """Return a note for each site that used such a source."""
         return [*self._found]
 
     def _look(self, frame: FrameType, event: str, arg: Any) -> None:

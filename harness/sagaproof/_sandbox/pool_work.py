@@ -19,9 +19,9 @@ from typing import Any, Final
 
 from sagaproof._sandbox import real_time
 from sagaproof._sandbox.active_run import ActiveRun, run_of_thread
-from sagaproof._sandbox.idle import is_blocked
-from sagaproof._sandbox.processor import share_of
-from sagaproof._sandbox.where import stacks
+from sagaproof._sandbox.cpu_time import cpu_times
+from sagaproof._sandbox.idle_threads import is_blocked
+from sagaproof._sandbox.stacks import stacks
 
 __all__ = ["Job", "current_job", "jobs_about_to_start", "pending_jobs", "pools_follow_runs", "used_workers"]
 
@@ -129,7 +129,7 @@ class Job:
         then, used_then = self._last_look
         if now - then < _STALLED_S / 2:
             return False
-        used = sum(share_of(ident))
+        used = sum(cpu_times(ident))
         self._last_look = (now, used)
         return then > self._turn_began and used - used_then < _STALLED_SHARE * (now - then)
 

@@ -1,7 +1,7 @@
-"""Seeded randomness for the runs of a campaign: keys made by `uuid4`, jitter and the like come out the same.
+"""Seed the randomness of each run, so that `uuid4` keys and jitter repeat.
 
-Covered are the module `random` and what draws from `os.urandom`: `uuid.uuid4`, `secrets`, `SystemRandom`. Not
-covered: `id()`, the order of sets of strings between processes, generators of other libraries (numpy).
+This covers `random` and everything built on `os.urandom`: `uuid.uuid4`, `secrets` and `SystemRandom`. It does
+not cover `id()`, the order of string sets between processes, or generators of other libraries.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ _SEED: Final = 20260105
 
 
 class Randomness:
-    """Put in place for a campaign; each `begin` starts the same sequence again, `pause` ends it.
+    """Installed for a campaign. `begin` restarts the same sequence, and `pause` ends it.
 
-    At the end the sequence of the module `random` goes on as if no run had drawn from it.
+    On exit, the state of `random` is restored.
     """
 
     def __init__(self) -> None:
@@ -45,9 +45,9 @@ class Randomness:
         random.setstate(self._state)
 
     def begin(self, *, anew: bool = True, set_up: bool = False) -> None:
-        """A run begins; not `anew`: another process goes on in it, and must not draw the same once more.
+        """Start a run, or continue the sequence in a restarted process if `anew` is false.
 
-        The `set_up` of a run has a sequence of its own, so that its ids differ from those of the saga.
+        The `set_up` of a run has its own sequence, so that its ids differ from the saga's.
         """
         self._running = True
         if anew:
@@ -56,11 +56,11 @@ class Randomness:
             random.seed(self._seed)
 
     def export(self) -> object:
-        """How far the sequences have come."""
+        """Return the state of the generators."""
         return (random.getstate(), None if self._source is None else self._source.getstate())
 
     def restore(self, state: Any) -> None:
-        """Go on where these sequences have come to."""
+        """Continue from an exported state."""
         of_module, of_source = state
         random.setstate(of_module)
         self._source = None
@@ -69,7 +69,7 @@ class Randomness:
             self._source.setstate(of_source)
 
     def pause(self) -> None:
-        """The run is over: real randomness again, but for the module `random`."""
+        """Return to real randomness, except in `random`."""
         self._running = False
 
     def _bytes(self, size: int, /) -> bytes:

@@ -1,4 +1,4 @@
-"""Names by which modules hold the functions of `time`: found, bound to their stand-ins, and back."""
+"""Find the names under which modules imported functions of `time`, and rebind them."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from functools import lru_cache
 from types import FunctionType, ModuleType
 from typing import Any, Final, TypeGuard
 
-from sagaproof._sandbox.call_site import is_foreign
+from sagaproof._sandbox.stacks import is_foreign
 
 __all__ = ["Rebinding", "held_by", "is_module"]
 
@@ -36,12 +36,11 @@ _clean: Final[dict[str, tuple[weakref.ref[ModuleType], int]]] = {}
 
 
 class Rebinding:
-    """Binds early imports (`from time import sleep`) to the stand-ins, and defaults (`sleep=time.sleep`).
+    """Rebinds imports (`from time import sleep`) and defaults (`sleep=time.sleep`) to the replacements.
 
-    Searched are the attributes of the user's modules, those of their classes, and the defaults of the
-    functions in both. What a closure, an instance or a container holds is not found. Other modules keep the
-    real functions, also those that are loaded later and so were given a stand-in; modules that wait for the
-    system itself are given `real` in place of the module `time`.
+    It searches the attributes of the user's modules and classes, and the defaults of their functions, but not
+    closures, instances or containers. Other modules keep the real functions, even if they are imported later.
+    Modules that wait for the operating system get `real` in place of the `time` module.
     """
 
     def __init__(self, stand_ins: Mapping[Function, Function], real: ModuleType) -> None:
@@ -54,7 +53,7 @@ class Rebinding:
         self._touched: list[tuple[str, ModuleType]] = []
 
     def scan(self) -> None:
-        """Bind what the modules hold that were loaded since the last scan; next to nothing if none was."""
+        """Rebind the modules that were imported since the last scan."""
         if len(sys.modules) == self._loaded:
             return
         first = not self._loaded
@@ -85,7 +84,7 @@ class Rebinding:
                 _clean.pop(name, None)
 
     def restore(self) -> None:
-        """Bind the real functions again everywhere, also in modules that were loaded in the meantime."""
+        """Restore the real functions, including in modules that were imported meanwhile."""
         self.scan()
         for name, module in self._touched:
             if not _is_known_clean(name, module):
@@ -102,7 +101,7 @@ def is_module(value: object) -> TypeGuard[ModuleType]:
 
 
 def held_by(module: ModuleType) -> dict[str, Any]:
-    """The names of a module. Not `vars(module)`, which would wake up one that is to be loaded lazily."""
+    """Return a module's namespace. `vars(module)` would trigger a lazy import."""
     held: dict[str, Any] = ModuleType.__getattribute__(module, "__dict__")
     return held
 

@@ -7,12 +7,12 @@ import threading
 from contextlib import suppress
 from typing import Any, Final
 
+from sagaproof._sandbox.cpu_time import CpuAwareStopwatch
 from sagaproof._sandbox.loop_waiter import next_timer
 from sagaproof._sandbox.pool_work import current_job
-from sagaproof._sandbox.processor import Patience
+from sagaproof._sandbox.stacks import tasks_of_user
 from sagaproof._sandbox.user_loops import follows_run
 from sagaproof._sandbox.virtual_loop import VirtualLoop
-from sagaproof._sandbox.where import tasks_of_user
 from sagaproof._world.clock import Clock
 
 __all__ = ["ResponseDelay"]
@@ -77,6 +77,6 @@ def _wait_for_turns(loop: asyncio.AbstractEventLoop) -> None:
 
     with suppress(RuntimeError):  # the loop is closed
         loop.call_soon_threadsafe(turn, _LOOP_TURNS)
-        patience = Patience()
+        patience = CpuAwareStopwatch()
         while not done.wait(0.01) and patience.elapsed() < _BLOCKED_LOOP_S:
             pass

@@ -16,7 +16,7 @@ from sagaproof._sandbox.active_run import MONOTONIC_START, ActiveRun, run_of_thr
 from sagaproof._sandbox.interrupts import SagaStopped
 from sagaproof._sandbox.loop_waiter import Events, LoopWaiter, too_long
 from sagaproof._sandbox.pool_work import current_job, pending_jobs
-from sagaproof._sandbox.where import frames_of, sites_of_loop, tasks_of_user
+from sagaproof._sandbox.stacks import frames_of, sites_of_loop, tasks_of_user
 from sagaproof._world.clock import Clock
 
 __all__ = ["follows_run", "loops_follow_runs", "switch_loops"]

@@ -1,33 +1,40 @@
-"""An event loop in virtual time: where only timers wait, time jumps to the next of them."""
+"""An event loop in virtual time, and the functions that run a saga in one."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+import inspect
+import re
+from collections.abc import Awaitable, Callable
 from concurrent import futures
 from concurrent.futures.thread import ThreadPoolExecutor
-from typing import Any, TypeVar, TypeVarTuple
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import Any, Final, NamedTuple, TypeVar, TypeVarTuple
 
 from sagaproof._sandbox.active_run import MONOTONIC_START, SECONDS_MAX, OnSleep
-from sagaproof._sandbox.idle import busy_threads
+from sagaproof._sandbox.greenlet_bridge import wait
+from sagaproof._sandbox.idle_threads import busy_threads
 from sagaproof._sandbox.interrupts import ProcessDied, SagaStopped
 from sagaproof._sandbox.loop_waiter import GRACE_S, Events, LoopWaiter, too_long
-from sagaproof._sandbox.where import sites_of_loop
+from sagaproof._sandbox.stacks import is_foreign, site_of_task, sites_of_loop
 from sagaproof._world.clock import Clock
+from sagaproof.errors import UsageError
 
-__all__ = ["VirtualLoop"]
+__all__ = ["LeftTask", "LoopReport", "VirtualLoop", "run_async", "run_on_current_loop"]
+
 
 T = TypeVar("T")
 Ts = TypeVarTuple("Ts")
 
 
 class VirtualLoop(asyncio.SelectorEventLoop):
-    """An event loop whose time is that of a clock, which it moves on itself.
+    """An event loop that advances a virtual clock.
 
-    With nothing to run it jumps to its next timer, tells `on_sleep` the seconds, and raises `SagaStopped`
-    past `seconds_max`. It never jumps while work of an executor is pending: then it waits for real. Sockets
-    and other threads at work get `grace_s` real seconds before each jump. With nothing left to wait for it
-    raises `SagaStopped`, with the place that waits.
+    When idle it jumps to its next timer, calls `on_sleep` with the seconds, and raises `SagaStopped` after
+    `seconds_max`. While an executor has work, it waits in real time instead. Sockets and busy threads get
+    `grace_s` real seconds before each jump. With nothing to wait for, it raises `SagaStopped` with the
+    waiting site.
     """
 
     def __init__(
@@ -49,11 +56,11 @@ class VirtualLoop(asyncio.SelectorEventLoop):
         self.set_exception_handler(_note_stop)
 
     def time(self) -> float:
-        """Virtual seconds, the same as `time.monotonic` says in a run."""
+        """Return the virtual time, as `time.monotonic` does in a run."""
         return MONOTONIC_START + self._clock.elapsed
 
     def waiting_at(self) -> str:
-        """Where the tasks wait, `file:line` joined by commas, the main one first."""
+        """Return the `file:line` of each waiting task, joined by commas, with the main task first."""
         return sites_of_loop(self, self.main)
 
     def set_default_executor(self, executor: ThreadPoolExecutor) -> None:  # type: ignore[override]
@@ -64,7 +71,7 @@ class VirtualLoop(asyncio.SelectorEventLoop):
     def run_in_executor(
         self, executor: futures.Executor | None, func: Callable[[*Ts], T], *args: *Ts
     ) -> asyncio.Future[T]:
-        """As ever, and no jump until the work is done, even if nobody waits for it any longer."""
+        """Submit work. The clock does not jump until it is done, even if nobody awaits it."""
         if self.is_closed():
             msg = "Event loop is closed"
             raise RuntimeError(msg)
@@ -85,7 +92,7 @@ class VirtualLoop(asyncio.SelectorEventLoop):
             self.call_soon_threadsafe(self._at_work.discard, work)
 
     async def finish_work(self) -> None:
-        """Wait for all work that executors have been given by this loop, then end the default one."""
+        """Wait for all submitted work, then shut the default executor down."""
         while self._at_work:
             await asyncio.gather(*map(asyncio.wrap_future, self._at_work), return_exceptions=True)
             await asyncio.sleep(0)
@@ -93,7 +100,7 @@ class VirtualLoop(asyncio.SelectorEventLoop):
             self._pool.shutdown()
 
     def close(self) -> None:
-        """Close the loop; work that has not begun is dropped, work that has is not waited for."""
+        """Close the loop. Queued work is dropped, and running work is not awaited."""
         if self._pool is not None:
             self._pool.shutdown(wait=False, cancel_futures=True)
         super().close()
@@ -139,10 +146,10 @@ class _Waiter(LoopWaiter):
 
 
 def _note_stop(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
-    """A callback that was stopped stops the loop; asyncio would only log it. What is stuck was reported."""
+    """Stop the loop if a callback was stopped; asyncio would only log that."""
     error = _stop_in(context.get("exception"))
     if (loop.is_closed() and error is None) or isinstance(error, ProcessDied):
-        return  # what the dead still raise: their loop ends by itself, since they can neither call nor wait
+        return  # a dead process can neither call nor wait, so its loop ends by itself
     if isinstance(loop, VirtualLoop) and isinstance(error, SagaStopped):
         loop.stopped = loop.stopped or error
         loop.stop()
@@ -151,6 +158,163 @@ def _note_stop(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None
 
 
 def _stop_in(error: BaseException | None) -> BaseException | None:
-    """The stop that a group of tasks has wrapped, if it has, else the error itself."""
+    """Return the stop inside an exception group, or else the error itself."""
     stop = error.subgroup(SagaStopped) if isinstance(error, BaseExceptionGroup) else None
     return error if stop is None else _stop_in(stop.exceptions[0])
+
+
+_WIND_UP_S: Final = 60.0
+"""The virtual time that leftover tasks get to finish after they are cancelled."""
+
+_CLOSE_TIMES: Final = 3
+
+_GIVEN_NAME: Final = re.compile(r"Task-\d+")
+
+
+class LeftTask(NamedTuple):
+    """A task that was still pending when its run ended; `site` is the `file:line` where it waited."""
+
+    name: str
+    site: str
+
+
+@dataclass(slots=True)
+class LoopReport:
+    """The tasks that a run `left` pending, sorted by site. The `stuck` ones ignored cancellation."""
+
+    left: list[LeftTask] = field(default_factory=list)
+    stuck: list[LeftTask] = field(default_factory=list)
+
+
+def run_async(
+    main: Awaitable[T] | Callable[[], Awaitable[T]],
+    clock: Clock,
+    on_sleep: OnSleep,
+    *,
+    seconds_max: float = SECONDS_MAX,
+    report: LoopReport | None = None,
+    on_stop: Callable[[SagaStopped], None] | None = None,
+) -> T:
+    """Run an awaitable, or the result of a factory, in a new loop in virtual time.
+
+    Leftover tasks are added to `report` and cancelled. Raises `SagaStopped` if `main` would never finish;
+    `on_stop` is called before anything is cancelled, so that it can close the gate to `finally` blocks.
+    Raises `UsageError` inside a running loop.
+    """
+    _refuse_running_loop(main)
+    report = LoopReport() if report is None else report
+    loop = VirtualLoop(clock, on_sleep, seconds_max=seconds_max)
+    try:
+        try:
+            result = _run(loop, main)
+        except SagaStopped as stop:
+            if on_stop is not None:
+                on_stop(stop)
+            _wind_up(loop, clock, report, stopped=True)
+            raise
+        except BaseException:
+            _wind_up(loop, clock, report)
+            raise
+        _wind_up(loop, clock, report)
+        return result
+    finally:
+        loop.close()
+
+
+def run_on_current_loop(main: Awaitable[T], report: LoopReport) -> T:
+    """Run an awaitable as a task of the running loop, from below `bridged`.
+
+    The loop belongs to the test, so the tasks that the saga leaves behind are only noted.
+    """
+    before = asyncio.all_tasks()
+    result = wait(asyncio.ensure_future(_start(main)))
+    caller = asyncio.current_task()
+    if caller is not None and caller.cancelling():
+        raise SagaStopped("waited until its event loop was stopped")
+    report.left.extend(_described({task for task in asyncio.all_tasks() - before if _is_of_user(task)}))
+    return result
+
+
+def _is_of_user(task: asyncio.Task[Any]) -> bool:
+    code = getattr(task.get_coro(), "cr_code", None)
+    return code is not None and not is_foreign(code.co_filename)
+
+
+def _run(loop: VirtualLoop, main: Awaitable[T] | Callable[[], Awaitable[T]]) -> T:
+    started = _start(main() if not inspect.isawaitable(main) else main)
+    loop.main = loop.create_task(started)
+    try:
+        return loop.run_until_complete(loop.main)  # type: ignore[no-any-return]
+    except RuntimeError as error:
+        # asyncio's message for a loop that was stopped from inside.
+        if loop.stopped is not None and not loop.main.done():
+            raise loop.stopped from error
+        raise
+
+
+async def _start(main: Awaitable[T]) -> T:
+    return await main
+
+
+def _refuse_running_loop(main: object) -> None:
+    try:
+        asyncio.get_running_loop()
+    except RuntimeError:
+        return
+    if inspect.iscoroutine(main):
+        main.close()
+    raise UsageError(
+        "an exploration was started inside of a running event loop",
+        advice="Make the exploring test `async def` under @explore alone, without a mark or fixture that "
+        "starts a loop of its own (pytest-asyncio, anyio): each run gets a loop from sagaproof.",
+    )
+
+
+def _wind_up(loop: VirtualLoop, clock: Clock, report: LoopReport, *, stopped: bool = False) -> None:
+    """Cancel the leftover tasks and wait for them, as `asyncio.run` does."""
+    loop.seconds_max = clock.elapsed + _WIND_UP_S
+    loop.stopped = None
+    tasks = asyncio.all_tasks(loop)
+    report.left.extend(_described(tasks - {loop.main}))
+    try:
+        if tasks:
+            for task in tasks:
+                task.cancel()
+            loop.run_until_complete(_gone(tasks))
+        loop.run_until_complete(loop.shutdown_asyncgens())
+        if not stopped:
+            loop.run_until_complete(loop.finish_work())
+    except SagaStopped:
+        stuck = {task for task in tasks if not task.done()}
+        report.stuck.extend(_described(stuck - {loop.main}))
+        for task in stuck:
+            _close(task)
+        if not stopped:
+            raise
+
+
+async def _gone(tasks: set[asyncio.Task[Any]]) -> None:
+    # This also retrieves their exceptions, which nobody else would.
+    await asyncio.gather(*tasks, return_exceptions=True)
+
+
+def _close(task: asyncio.Task[Any]) -> None:
+    """Close a task's coroutine now, under the watchdog, and not during garbage collection."""
+    for _ in range(_CLOSE_TIMES):
+        with suppress(Exception, SagaStopped):  # the saga may raise anything here
+            task.get_coro().close()
+            return
+
+
+def _described(tasks: set[Any]) -> list[LeftTask]:
+    return sorted(
+        (LeftTask(_name(task), site_of_task(task)) for task in tasks), key=lambda left: (left.site, left.name)
+    )
+
+
+def _name(task: asyncio.Task[Any]) -> str:
+    """Return a task's explicit name, or else its coroutine's. Default names differ between runs."""
+    name = task.get_name()
+    if not _GIVEN_NAME.fullmatch(name):
+        return name
+    return getattr(task.get_coro(), "__qualname__", name)

@@ -1,39 +1,170 @@
-"""Ends a run that takes too long in real time, and notes what waits in real time."""
+"""Stop a run that takes too long in real time, and record its real waits."""
 
 from __future__ import annotations
 
+import signal
 import sys
 import threading
+from collections.abc import Callable
 from threading import get_ident
 from types import FrameType
-from typing import Final, Self
+from typing import Any, Final, NamedTuple, Self
 
 from sagaproof._sandbox import real_time
-from sagaproof._sandbox.alarms import SignalAlarm, ThreadAlarm
-from sagaproof._sandbox.interrupts import SagaStopped
-from sagaproof._sandbox.processor import share_of
-from sagaproof._sandbox.real_waits import RealWait, WaitSampler
-from sagaproof._sandbox.stops import Insistence, raise_in, stop_because
-from sagaproof._sandbox.where import frames_of, is_of_user, site_of_frame, stacks
+from sagaproof._sandbox.cpu_time import CpuTimes, cpu_times
+from sagaproof._sandbox.interrupts import Insistence, SagaStopped, raise_in, stop_because
+from sagaproof._sandbox.stacks import frames_of, is_of_user, site_of_frame, stacks
 
-__all__ = ["Watchdog"]
+__all__ = ["RealWait", "SignalAlarm", "ThreadAlarm", "WaitSampler", "Watchdog"]
+
+
+Tick = Callable[[FrameType | None], None]
+"""Receives the interrupted frame, if that belongs to the calling thread."""
+
+
+class SignalAlarm:
+    """Calls `tick` in the main thread every `every_s` seconds, interrupting blocking calls."""
+
+    def __init__(self, tick: Tick, every_s: float) -> None:
+        self._tick = tick
+        self._every_s = every_s
+        self._before: Any = None
+
+    @staticmethod
+    def is_free() -> bool:
+        """Whether this is the main thread and nobody uses SIGALRM or its timer (pytest-timeout does)."""
+        return (
+            hasattr(signal, "setitimer")  # not on Windows
+            and threading.current_thread() is threading.main_thread()
+            and signal.getsignal(signal.SIGALRM) is signal.SIG_DFL
+            and signal.getitimer(signal.ITIMER_REAL) == (0.0, 0.0)
+        )
+
+    def start(self) -> None:
+        """Take over SIGALRM and its timer."""
+        self._before = signal.signal(signal.SIGALRM, self._on_alarm)
+        signal.setitimer(signal.ITIMER_REAL, self._every_s, self._every_s)
+
+    def again(self) -> None:
+        """Restart the timer after a fork, which inherits signal handlers but not timers."""
+        signal.setitimer(signal.ITIMER_REAL, self._every_s, self._every_s)
+
+    def stop(self) -> None:
+        """Restore the handler and the timer, unless other code has replaced them."""
+        if signal.getsignal(signal.SIGALRM) == self._on_alarm:
+            signal.setitimer(signal.ITIMER_REAL, 0)
+            signal.signal(signal.SIGALRM, self._before)
+
+    def _on_alarm(self, _number: int, frame: FrameType | None) -> None:
+        self._tick(frame)
+
+
+class ThreadAlarm:
+    """Calls `tick` every `every_s` seconds from its own thread. It cannot interrupt a blocking call."""
+
+    NAME: Final = "sagaproof-watchdog"
+
+    def __init__(self, tick: Tick, every_s: float) -> None:
+        self._tick = tick
+        self._every_s = every_s
+        self._ended = threading.Event()
+        self._thread = threading.Thread(target=self._run, name=self.NAME, daemon=True)
+
+    def start(self) -> None:
+        """Start the thread."""
+        self._thread.start()
+
+    def stop(self) -> None:
+        """Stop the thread and join it."""
+        self._ended.set()
+        self._thread.join()
+
+    def _run(self) -> None:
+        while not self._ended.wait(self._every_s):
+            self._tick(None)
+
+
+_ASLEEP: Final = 0.2
+"""A thread that was runnable for less than this share of the time between two samples was waiting."""
+
+_ENGINES: Final = "sagaproof._drivers.engines"
+"""The modules whose waits are ignored."""
+
+
+class RealWait(NamedTuple):
+    """A wait in real time: the user's `file:line`, and the function called there if it is known."""
+
+    site: str
+    call: str
+
+    def __str__(self) -> str:
+        return f"{self.call} at {self.site}" if self.call else self.site
+
+
+class _Look(NamedTuple):
+    run: int
+    frame: int
+    instruction: int
+    at: float
+    used: float
+
+
+class WaitSampler:
+    """Records a wait if two samples find an idle thread at the same instruction."""
+
+    def __init__(self) -> None:
+        self.found: dict[RealWait, None] = {}
+        self._last = _Look(0, 0, 0, 0.0, 0.0)
+
+    def look(self, run: int, thread: int, frame: FrameType, until: FrameType | None, at: float) -> CpuTimes:
+        """Sample a live thread, up to the frame `until`. Return its CPU statistics."""
+        # The id, not the frame itself: to hold it would keep the user's objects alive.
+        share = cpu_times(thread)
+        # Waiting for a worker thread or a loopback server that is at work is no idle wait.
+        others = (cpu_times(one.ident) for one in threading.enumerate() if one.ident and one.ident != thread)
+        look = _Look(run, id(frame), frame.f_lasti, at, sum(share) + sum(map(sum, others)))
+        last, self._last = self._last, look
+        is_asleep = look[:3] == last[:3] and 0 <= look.used - last.used < _ASLEEP * (look.at - last.at)
+        if is_asleep and not _is_for_engine(frame, until):
+            self.found.setdefault(RealWait(site_of_frame(frame, until), _called_by_user(frame, until)))
+        return share
+
+
+def _is_for_engine(frame: FrameType, until: FrameType | None) -> bool:
+    """Return whether one of our drivers is waiting for the threads of an engine."""
+    for inner in frames_of(frame, until):
+        if is_of_user(inner):
+            return False
+        if str(inner.f_globals.get("__name__")).startswith(_ENGINES):
+            return True
+    return False
+
+
+def _called_by_user(frame: FrameType, until: FrameType | None) -> str:
+    call = ""
+    for inner in frames_of(frame, until):
+        if is_of_user(inner):
+            return call
+        call = inner.f_code.co_qualname
+        if call.endswith(".run_forever"):
+            return "event loop"
+    return ""
+
 
 _TICK_S: Final = 0.05
 _AGAIN_S: Final = 1.0
 
 
 class Watchdog:
-    """Guards the runs of a campaign: raises `SagaStopped` in one that is not over after `limit_s`.
+    """Raises `SagaStopped` in a run that exceeds `limit_s`, not counting time spent waiting for a CPU.
 
-    In the main thread it comes as SIGALRM, which ends blocking waits too; if that is somebody else's
-    (pytest-timeout), or the runs are in another thread, a thread raises it, as soon as no wait blocks.
-    A run that swallows it gets it again after a second, and then at every tick; by signal also in the very
-    block that swallows it, so that no run gets away.
+    In the main thread it uses SIGALRM, which also interrupts blocking calls. If the signal is taken (by
+    pytest-timeout) or the run is in another thread, a thread raises the stop once no call blocks. A swallowed
+    stop is raised again after a second and then on every tick; with the signal, also inside the block that
+    swallows it.
 
-    The time for which other processes kept it from the processor does not count.
-
-    The stop may come out of whatever is called between `begin` and `end`. `hung_at` is the `file:line` where
-    the last run was first stopped. A campaign is guarded once: entering a second time is no use.
+    The stop may come out of any code between `begin` and `end`. `hung_at` is the `file:line` where the last
+    run was first stopped. The watchdog is not reentrant.
     """
 
     def __init__(self, limit_s: float = 10.0) -> None:
@@ -67,7 +198,7 @@ class Watchdog:
             self._alarm.stop()
 
     def begin_in_fork(self) -> None:
-        """Keep watch in a new process, to which neither timers nor threads have come along."""
+        """Restart the timer or thread, which a fork does not inherit."""
         self._lock = threading.Lock()
         every_s = min(_TICK_S, self.limit_s / 4)
         if isinstance(self._alarm, SignalAlarm):
@@ -78,18 +209,15 @@ class Watchdog:
 
     @property
     def real_waits(self) -> tuple[RealWait, ...]:
-        """What waited in real time in any run so far, each place once; shorter than 50 ms is not seen."""
+        """The sites that waited in real time in any run. Waits shorter than 50 ms are not seen."""
         return tuple(self._waits.found)
 
     def note_waits(self, waits: tuple[RealWait, ...]) -> None:
-        """Take in what another process waited for in real time."""
+        """Add the real waits of another process."""
         self._waits.found.update(dict.fromkeys(waits))
 
     def begin(self, above: int = 0) -> None:
-        """A run begins, in this thread: what the caller calls from now on belongs to it.
-
-        The caller is the function that calls `begin`, or that many `above` it.
-        """
+        """Watch everything that the caller, or the frame this many `above` it, calls from now on."""
         self._base = sys._getframe(1 + above)  # noqa: SLF001  # documented, in spite of its name
         self._thread = get_ident()
         self.hung_at = ""
@@ -100,7 +228,7 @@ class Watchdog:
         self._running = True
 
     def end(self) -> None:
-        """The run is over; a second call does nothing."""
+        """Stop watching. A second call does nothing."""
         while True:
             try:
                 self._end()
@@ -110,20 +238,20 @@ class Watchdog:
 
     def _end(self) -> None:
         self._running = False
-        with self._lock:  # whoever is looking at the run from outside has done so after this
+        with self._lock:  # waits for a check in another thread to finish
             pass
         if self._strikes and self._thread == get_ident():
-            # What is under way arrives here at the latest. To take it back would leave CPython 3.11 with a
+            # A pending stop arrives here at the latest. Withdrawing it would leave CPython 3.11 with a
             # flag that is never cleared: slow from then on, and in an endless loop under a tracer.
             for _ in range(2):
                 pass
             self._insistence.disarm()
         self._base = None
 
-    # Looking ------------------------------------------------------------------------------------------
+    # Checks
 
     def _tick(self, frame: FrameType | None) -> None:
-        """Look at the run from the main thread, out of a signal handler."""
+        """Check the run from a signal handler in the main thread."""
         if not self._running:
             return
         if self._thread != get_ident():
@@ -134,9 +262,9 @@ class Watchdog:
                 raise SagaStopped(why) if self._strikes == 1 else self._insistence.arm(frame, base, why)
 
     def _tick_from_outside(self, _: FrameType | None = None) -> None:
-        """Look at the run from another thread than its own, unless a look is under way.
+        """Check the run from another thread, unless a check is in progress.
 
-        On a busy machine the next signal may come in the middle of what the last one began, in one thread.
+        On a busy machine, the next signal can interrupt the handler of the last one.
         """
         if not self._lock.acquire(blocking=False):
             return
@@ -149,7 +277,7 @@ class Watchdog:
             self._lock.release()
 
     def _judge(self, frame: FrameType) -> str:
-        """Why the run has to be stopped now, if it has."""
+        """Return the reason to stop the run now, or an empty string."""
         now, base = real_time.monotonic(), self._base
         if now < self._due:
             share = self._waits.look(self._runs, self._thread, frame, base, now)
@@ -168,21 +296,21 @@ class Watchdog:
         return f"hung for {self.limit_s:g} s of real time at {site}"
 
     def _is_early(self, now: float) -> bool:
-        """Whether the time is up only since others had the processor; it is then put off by as much."""
+        """Extend the deadline by the time spent waiting for a CPU, and return whether time is left."""
         if self._looked_at != self._runs:
             return False
-        kept_off = share_of(self._thread).waited_for - self._kept_off
+        kept_off = cpu_times(self._thread).waited_for - self._kept_off
         left = self.limit_s - (now - self._begun - kept_off)
         self._due = max(self._due, now + left)
         return left > 0
 
 
 def _is_inside(frame: FrameType, base: FrameType) -> bool:
-    """Whether a stack is still in something that `base` called, and not in the watchdog itself."""
+    """Return whether a stack is below `base`, and not inside the watchdog."""
     if frame is base or frame.f_code is Watchdog.end.__code__:
         return False
     root = _root(frame, base)
-    # A stack of its own (a greenlet's) does not end where that of the base does.
+    # A greenlet's stack does not end in the same frame as that of the base.
     return root.f_back is base or root is not _root(base)
 
 
@@ -193,7 +321,7 @@ def _root(frame: FrameType, until: FrameType | None = None) -> FrameType:
 
 
 def _is_of_saga(frame: FrameType, base: FrameType) -> bool:
-    """Whether anything but sagaproof itself is at work, which is about to end a run that was stopped."""
+    """Return whether any code but sagaproof's is running. sagaproof is about to end the run anyway."""
     return not _is_ours(frame) or any(
         is_of_user(inner) or ("-packages" in inner.f_code.co_filename and not _is_ours(inner))
         for inner in frames_of(frame, base)

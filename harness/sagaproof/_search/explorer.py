@@ -19,7 +19,7 @@ from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import Script
 from sagaproof._run.runner import Runner
-from sagaproof._sandbox.nondeterminism import Unsteady
+from sagaproof._sandbox.nondeterminism import NondeterminismDetector
 from sagaproof._search.baseline import not_green, raised, require_same
 from sagaproof._search.campaign import Campaign, Level
 from sagaproof._search.collector import Collector
@@ -181,7 +181,7 @@ class Explorer:
 
     def _fault_free(self, script: Script, store: ResultStore) -> Record:
         """Run the empty plan twice. A difference is a setup error, not a finding."""
-        with Unsteady() as unsteady:
+        with NondeterminismDetector() as unsteady:
             first = self._runner.run(script, EMPTY)
         with self._runner.watching_bypasses():
             history = self._runner.run(script, EMPTY)

@@ -1,4 +1,4 @@
-"""What a sometimes property is: a state that at least one run of a campaign should have reached."""
+"""A sometimes property: a state that at least one run of a campaign should reach."""
 
 from __future__ import annotations
 
@@ -14,24 +14,25 @@ from sagaproof.errors import UsageError
 __all__ = ["Sometimes", "Stage", "always"]
 
 Stage: TypeAlias = tuple[str, Callable[[History], object]]
-"""What a run has to show, in words, and whether it did (anything true)."""
+"""A description, and a function that returns a true value if a history meets it."""
 
 _SLUG = re.compile(r"[a-z0-9]+(-[a-z0-9]+)*")
 
 
 def always(_facts: Facts) -> bool:
-    """Any saga can get there."""
+    """Apply to every saga."""
     return True
 
 
 @dataclass(frozen=True, slots=True)
 class Sometimes:
-    """A state to be reached at least once: `stages` that one run meets, one after the other, up to the last.
+    """A state that should be reached at least once, as `stages` that one run meets in order.
 
-    A stage is asked about only in runs that met those before it, so let the first be the cheap one. `slug`
-    names it in output and settings. `applies` says whether the saga can get there at all: if not, nobody
-    misses it. `faults_needed` is how many faults that takes at least; with fewer nobody misses it either.
-    Raises `UsageError` for a slug that could not be written in a list, and without stages.
+    A stage is evaluated only for runs that met the earlier ones, so put the cheapest first. `slug` names the
+    property in output and settings. It is not expected if `applies` returns false, or if the campaign has
+    fewer faults than `faults_needed`.
+
+    Raises `UsageError` if there are no stages, or if the slug cannot be written in a list.
     """
 
     slug: str
@@ -53,11 +54,11 @@ class Sometimes:
 
     @property
     def words(self) -> tuple[str, ...]:
-        """The stages in words."""
+        """The descriptions of the stages."""
         return tuple(words for words, _ in self.stages)
 
     def reached(self, history: History) -> int:
-        """How many of the stages a run met, in their order."""
+        """Return how many stages a run met."""
         met = 0
         for _, holds in self.stages:
             if not holds(history):

@@ -1,7 +1,7 @@
-"""The base class of every fake service, ours and the user's: operations in, answers and changes out.
+"""The base class of fake services.
 
-It knows nothing of faults, plans or the wire. What an operation writes into its tables becomes a list of
-changes, whole or not at all; keys, fences, undo by key and lookup come with it.
+It knows nothing of faults, plans or HTTP. An operation is atomic, and its writes to tables become a list of
+changes. Idempotency keys, fences, undo by key and lookup are built in.
 """
 
 from __future__ import annotations
@@ -31,19 +31,20 @@ _HEADER_NAME = re.compile(r"[\w!#$%&'*+.^`|~-]+", re.ASCII)
 
 
 class Snapshot(NamedTuple):
-    """The whole state of a system at one moment; rows are shared, since they never change."""
+    """The state of a system at one moment. Rows are immutable, so they are shared."""
 
     tables: tuple[Rows, ...]
     keys: dict[str, Remembered]
 
 
 class System:
-    """A stateful fake of an outside service. Subclass it, declare tables and operations.
+    """A stateful fake of an external service. Subclass it, and declare tables and operations.
 
-    `name` is how plans, reports and `world.<name>` call it; `hosts` are the host names that it answers
-    for over HTTP; `sends` are the types of the events that it may `emit`. Set-up methods are ordinary
-    methods: what they write is not part of a run. An idempotency key must be valid in a header and no longer
-    than `key_length_max`; None accepts any key.
+    `name` identifies it in plans, in reports and as `world.<name>`. `hosts` are the host names that it serves
+    over HTTP. `sends` lists the event types that it may `emit`. An idempotency key must be valid in a header
+    and no longer than `key_length_max`; None accepts any key.
+
+    Set-up methods are ordinary methods. Their writes are not part of a run.
     """
 
     name: ClassVar[str] = ""
@@ -54,7 +55,7 @@ class System:
     _declared: dict[str, Declared]
     _invariants: ClassVar[tuple[str, ...]]
     _wraps_user_code: ClassVar[bool] = False
-    """Whether an exception of an operation is its outcome. In a fake it is a mistake."""
+    """Whether an exception of an operation is its result. In a fake, it is a bug."""
 
     def __init_subclass__(cls, **kwargs: Any) -> None:
         super().__init_subclass__(**kwargs)
@@ -92,26 +93,26 @@ class System:
         else:
             self._writes.append(change)
 
-    # What it offers -------------------------------------------------------------------------------------
+    # Declarations
 
     def operations(self) -> dict[str, Operation]:
-        """Every operation by its name, the built-in lookup and undo-by-key included."""
+        """Return the operations by name, including the built-in lookup and undos by key."""
         return {name: d.operation for name, d in self._declared.items()}
 
     def declarations(self) -> dict[str, Declared]:
-        """Every operation by its name, with its function, route and parameter types."""
+        """Return the operations by name, each with its function, route and parameter types."""
         return dict(self._declared)
 
     def table_infos(self) -> tuple[TableInfo, ...]:
-        """How the rows of each table compare."""
+        """Return the rules for comparing the rows of each table."""
         return tuple(table.info for table in self.tables)
 
     def undoes_by_key_alone(self, name: str) -> bool:
-        """Whether this is a built-in undo, which takes nothing but the key of what it takes back."""
+        """Return whether this is a built-in undo, which takes only an idempotency key."""
         return is_built_in_undo(self._declared[name])
 
     def undo_operation(self, name: str) -> str:
-        """The operation that a call of 'undo by key' on `name` runs as. Raises `UsageError` for a read."""
+        """Return the operation that undoes `name` by key. Raises `UsageError` for a read."""
         if name not in self._declared:
             raise UsageError(f"{self.name} has no operation {name!r}", advice=suggest(name, self._declared))
         undo = undo_of(name, self._declared)
@@ -121,10 +122,10 @@ class System:
             )
         return undo.operation.name
 
-    # What it does ---------------------------------------------------------------------------------------
+    # Handling calls
 
     def handle(self, delivery: Delivery) -> Handled:
-        """Take one delivery: honour its key, run the operation whole or not at all, remember the answer."""
+        """Process a call atomically, honouring its idempotency key and storing the response under it."""
         known = self._declared.get(delivery.operation)
         if known is None:
             return refused(404, "unknown_operation", f"{self.name} has no operation {delivery.operation!r}")
@@ -189,7 +190,7 @@ class System:
     def _previous(
         self, operation: Operation, restores: tuple[str, str], args: Record
     ) -> dict[str, Any] | None:
-        """The value that an undo would have to put back: the caller needs it and must not have to guess."""
+        """Return the value that an undo would restore, for the response."""
         if operation.ref is None:
             return None
         table, field = restores
@@ -236,14 +237,14 @@ class System:
 
     @staticmethod
     def next_version(row: Record) -> int:
-        """The version that a row gets with its next write; rows without one start at 1."""
+        """Return the version for the next write to a row. A row without one gets 1."""
         return next_version(row)
 
-    def emit(self, type: str, data: Record) -> None:  # noqa: A002  # what senders of events call it
-        """Send an event of one of the types that `sends` names, with what it tells.
+    def emit(self, type: str, data: Record) -> None:  # noqa: A002  # the usual name in webhooks
+        """Send an event whose type is listed in `sends`.
 
-        Within an operation it goes out once that has succeeded: a refused call sends nothing, and neither
-        does a repetition that is answered from memory.
+        Inside an operation, it is sent once the operation has succeeded. A rejected call sends nothing, and
+        neither does a replay of a stored response.
         """
         if type not in self.sends:
             raise UsageError(
@@ -267,16 +268,16 @@ class System:
         self._response_headers += ((name, text),)
 
     def broken(self) -> Iterator[tuple[str, str]]:
-        """Each invariant that does not hold now, with the sentence that says why."""
+        """Return the name and message of each violated invariant."""
         for name, method in self._invariant_methods:
             detail = method()
             if detail:
                 yield name, str(detail)
 
-    # What faults need of it -----------------------------------------------------------------------------
+    # Support for faults
 
     def keep_part(self, delivery: Delivery, body: Any, changes: tuple[Change, ...]) -> None:
-        """Remember that a call was done in part: the same key gets the same answer, and can be undone."""
+        """Store the response of a partly applied call, so that its key replays it and can undo it."""
         if delivery.key is not None:
             now = self.clock.now()
             self.keys.done(
@@ -285,7 +286,7 @@ class System:
 
     @contextmanager
     def without(self, changes: Sequence[Change]) -> Iterator[None]:
-        """Have the state as if these changes had not been made, for as long as the context lasts."""
+        """Return a context in which the state is as if these changes had not been made."""
         snapshot = self.snapshot()
         self._take_back(changes)
         try:
@@ -294,10 +295,10 @@ class System:
             self.restore(snapshot)
 
     def meanwhile(self, kind: str, effect: Effect) -> None:
-        """Let somebody else write to the object of an effect, as its operation declares it for this kind.
+        """Make the concurrent write of this kind that the effect's operation declares.
 
-        Without a method for it, `meddled` sets the field that the operation sets to another value. What the
-        system refuses is not done.
+        Without a declared method, "meddled" sets the operation's field to another value. A write that the
+        system rejects is skipped.
         """
         described = self._declared[effect.operation].operation
         method = dict(described.meanwhile).get(kind)
@@ -312,24 +313,24 @@ class System:
                     other = value + 1 if isinstance(value, int) else f"{value} (by somebody else)"
                     self._table_by_name[table].patch(change.key, **{field: other})
 
-    # Whole state ----------------------------------------------------------------------------------------
+    # Snapshots
 
     def snapshot(self) -> Snapshot:
-        """The state as it is: a shallow copy of each table."""
+        """Return the current state, with a shallow copy of each table."""
         return Snapshot(tuple(dict(table.rows) for table in self.tables), dict(self.keys.entries))
 
     def restore(self, snapshot: Snapshot) -> None:
-        """Be as at the snapshot; the snapshot can be used again."""
+        """Return to a snapshot. The snapshot remains usable."""
         for table, rows in zip(self.tables, snapshot.tables, strict=True):
             table.rows = dict(rows)
         self.keys.entries = dict(snapshot.keys)
 
     def reset(self) -> None:
-        """Be empty. Override to clear what is kept outside tables, and call `super().reset()`."""
+        """Clear all state. Override this to clear state outside tables, and call `super().reset()`."""
         for table in self.tables:
             table.rows = {}
         self.keys.entries = {}
 
 
 def _ignore(_change: object) -> None:
-    """A system on its own has nobody to tell of outside writes, or of events."""
+    """Do nothing. A system outside a world has no listener for writes and events."""

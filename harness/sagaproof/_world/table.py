@@ -14,10 +14,10 @@ Rows: TypeAlias = dict[str, Record]
 
 
 class Table:
-    """A table of a system. Declared in the class body; each instance of the system gets its own.
+    """A table of a system. Declare it in the class body; each instance gets its own.
 
-    `gone` names, per field, the values with which the service treats a row as not there (a void invoice).
-    `volatile` fields (versions, times) never count as a difference.
+    `gone` maps a field to the values for which the service treats a row as absent, such as a void invoice.
+    `volatile` names fields, such as versions and timestamps, that are ignored in comparisons.
     """
 
     __slots__ = ("_gone", "_volatile", "info", "name", "on_write", "rows")
@@ -36,7 +36,7 @@ class Table:
         self.name = name
 
     def bind(self, system: str, name: str, on_write: Callable[[Change], None]) -> Table:
-        """A fresh, empty table of the same kind that reports its writes."""
+        """Return an empty table with the same declaration that reports its writes."""
         table = Table(gone=self._gone, volatile=tuple(self._volatile))
         table.name = name
         table.info = TableInfo(system, name, tuple(self._gone.items()), self._volatile)
@@ -56,11 +56,11 @@ class Table:
         return self.rows[key]
 
     def get(self, key: str) -> Record | None:
-        """The row, or None."""
+        """Return a row, or None."""
         return self.rows.get(key)
 
     def where(self, **fields: Any) -> list[Record]:
-        """The rows whose fields have these values, in the order they were first written."""
+        """Return the rows with these field values, in insertion order."""
         found = list(self.rows.values())
         for field, value in fields.items():
             found = [row for row in found if row.get(field) == value]
@@ -74,7 +74,7 @@ class Table:
         return row
 
     def patch(self, key: str, **fields: Any) -> Record:
-        """Replace a row by itself with these fields changed; nothing is written if none differs."""
+        """Change fields of a row. Nothing is written if they have these values already."""
         before = self.rows[key]
         if all(before.get(f, _ABSENT) == v for f, v in fields.items()):
             return before
@@ -93,4 +93,4 @@ _ABSENT = object()
 
 
 def _nobody(change: Change) -> None:
-    """A table that belongs to no system yet tells nobody."""
+    """Ignore the writes to a table that belongs to no system."""

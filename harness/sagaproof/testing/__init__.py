@@ -1,6 +1,6 @@
-"""For authors of a fake system: `check_system` puts the whole contract of a system to the test.
+"""Test your own fake against the contract of a `System`, with `check_system`.
 
-It needs no test framework: a broken rule is a `ContractBroken`, which is an `AssertionError`.
+No test framework is needed. A violated rule raises `ContractBroken`, which is an `AssertionError`.
 """
 
 from __future__ import annotations
@@ -11,13 +11,17 @@ from typing import Any, TypeVar
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._world.system import System
 from sagaproof.errors import UsageError, suggest
-from sagaproof.testing._calls import check_calls, check_refused
-from sagaproof.testing._declared import check_declarations
-from sagaproof.testing._keys import check_keys
-from sagaproof.testing._others import check_bulk, check_meanwhile
-from sagaproof.testing._subject import Subject
-from sagaproof.testing._undo import check_undo
-from sagaproof.testing._verdict import ContractBroken, Scorecard, SystemReport
+from sagaproof.testing._fixture import Subject
+from sagaproof.testing._report import ContractBroken, Scorecard, SystemReport
+from sagaproof.testing._rules import (
+    check_bulk,
+    check_calls,
+    check_declarations,
+    check_keys,
+    check_meanwhile,
+    check_refused,
+    check_undo,
+)
 
 __all__ = ["ContractBroken", "SystemReport", "check_system"]
 
@@ -32,15 +36,14 @@ def check_system(
     refused: Mapping[str, Iterable[Mapping[str, Any]]] | None = None,
     skip: Collection[str] = (),
 ) -> SystemReport:
-    """Raise `ContractBroken` at the first rule that a system breaks; else report what was tested.
+    """Test a system, and return a report. Raises `ContractBroken` for the first violated rule.
 
-    `make` builds a fresh, empty system, usually the class itself. `setup` fills it: it is called for each of
-    the many fresh ones. `examples` holds, for each operation, arguments with which it is accepted after the
-    set-up, and with which a write changes something. An undo needs none: it is given what a call of the
-    operation that it takes back answered. `refused` holds calls that must be refused.
+    `make` returns a new, empty system; usually it is the class. `setup` fills each new one. `examples` maps
+    each operation to arguments that it accepts after the set-up, and with which a write changes something. An
+    undo needs no example: it receives the response of the operation that it compensates. `refused` lists
+    calls that must be rejected.
 
-    An operation that is neither exercised nor named in `skip` breaks the rule `exercised`: of what was never
-    called nothing is known.
+    An operation that is neither called nor named in `skip` violates the rule `exercised`.
     """
     score = Scorecard()
     subject = Subject(make, _ignoring_result(setup), examples, score)
@@ -68,7 +71,7 @@ def _check_operation(subject: Subject, operation: Operation) -> None:
 
 
 def _to_exercise(subject: Subject, system: System, skip: Collection[str]) -> list[str]:
-    """The operations of the class itself; those of the base are reached through them."""
+    """Return the operations that the class declares. The built-in ones are tested through them."""
     own = {name: op for name, op in subject.operations.items() if hasattr(type(system), name)}
     missing = [
         op.full

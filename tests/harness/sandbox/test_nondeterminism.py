@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 
 from sagaproof._drivers.callable import CallableDriver
-from sagaproof._sandbox.nondeterminism import Unsteady
+from sagaproof._sandbox.nondeterminism import NondeterminismDetector
 from sagaproof._search.explorer import explore
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
@@ -25,7 +25,7 @@ HERE = Path(__file__).name
 
 
 def noticed(body: Callable[[], object]) -> list[str]:
-    with Unsteady() as unsteady:
+    with NondeterminismDetector() as unsteady:
         body()
     return unsteady.notes()
 

@@ -11,7 +11,7 @@ import pytest
 
 from sagaproof._run.crash.forks import in_child
 from sagaproof._sandbox import pool_work, real_time
-from sagaproof._sandbox.stragglers import ThreadsOfRun
+from sagaproof._sandbox.leftover_threads import ThreadsOfRun
 from sagaproof._sandbox.virtual_time import VirtualTime
 from sagaproof._world.clock import START, Clock
 

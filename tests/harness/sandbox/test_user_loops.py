@@ -16,7 +16,7 @@ import pytest
 
 from sagaproof._sandbox import loop_waiter, real_time
 from sagaproof._sandbox.interrupts import SagaStopped
-from sagaproof._sandbox.loop import run_async
+from sagaproof._sandbox.virtual_loop import run_async
 from sagaproof._sandbox.virtual_time import MONOTONIC_START, VirtualTime
 from sagaproof._world.clock import START, Clock
 

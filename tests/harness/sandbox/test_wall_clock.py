@@ -16,7 +16,7 @@ import pydantic
 import pytest
 import time_machine
 
-from sagaproof._run.crash.module_state import ModuleState
+from sagaproof._run.crash.real_crash import ModuleState
 from sagaproof._sandbox import real_time
 from sagaproof._sandbox.virtual_time import VirtualTime
 from sagaproof._world.clock import START, Clock

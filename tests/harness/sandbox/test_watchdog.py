@@ -19,15 +19,13 @@ from typing import NoReturn
 
 import pytest
 
-from sagaproof._sandbox import real_time, real_waits
+from sagaproof._sandbox import real_time
 from sagaproof._sandbox import watchdog as watchdog_module
-from sagaproof._sandbox.interrupts import SagaStopped
-from sagaproof._sandbox.loop import run_async
-from sagaproof._sandbox.processor import Share
-from sagaproof._sandbox.real_waits import WaitSampler
-from sagaproof._sandbox.stops import raise_in, stop_because
+from sagaproof._sandbox.cpu_time import CpuTimes
+from sagaproof._sandbox.interrupts import SagaStopped, raise_in, stop_because
+from sagaproof._sandbox.virtual_loop import run_async
 from sagaproof._sandbox.virtual_time import VirtualTime
-from sagaproof._sandbox.watchdog import Watchdog
+from sagaproof._sandbox.watchdog import WaitSampler, Watchdog
 from sagaproof._world.clock import Clock
 
 LIMIT_S = 0.08
@@ -427,11 +425,10 @@ def test_the_time_for_which_others_had_the_processor_does_not_count(
 ) -> None:
     begun = real_time.monotonic()
 
-    def share(_: int) -> Share:
-        return Share(0.0, real_time.monotonic() - begun if is_kept_off else 0.0)
+    def share(_: int) -> CpuTimes:
+        return CpuTimes(0.0, real_time.monotonic() - begun if is_kept_off else 0.0)
 
-    for module in (watchdog_module, real_waits):
-        monkeypatch.setattr(module, "share_of", share)
+    monkeypatch.setattr(watchdog_module, "cpu_times", share)
 
     def work() -> None:
         while real_time.monotonic() - begun < 0.2:

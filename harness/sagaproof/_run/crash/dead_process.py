@@ -17,7 +17,7 @@ from sagaproof._intercept.handle import WorldHandle, folder_of
 from sagaproof._model.event import Noted
 from sagaproof._sandbox.active_run import run_of_thread
 from sagaproof._sandbox.audit_hook import listening
-from sagaproof._sandbox.where import frames_of, is_of_user, place
+from sagaproof._sandbox.stacks import frames_of, is_of_user, place
 
 __all__ = ["DeadProcess"]
 

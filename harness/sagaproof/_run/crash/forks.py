@@ -1,41 +1,77 @@
-"""Processes of their own for the saga under test, and their ends: SIGKILL while an answer is withheld.
+"""Run work in a forked process that can be killed with SIGKILL.
 
-The parent stays as it was when the run began. Each process is forked from it; where a fault
-kills it, it hands over the world through a socket pair and waits for an answer that never comes.
+The parent stays as it was when the run began. At a crash, the child sends its state through a socket pair and
+blocks until the parent kills it.
 """
 
 from __future__ import annotations
 
 import gc
 import os
+import pickle
 import select
 import signal
 import socket
 import struct
 import sys
 import threading
+import traceback
 import warnings
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import Final, NoReturn
 
-from sagaproof._run.crash.error_values import as_error, as_value
 from sagaproof._sandbox import real_time
-from sagaproof._sandbox.alarms import ThreadAlarm
-from sagaproof._sandbox.idle_pools import forget_workers, idle_pools
-from sagaproof.errors import UsageError
+from sagaproof._sandbox.idle_threads import forget_workers, idle_pools
+from sagaproof._sandbox.watchdog import ThreadAlarm
+from sagaproof.errors import InternalError, SagaproofError, UsageError
 
-__all__ = ["Child", "bury_all", "in_child", "require_forks"]
+__all__ = ["Child", "as_error", "as_value", "in_child", "reap_all", "require_forks"]
+
+
+def as_value(error: BaseException) -> bytes:
+    """Serialize an exception, with its class by name."""
+    told = "".join(traceback.format_exception(error))
+    kind = type(error)
+    name = (kind.__module__, kind.__qualname__)
+    text = f"{kind.__name__}: {error}"
+    try:
+        value = pickle.dumps((name, error.args, vars(error), text, told))
+        pickle.loads(value)  # noqa: S301  # our own bytes
+    except Exception:  # noqa: BLE001  # a user's exception may raise anything here
+        return pickle.dumps((None, (), {}, text, told))
+    return value
+
+
+def as_error(value: bytes) -> BaseException:
+    """Rebuild an exception if its class is known here, or else return one of ours with its text."""
+    name, args, attributes, text, told = pickle.loads(value)  # noqa: S301  # our own bytes
+    kind = next((k for k in _kinds(BaseException) if (k.__module__, k.__qualname__) == name), None)
+    if kind is None:
+        return InternalError(f"a process of the saga ended with {text}", advice=told)
+    error = kind.__new__(kind, *args)
+    vars(error).update(attributes)
+    if not isinstance(error, SagaproofError):
+        error.add_note(told)
+    return error
+
+
+def _kinds(base: type[BaseException]) -> Iterator[type[BaseException]]:
+    """Yield an exception class and its subclasses. Some, such as pytest's, misreport their module."""
+    yield base
+    for kind in base.__subclasses__():
+        yield from _kinds(kind)
+
 
 _HEAD: Final = struct.Struct("!cQ")
 _GRACE_S: Final = 5.0
-"""What a process gets beyond its own watchdog, which cannot end what blocks outside of Python."""
+"""The extra time that a child gets beyond its own watchdog, which cannot interrupt C code."""
 
 _BLOCKED: Final = "Something in it blocks outside of Python, or another program has ended it."
 
 
 def require_forks() -> None:
-    """Raise `UsageError` where a process cannot be forked, or not without leaving threads behind."""
+    """Raise `UsageError` if this process cannot fork, or has threads that a fork would lose."""
     if not hasattr(os, "fork"):
         raise UsageError(
             "crash='real' forks processes, which this system cannot",
@@ -53,28 +89,28 @@ def require_forks() -> None:
 
 
 class Child:
-    """The side of the process: how it hands over what outlives it."""
+    """The child's end of the connection."""
 
     def __init__(self, end: socket.socket) -> None:
         self._end = end
 
-    def wait_for_the_dead(self) -> None:
-        """Return once the process before this one is gone, with all its files and locks."""
+    def wait_for_predecessor(self) -> None:
+        """Wait until the previous process has exited and released its files and locks."""
         if not self._end.recv(1):
             os._exit(1)
 
-    def hand_over(self, state: bytes) -> NoReturn:
-        """Send what outlives this process and wait for the answer, until the process is no more."""
+    def send_and_block(self, state: bytes) -> NoReturn:
+        """Send the state to the parent, and block until this process is killed."""
         _flush()
         self._send(b"k", state)
-        self._end.recv(1)  # whoever could answer kills instead, or is gone
+        self._end.recv(1)  # the parent never answers
         os._exit(1)
 
     def _send(self, kind: bytes, state: bytes) -> None:
         self._end.sendall(_HEAD.pack(kind, len(state)) + state)
 
     def run(self, work: Callable[[Child], bytes]) -> None:
-        """Do the work and send what comes of it, or its error; for the whole life of the process."""
+        """Do the work, and send its result or its error."""
         try:
             state = work(self)
             _flush()
@@ -86,14 +122,13 @@ class Child:
 def in_child(
     work: Callable[[Child], bytes], seconds_max: float, read: Callable[[bytes], object], dying: list[int]
 ) -> bytes:
-    """Do `work` in a process of its own. Return what it handed over to be killed, or raise what it raised.
+    """Run `work` in a fork. Return the state that it sent at a crash, or raise its exception.
 
-    If it came to its end, `read` gets what it left, and nothing is returned. It does not live on then: it is
-    gone as well, without any code that runs at an exit. Raises `UsageError` if it ended by itself, or did
-    nothing for `seconds_max` and somewhat more.
+    If it finishes, its result is passed to `read`, the child exits without exit handlers, and empty bytes are
+    returned. Raises `UsageError` if it exits by itself or stays silent beyond `seconds_max`.
 
-    One that was killed is left in `dying`: the system takes it apart while the next one is forked and gets
-    ready. So `work` has to `wait_for_the_dead` once, and whoever calls this to `bury_all` in the end.
+    A killed child is added to `dying`, so that it exits while the next one starts. `work` must therefore call
+    `wait_for_predecessor` once, and the caller must call `reap_all` at the end.
     """
     require_forks()
     _flush()
@@ -105,18 +140,18 @@ def in_child(
         kind, status = b"", 0
         try:
             theirs.close()
-            bury_all(dying)
+            reap_all(dying)
             with suppress(OSError):  # it has ended already, and says why
                 ours.send(b"g")
             kind, state = _receive(ours, real_time.monotonic() + seconds_max + _GRACE_S)
             _kill(process)
             if kind == b"e":
-                read(state)  # meanwhile the system takes the process apart
+                read(state)  # the kernel tears the process down meanwhile
         finally:
             if kind == b"k":
                 dying.append(process)
             else:
-                status = _bury(process)
+                status = _reap(process)
     if kind == b"r":
         raise as_error(state)
     if not kind:
@@ -124,10 +159,10 @@ def in_child(
     return state if kind == b"k" else b""
 
 
-def bury_all(dying: list[int]) -> None:
-    """Wait until these processes are gone, and forget them."""
+def reap_all(dying: list[int]) -> None:
+    """Reap these processes, and clear the list."""
     while dying:
-        _bury(dying.pop())
+        _reap(dying.pop())
 
 
 def _fork() -> int:
@@ -151,7 +186,7 @@ def _live(ours: socket.socket, theirs: socket.socket, work: Callable[[Child], by
 
 
 def _receive(end: socket.socket, until: float) -> tuple[bytes, bytes]:
-    """Kind and state; nothing at all if the other side is gone, or too late."""
+    """Return a message's kind and state, or nothing if the other end is closed or too slow."""
     head = _read(end, _HEAD.size, until)
     if len(head) < _HEAD.size:
         return b"", b""
@@ -168,7 +203,7 @@ def _read(end: socket.socket, size: int, until: float) -> bytes:
             break
         try:
             part = end.recv(size - len(found))
-        except ConnectionResetError:  # it ended before it had read its word to go on
+        except ConnectionResetError:  # it exited before reading the go-ahead
             break
         if not part:
             break
@@ -177,13 +212,13 @@ def _read(end: socket.socket, size: int, until: float) -> bytes:
 
 
 def _kill(process: int) -> None:
-    """End the process, if it has not ended by itself; it is not gone before it is buried."""
+    """Kill a process unless it has exited. It still has to be reaped."""
     with suppress(ProcessLookupError):
         os.kill(process, signal.SIGKILL)
 
 
-def _bury(process: int) -> int:
-    """Have the process gone, with all its files and locks, and return its status."""
+def _reap(process: int) -> int:
+    """Reap a process, and return its status."""
     _kill(process)
     return os.waitpid(process, 0)[1]
 
@@ -203,7 +238,7 @@ def _ended_by_itself(status: int, seconds_max: float) -> UsageError:
 
 
 def _flush() -> None:
-    """Write out what was printed: a fork would print it twice, a kill not at all."""
+    """Flush buffered output, which a fork would duplicate and a kill would lose."""
     for stream in (sys.stdout, sys.stderr):
         with suppress(Exception):
             stream.flush()

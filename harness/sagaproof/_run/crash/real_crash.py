@@ -7,19 +7,81 @@ page that this process touches between two forks has to be copied for the second
 from __future__ import annotations
 
 import os
+import sys
 import tempfile
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
+from operator import is_
 from pathlib import Path
-from typing import Self
+from typing import Any, Self
 
 from sagaproof._inject.gate import Gate
-from sagaproof._run.crash.forks import Child, bury_all, in_child
-from sagaproof._run.crash.module_state import ModuleState
+from sagaproof._run.crash.forks import Child, in_child, reap_all
 from sagaproof._run.crash.transfer import dump_state, load_state
 from sagaproof._run.environment import Environment
+from sagaproof._sandbox.rebind import held_by, is_module
+from sagaproof._sandbox.stacks import is_foreign
 
-__all__ = ["RealCrash"]
+__all__ = ["ModuleState", "RealCrash"]
+
+
+class ModuleState:
+    """A snapshot of the user's globals, and of the items of dicts, lists and sets among them.
+
+    Runs without a crash take place in the parent. Without a reset, each fork would inherit what they leave in
+    globals, and a saga that keeps its keys there would appear to remember them across a crash.
+    """
+
+    def __init__(self) -> None:
+        self._bound = list(_globals())
+        self._contents = [
+            (value, list(value.items() if isinstance(value, dict) else value), _members(value))
+            for _, _, value in self._bound
+            if issubclass(type(value), dict | list | set)
+            and value is not sys.modules
+            and value is not sys.path
+        ]
+
+    def resets(self) -> list[Callable[[], object]]:
+        """Return the calls that would revert all changes since the snapshot."""
+        rebound = [(held, name, value) for held, name, value in self._bound if held.get(name) is not value]
+        return [
+            *(partial(held.__setitem__, name, value) for held, name, value in rebound),
+            *(
+                partial(_refill, value, items)
+                for value, items, was in self._contents
+                if not _holds(value, was)
+            ),
+        ]
+
+
+def _globals() -> Iterator[tuple[dict[str, Any], str, Any]]:
+    """Return the globals that are data. Virtual time rebinds functions, and they must stay rebound."""
+    modules: list[object] = [*sys.modules.values()]
+    for module in modules:
+        held = held_by(module) if is_module(module) else {}
+        file = held.get("__file__")
+        if isinstance(file, str) and not is_foreign(file):
+            yield from (
+                (held, n, one) for n, one in held.items() if not n.startswith("__") and not callable(one)
+            )
+
+
+def _members(container: Iterable[object]) -> list[object]:
+    return [*container, *container.values()] if isinstance(container, dict) else [*container]
+
+
+def _holds(container: Iterable[object], members: list[object]) -> bool:
+    now = _members(container)
+    return len(now) == len(members) and all(map(is_, now, members))
+
+
+def _refill(container: Any, items: list[Any]) -> None:
+    container.clear()
+    if isinstance(container, list):
+        container.extend(items)
+    else:
+        container.update(dict(items) if isinstance(container, dict) else items)
 
 
 class RealCrash:
@@ -45,7 +107,7 @@ class RealCrash:
 
     def __exit__(self, *exc_info: object) -> None:
         self._state_at_crash = b""
-        bury_all(self._dying)
+        reap_all(self._dying)
         self._env.journals.use_file(None)
         self._env.world.close()
         if self._folder is not None:
@@ -76,8 +138,8 @@ class RealCrash:
         dump = partial(dump_state, gate, self._env, logged=len(gate.world.log))
         if self._state_at_crash:
             load_state(gate, self._env, self._state_at_crash)
-        self._kill = lambda: child.hand_over(dump())
-        child.wait_for_the_dead()
+        self._kill = lambda: child.send_and_block(dump())
+        child.wait_for_predecessor()
         process()
         return dump()
 

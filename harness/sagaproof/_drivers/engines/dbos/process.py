@@ -14,8 +14,8 @@ from sagaproof._drivers.engines.dbos.database import VERSION, Database, database
 from sagaproof._drivers.engines.dbos.writes import intercept_writes, lost
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.faults import FAULTS
+from sagaproof._sandbox.idle_threads import polling
 from sagaproof._sandbox.interrupts import SagaStopped
-from sagaproof._sandbox.polling import polling
 from sagaproof.errors import UsageError
 
 __all__ = ["database", "last_workflow", "launched", "start", "wait"]

@@ -1,4 +1,4 @@
-"""Keeps what the saga prints and logs out of the way: a campaign would repeat it a thousand times."""
+"""Suppress what the saga prints and logs, which a campaign would repeat for every run."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ __all__ = ["Quiet"]
 
 
 class _Sink(io.TextIOBase):
-    """Takes any text and keeps none of it."""
+    """Discards text."""
 
     def write(self, text: str, /) -> int:
         return len(text)
@@ -21,10 +21,9 @@ class _Sink(io.TextIOBase):
 
 
 class Quiet:
-    """Between `begin` and `end`, standard output and error of this process lead nowhere.
+    """Discards standard output and error between `begin` and `end`, unless `show_output` is set.
 
-    Log records reach the handlers that the user has set up; pytest's own collectors, and the last resort that
-    prints to standard error, are set aside. With `show_output` set, it does nothing: a replay shows all.
+    Log records still reach the user's handlers. pytest's handlers and `logging.lastResort` are disabled.
     """
 
     def __init__(self) -> None:
@@ -35,7 +34,7 @@ class Quiet:
         self._last_resort: logging.Handler | None = None
 
     def begin(self) -> None:
-        """A run begins."""
+        """Start suppressing."""
         if self.show_output:
             return
         self._streams = (sys.stdout, sys.stderr)
@@ -47,7 +46,7 @@ class Quiet:
         self._last_resort, logging.lastResort = logging.lastResort, None
 
     def end(self) -> None:
-        """The run is over; a second call does nothing."""
+        """Stop suppressing. A second call does nothing."""
         if self._streams is None:
             return
         sys.stdout, sys.stderr = self._streams

@@ -1,4 +1,4 @@
-"""For how long a thread had a processor, and for how long it stood in line for one, by the kernel."""
+"""Measure how long a thread ran and how long it waited for a CPU, from kernel statistics."""
 
 from __future__ import annotations
 
@@ -10,23 +10,23 @@ from typing import Final, NamedTuple
 
 from sagaproof._sandbox import real_time
 
-__all__ = ["Patience", "Share", "share_of"]
+__all__ = ["CpuAwareStopwatch", "CpuTimes", "cpu_times"]
 
 _THREAD_CPU_CLOCK: Final = 6
 """The low bits of the id of a thread's CPU clock on Linux: `CPUCLOCK_PERTHREAD_MASK | CPUCLOCK_SCHED`."""
 
 
-class Share(NamedTuple):
-    """Seconds since a thread began. What is not told is 0."""
+class CpuTimes(NamedTuple):
+    """Seconds since a thread started. A value that is unavailable is 0."""
 
     had: float = 0.0
     waited_for: float = 0.0
 
 
-class Patience:
-    """A stopwatch that leaves out the time for which other processes kept a thread from the processor.
+class CpuAwareStopwatch:
+    """A stopwatch that excludes the time a thread waited for a CPU.
 
-    A limit that is measured with it lets threads do as much on a busy machine as on an idle one.
+    A limit measured with it allows as much work on a busy machine as on an idle one.
     """
 
     def __init__(self) -> None:
@@ -38,24 +38,24 @@ class Patience:
         """Return the seconds since it was made, less the longest wait of a thread since the first reading."""
         kept_off = 0.0
         for ident in filter(None, (thread.ident for thread in threading.enumerate())):
-            waited = share_of(ident).waited_for
+            waited = cpu_times(ident).waited_for
             kept_off = max(kept_off, waited - self._waits.setdefault(ident, waited))
         self._kept_off = max(self._kept_off, kept_off)
         return real_time.monotonic() - self._begun - self._kept_off
 
 
-def share_of(thread: int) -> Share:
-    """What a thread, by its `ident`, had of the processors so far. All zero if the thread has ended."""
+def cpu_times(thread: int) -> CpuTimes:
+    """Return the CPU statistics of the thread with this ident, or zeros if it has ended."""
     native = threading.get_native_id()
     if thread != threading.get_ident():
         native = next((one.native_id or 0 for one in threading.enumerate() if one.ident == thread), 0)
     if not native:
-        return Share()
+        return CpuTimes()
     try:
         had, waited_for, _ = Path(f"/proc/self/task/{native}/schedstat").read_bytes().split()
-        return Share(int(had) / 1e9, int(waited_for) / 1e9)
+        return CpuTimes(int(had) / 1e9, int(waited_for) / 1e9)
     except (OSError, ValueError):  # the kernel has no such statistics, or the thread has just ended
-        return Share(_processor_time(thread, native))
+        return CpuTimes(_processor_time(thread, native))
 
 
 def _processor_time(thread: int, native: int) -> float:

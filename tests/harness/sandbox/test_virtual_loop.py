@@ -18,7 +18,7 @@ import pytest
 
 from sagaproof._sandbox import real_time
 from sagaproof._sandbox.interrupts import SagaStopped
-from sagaproof._sandbox.loop import LeftTask, LoopReport, VirtualLoop, run_async
+from sagaproof._sandbox.virtual_loop import LeftTask, LoopReport, VirtualLoop, run_async
 from sagaproof._sandbox.virtual_time import MONOTONIC_START, VirtualTime
 from sagaproof._world.clock import Clock
 from sagaproof.errors import UsageError

@@ -1,4 +1,4 @@
-"""What a check of a system ends with: a report, or the first rule that the system breaks."""
+"""The results of `check_system`: a report, or the first violated rule."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ __all__ = ["ContractBroken", "Scorecard", "SystemReport"]
 
 
 class ContractBroken(SagaproofError, AssertionError):
-    """A system does not do what a system must; `rule` is the name of the rule that it breaks."""
+    """A system violates its contract. `rule` is the name of the rule."""
 
     slug = "contract"
 
@@ -32,10 +32,7 @@ def _rebuild(what: str, rule: str, where: str, advice: str) -> ContractBroken:
 
 @dataclass(frozen=True, slots=True)
 class SystemReport:
-    """What was checked of a system that kept the whole contract.
-
-    `rules` holds each rule with the number of times it was put to the test, at least once each.
-    """
+    """What was tested of a system that fulfils its contract. `rules` counts the tests of each rule."""
 
     system: str
     exercised: tuple[str, ...]
@@ -44,7 +41,7 @@ class SystemReport:
 
     @property
     def checks(self) -> int:
-        """How often any rule was put to the test."""
+        """The total number of tests."""
         return sum(times for _, times in self.rules)
 
 

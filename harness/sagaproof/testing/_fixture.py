@@ -1,11 +1,13 @@
-"""One fresh system in a world of its own; each call to it is tested for what must hold of all calls."""
+"""Create fresh instances of a system under test, call them, and compare their states."""
 
 from __future__ import annotations
 
 import copy
 import json
-from collections.abc import Callable, Mapping
-from typing import Any
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any, NamedTuple
 
 from sagaproof._model.diff import Difference, differences
 from sagaproof._model.effect import Binding
@@ -13,15 +15,69 @@ from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.reversal import TakenBack
 from sagaproof._world.delivery import Delivery, Handled
 from sagaproof._world.system import System
+from sagaproof._world.table import Table
 from sagaproof._world.world import World
-from sagaproof.testing._state import State
-from sagaproof.testing._verdict import ContractBroken, Scorecard
+from sagaproof.testing._report import ContractBroken, Scorecard
 
-__all__ = ["Bench"]
+__all__ = ["Instance", "State", "Subject"]
 
 
-class Bench:
-    """A system under test and the world around it."""
+class State(NamedTuple):
+    """A deep copy of a system's rows and other plain data. It reveals changes made in place."""
+
+    rows: dict[str, dict[str, Any]]
+    own: dict[str, Any]
+    keys: dict[str, Any]
+
+    @classmethod
+    def of(cls, system: System) -> State:
+        """Return the current state of a system."""
+        rows = {table.name: table.rows for table in system.tables}
+        return cls(*copy.deepcopy((rows, _own(system), system.keys.entries)))
+
+    @property
+    def but_keys(self) -> tuple[object, object]:
+        """The state without the idempotency keys."""
+        return self.rows, self.own
+
+    def touched_since(self, before: State) -> set[tuple[str, str]]:
+        """Return the table and key of each row that was changed, added or removed."""
+        return {
+            (table, key)
+            for table, rows in self.rows.items()
+            for key in rows.keys() | before.rows[table].keys()
+            if rows.get(key) != before.rows[table].get(key)
+        }
+
+
+class _Bare(System):
+    """A system with only the attributes of the base class."""
+
+    name = "bare"
+
+
+_OF_THE_BASE = frozenset(vars(_Bare()))
+
+
+def _own(system: System) -> dict[str, Any]:
+    """Return the plain data among the attributes that a subclass added."""
+    return {
+        name: value
+        for name, value in vars(system).items()
+        if name not in _OF_THE_BASE and not isinstance(value, Table) and _is_plain(value)
+    }
+
+
+def _is_plain(value: object) -> bool:
+    if isinstance(value, Mapping):
+        return all(_is_plain(k) and _is_plain(v) for k, v in value.items())
+    if isinstance(value, str | bytes | int | float | None):
+        return True
+    return isinstance(value, Collection) and all(_is_plain(item) for item in value)
+
+
+class Instance:
+    """One instance of a system in its own world. Each call to it is tested against the general rules."""
 
     def __init__(self, make: Callable[[], System], setup: Callable[[System], None], score: Scorecard) -> None:
         self.system = make()
@@ -32,18 +88,18 @@ class Bench:
         self._check_invariants("after the set-up")
 
     def state(self) -> State:
-        """All that the system knows now."""
+        """The current state of the system."""
         return State.of(self.system)
 
     def differences(self) -> list[Difference]:
-        """What all calls so far have left different, as the services themselves see it."""
+        """The net changes of all calls so far."""
         world = self.world
         settled = TakenBack(world.standing.effects, world.operations, world.tables).settled_rows
         found = differences(world.log, world.tables, ())
         return [one for one in found if (one.system, one.table, one.key) not in settled]
 
     def look_up(self, operation: str, key: str) -> Mapping[str, Any]:
-        """What the system says of a key."""
+        """Look an idempotency key up."""
         answer = self.call("lookup", {"operation": operation, "key": key}).body
         assert isinstance(answer, Mapping)
         return answer
@@ -56,7 +112,7 @@ class Bench:
         key: str | None = None,
         target_key: str | None = None,
     ) -> Handled:
-        """Deliver one call, and test that the system did nothing which no call may do."""
+        """Deliver a call, and test the rules that hold for every call."""
         described = self.system.operations()[operation]
         where = f"{described.full}({_text(args if target_key is None else {'by_key': target_key})})"
         state = self.state()
@@ -77,13 +133,13 @@ class Bench:
         return handled
 
     def meddle(self, kind: str) -> None:
-        """Let somebody else write to the object of the latest effect, and test that all is valid then."""
+        """Make a concurrent write to the object of the latest effect, and test the invariants."""
         effect = self.world.standing.effects[-1]
         self.system.meanwhile(kind, effect)
         self._check_invariants(f"when what {effect.full} did is {kind} by somebody else")
 
     def do_half(self, operation: str, args: Mapping[str, Any], key: str) -> Handled:
-        """Let the first half of the items of a call be done, and no more."""
+        """Apply only the first half of the items of a bulk call."""
         described = self.system.operations()[operation]
         items = args[str(described.bulk)]
         half = (len(items) + 1) // 2
@@ -208,3 +264,66 @@ def _first_difference(one: Mapping[str, Mapping[str, Any]], other: Mapping[str, 
 
 def _text(args: Mapping[str, Any]) -> str:
     return ", ".join(f"{name}={value!r:.60}" for name, value in args.items())
+
+
+Args = Mapping[str, Any]
+
+
+@dataclass(frozen=True)
+class Subject:
+    """Creates instances of the system under test, and holds the example arguments."""
+
+    make: Callable[[], System]
+    setup: Callable[[System], None]
+    examples: Mapping[str, Args]
+    score: Scorecard
+
+    @cached_property
+    def operations(self) -> Mapping[str, Operation]:
+        """Its operations by name."""
+        return self.make().operations()
+
+    def instance(self) -> Instance:
+        """Return a new instance after the set-up."""
+        return Instance(self.make, self.setup, self.score)
+
+    def prepared(self, name: str) -> tuple[Instance, dict[str, Any]]:
+        """Return a new instance in which `name` can be called, and the arguments.
+
+        An undo without an example gets an effect to undo first.
+        """
+        instance = self.instance()
+        if name in self.examples:
+            return instance, copy.deepcopy(dict(self.examples[name]))
+        operation = self.operations[name]
+        forward = next(target for target in operation.undoes if target in self.examples)
+        handled = self.forward(instance, forward)
+        return instance, {str(operation.ref): self.reference(forward, handled)}
+
+    def forward(self, instance: Instance, name: str, *, key: str | None = None) -> Handled:
+        """Call an operation with its example. It must succeed, and a write must change something."""
+        return self.accepted(instance, name, self.examples[name], key=key)
+
+    def accepted(self, instance: Instance, name: str, args: Args, *, key: str | None = None) -> Handled:
+        """Call an operation with arguments that it must accept."""
+        handled = instance.call(name, args, key=key)
+        operation = self.operations[name]
+        self.score.require(
+            handled.ok,
+            "example-accepted",
+            f"{operation.full} refused its example: {handled.body!r}",
+            advice=f"Let setup= make what it needs, or mend examples[{name!r}].",
+        )
+        self.score.require(
+            operation.cls is EffectClass.READ or handled.changes,
+            "example-accepted",
+            f"the example of {operation.full} changes nothing, so that nothing can be seen of it",
+            advice=f"Choose examples[{name!r}] such that a row is different afterwards.",
+        )
+        return handled
+
+    def reference(self, name: str, handled: Handled) -> Any:
+        """Return the arguments by which an undo finds the effect of this call."""
+        ref = str(self.operations[name].ref)
+        found = self.examples[name].get(ref)
+        return handled.body.get(ref) if found is None and isinstance(handled.body, Mapping) else found

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from sagaproof._sandbox.processor import Share, share_of
-from sagaproof._sandbox.real_waits import WaitSampler
+from sagaproof._sandbox.cpu_time import CpuTimes, cpu_times
+from sagaproof._sandbox.watchdog import WaitSampler
 
 
 @pytest.fixture
@@ -25,7 +25,7 @@ def ended() -> threading.Thread:
 
 def test_a_thread_that_has_ended_has_no_share(ended: threading.Thread) -> None:
     assert ended.ident is not None
-    assert share_of(ended.ident) == Share()
+    assert cpu_times(ended.ident) == CpuTimes()
 
 
 def test_the_sampler_ignores_a_thread_that_ends_while_it_looks(
@@ -43,5 +43,5 @@ def test_the_sampler_ignores_a_thread_that_ends_while_it_looks(
 def test_processor_time_is_known_without_schedstat(monkeypatch: pytest.MonkeyPatch) -> None:
     with monkeypatch.context() as patch:
         patch.setattr(Path, "read_bytes", lambda _: b"")
-        share = share_of(threading.get_ident())
+        share = cpu_times(threading.get_ident())
     assert share.had > 0

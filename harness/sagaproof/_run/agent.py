@@ -10,14 +10,28 @@ from typing import Any, Final
 from sagaproof._drivers.protocol import Driver
 from sagaproof._inject.logical_calls import RequestedCall
 from sagaproof._intercept.handle import WorldHandle
-from sagaproof._model.event import Answered, Asked
+from sagaproof._model.event import Answered, Asked, Wrote
 from sagaproof._model.script import Answer, OtherWrite, Script, ToolCall, Turn, Wait, calls_of
-from sagaproof._run.concurrent_write import apply_concurrent_write
-from sagaproof._run.pytest_outcomes import tells_pytest
-from sagaproof._run.sync_async import result_of
-from sagaproof.errors import SagaproofError, UsageError
+from sagaproof._run.steps import result_of, tells_pytest
+from sagaproof._world.delivery import Delivery
+from sagaproof.errors import SagaproofError, UsageError, suggest
 
 __all__ = ["feed"]
+
+
+def apply_concurrent_write(world: WorldHandle, write: OtherWrite) -> None:
+    """Call an operation as another client. A rejection is ignored."""
+    state = world.state
+    world.gate.actor.process.raise_if_dead()
+    if write.operation not in state.operations:
+        raise UsageError(
+            f"another writer calls {write.operation!r}, which is no operation of the world",
+            advice=suggest(write.operation, state.operations),
+        )
+    name, _, operation = write.operation.partition(".")
+    handled = state.systems[name].handle(Delivery(operation, dict(write.args)))
+    state.log.extend(Wrote(state.clock.elapsed, name, change) for change in handled.changes)
+
 
 _FAILED: Final = object()
 """The result of a call that gave the agent nothing to use."""

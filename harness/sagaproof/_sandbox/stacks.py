@@ -1,18 +1,22 @@
-"""Where a stack or a task stands in the user's code, for messages about what hangs or waits."""
+"""Locate the user's code in a stack or a task: the site of a call, a hang or a wait."""
 
 from __future__ import annotations
 
 import asyncio
 import sys
+import sysconfig
 from collections.abc import Iterator
 from functools import lru_cache
+from pathlib import Path
 from types import FrameType
-from typing import Any
+from typing import Any, Final
 
-from sagaproof._sandbox.call_site import is_foreign
+from greenlet import getcurrent
 
 __all__ = [
+    "caller_site",
     "frames_of",
+    "is_foreign",
     "is_of_user",
     "place",
     "site_of_frame",
@@ -21,6 +25,71 @@ __all__ = [
     "stacks",
     "tasks_of_user",
 ]
+
+
+_HERE: Final = str(Path(__file__).resolve().parent.parent)
+_PLACES_MAX: Final = 4096
+_FOREIGN: Final = tuple(
+    {_HERE, *(sysconfig.get_paths()[name] for name in ("purelib", "platlib", "stdlib", "platstdlib"))}
+)
+
+
+def caller_site(above: int = 0) -> str:
+    """Return `file:line` of the innermost frame outside sagaproof and installed libraries.
+
+    If the user's code called that function too, its caller follows after ` < `. Otherwise a saga that sends
+    everything through one helper would have one site for all calls.
+
+    Frames are classified by their module's file, because each access to `f_code` is an audit event. The
+    caller and the `above` frames beyond it are known to be sagaproof's, and are skipped.
+    """
+    frame: FrameType | None = sys._getframe(1 + above)  # noqa: SLF001  # documented
+    stack, place = getcurrent(), ""
+    while frame is not None:
+        if not _verdicts[frame.f_globals.get("__file__")]:
+            file = frame.f_code.co_filename
+            if not _verdicts[file]:
+                here = _places[file, frame.f_lineno]
+                if place and here != place:
+                    return _places[place, here]
+                place = here
+        elif place:
+            return place  # a library called this function
+        frame = frame.f_back
+        if frame is None and stack.parent is not None:  # a greenlet's stack continues in its parent
+            stack = stack.parent
+            frame = stack.gr_frame
+    return place
+
+
+class _Verdicts(dict[str | None, bool]):
+    """Caches whether a file is foreign. A module without a file is not."""
+
+    def __missing__(self, file: str | None) -> bool:
+        foreign = self[file] = is_foreign(str(file))
+        return foreign
+
+
+class _Places(dict[tuple[str, int | str], str]):
+    """Caches formatted sites, which a campaign repeats."""
+
+    def __missing__(self, at: tuple[str, int | str]) -> str:
+        inner, outer = at
+        text = f"{inner} < {outer}" if isinstance(outer, str) else f"{inner}:{outer}"
+        if len(self) >= _PLACES_MAX:
+            self.clear()
+        self[at] = text
+        return text
+
+
+_verdicts: Final = _Verdicts({None: False})
+_places: Final = _Places()
+
+
+def is_foreign(filename: str) -> bool:
+    """Whether a source file belongs to the standard library, an installed package or sagaproof itself."""
+    return filename.startswith((*_FOREIGN, "<"))
+
 
 _is_foreign = lru_cache(maxsize=4096)(is_foreign)
 
@@ -48,9 +117,9 @@ def frames_of(frame: FrameType | None, until: FrameType | None = None) -> Iterat
 
 
 def site_of_frame(frame: FrameType, until: FrameType | None = None) -> str:
-    """`file:line` of the innermost frame of the user's, or of the tasks that a loop in the stack waits for.
+    """Return `file:line` of the user's innermost frame, or of the tasks that a loop in the stack awaits.
 
-    The innermost frame of all if there is neither.
+    Falls back to the innermost frame.
     """
     for inner in frames_of(frame, until):
         if is_of_user(inner):
@@ -64,14 +133,14 @@ def site_of_frame(frame: FrameType, until: FrameType | None = None) -> str:
 
 
 def sites_of_loop(loop: asyncio.AbstractEventLoop, first: asyncio.Future[Any] | None = None) -> str:
-    """Where the tasks of a loop wait, `file:line` joined by commas, that of the task `first` in front."""
+    """Return the `file:line` of each task of a loop, joined by commas, starting with `first`."""
     sites = {site_of_task(task) for task in asyncio.all_tasks(loop)} - {""}
     front = site_of_task(first) if isinstance(first, asyncio.Task) and not first.done() else ""
     return ", ".join(sorted(sites, key=lambda site: (site != front, site)))
 
 
 def site_of_task(task: asyncio.Task[Any]) -> str:
-    """`file:line` of the innermost `await` of the user's in a task; of its outermost if none is theirs."""
+    """Return `file:line` of the user's innermost `await` in a task, or else of its outermost one."""
     frames = list(_awaiting(task.get_coro()))
     for frame in reversed(frames):
         if is_of_user(frame):

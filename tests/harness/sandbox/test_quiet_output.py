@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from sagaproof._sandbox.quiet import Quiet
+from sagaproof._sandbox.quiet_output import Quiet
 
 
 def test_prints_and_last_resort_logs_lead_nowhere_between_begin_and_end(

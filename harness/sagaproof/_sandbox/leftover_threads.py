@@ -1,4 +1,4 @@
-"""Threads that a run started and left running."""
+"""Find the threads that a run started and left running."""
 
 from __future__ import annotations
 
@@ -8,18 +8,18 @@ from collections.abc import Callable
 from typing import Any, Final, NamedTuple
 
 from sagaproof._sandbox import real_time
-from sagaproof._sandbox.idle import is_idle
+from sagaproof._sandbox.cpu_time import CpuAwareStopwatch
+from sagaproof._sandbox.idle_threads import is_idle
 from sagaproof._sandbox.pool_work import jobs_about_to_start, used_workers
-from sagaproof._sandbox.processor import Patience
-from sagaproof._sandbox.where import site_of_frame, stacks
+from sagaproof._sandbox.stacks import site_of_frame, stacks
 
 __all__ = ["Straggler", "ThreadsOfRun"]
 
 JOIN_S: Final = 0.2
-"""How long, really, the threads of a run together get to end after it."""
+"""The total real time that a run's threads get to finish after it."""
 
 _HANDOVER_S: Final = 0.002
-"""What a worker that looks idle gets to take up work which it may just have been given."""
+"""The time that an apparently idle worker gets to pick up a job that was just submitted."""
 
 _GIVEN_NAME: Final = re.compile(r"(Thread-\d+|Dummy-\d+)( \(.*\))?|ThreadPoolExecutor-\d+_\d+")
 
@@ -33,11 +33,10 @@ class Straggler(NamedTuple):
 
 
 class ThreadsOfRun:
-    """Notes the threads that are alive before a run, and tells which of those after it are new.
+    """Compares the threads before and after a run. `alive` holds those that the last run left behind.
 
-    Only threads of the module `threading` are known by it. Workers of pools without work are none of them.
-    An older worker counts as new if the run gave it work.
-    `alive` are those that the last run left behind.
+    Only `threading` threads are seen. Idle pool workers are ignored, and an older worker counts as new if the
+    run gave it work.
     """
 
     def __init__(self) -> None:
@@ -45,14 +44,14 @@ class ThreadsOfRun:
         self.alive: tuple[threading.Thread, ...] = ()
 
     def begin(self) -> None:
-        """The run begins: threads that are alive now do not belong to it."""
+        """Record the threads that do not belong to the run."""
         self._before = frozenset(threading.enumerate())
         used_workers.clear()
 
     def end(self) -> tuple[Straggler, ...]:
-        """The run is over: wait shortly for its threads, and name those that stay, sorted."""
+        """Wait briefly for the run's threads, and return the remaining ones, sorted."""
         self.alive = ()
-        patience = Patience()
+        patience = CpuAwareStopwatch()
         while jobs_about_to_start(None) and patience.elapsed() < JOIN_S:
             real_time.sleep(_HANDOVER_S)
         started = [t for t in threading.enumerate() if t not in self._before or t in used_workers]
@@ -73,7 +72,7 @@ def _is_idle(thread: threading.Thread) -> bool:
 def _described(thread: threading.Thread) -> Straggler:
     target: Callable[..., Any] = getattr(thread, "_target", None) or type(thread).run
     name = thread.name
-    if _GIVEN_NAME.fullmatch(name):  # counted over all runs
+    if _GIVEN_NAME.fullmatch(name):  # default names differ between runs
         name = getattr(target, "__qualname__", type(thread).__qualname__)
     frame = stacks().get(thread.ident or 0)
     return Straggler(name, _defined_at(target), "" if frame is None else site_of_frame(frame))

@@ -1,4 +1,4 @@
-"""Run the same coroutines for synchronous and asynchronous sagas. For the former they never suspend."""
+"""Helpers for the coroutines that drive a saga. For a synchronous saga they never suspend."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 from sagaproof._drivers.protocol import Driver
 from sagaproof.errors import UsageError
 
-__all__ = ["finish_sync", "result_of"]
+__all__ = ["finish_sync", "is_outcome", "result_of", "tells_pytest"]
 
 T = TypeVar("T")
 
@@ -41,3 +41,13 @@ def _taken_for_synchronous() -> UsageError:
         advice="Declare the body with `async def`; of a fed saga its methods, and say in the return "
         "annotation of what makes it which class it is.",
     )
+
+
+def is_outcome(error: BaseException) -> bool:
+    """Return whether an exception is a skip, exit or xfail. A failed assertion is not."""
+    return tells_pytest(error) and type(error).__name__ != "Failed"
+
+
+def tells_pytest(error: BaseException) -> bool:
+    """Return whether an exception is any pytest outcome. Some of them claim to be builtins."""
+    return any(cls.__module__ == "_pytest.outcomes" for cls in type(error).__mro__)

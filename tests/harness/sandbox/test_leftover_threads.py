@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from sagaproof._sandbox import real_time
-from sagaproof._sandbox.stragglers import ThreadsOfRun
+from sagaproof._sandbox.leftover_threads import ThreadsOfRun
 
 
 @pytest.fixture

@@ -1,15 +1,48 @@
-"""Tell from its stack whether a thread is working, blocked, or an idle worker of a pool."""
+"""Tell whether a thread is working, blocked, polling, or an idle worker of a pool."""
 
 from __future__ import annotations
 
+import queue
 import threading
+from collections.abc import Iterator
 from collections.abc import Set as AbstractSet
+from concurrent.futures.thread import ThreadPoolExecutor
+from contextlib import contextmanager
+from threading import get_ident
 from types import FrameType
 from typing import Final
 
-from sagaproof._sandbox.where import frames_of, stacks
+from sagaproof._sandbox.stacks import frames_of, stacks
 
-__all__ = ["busy_threads", "is_blocked", "is_idle", "loop_thread_of"]
+__all__ = [
+    "busy_threads",
+    "forget_workers",
+    "idle_pools",
+    "is_blocked",
+    "is_idle",
+    "is_polling",
+    "loop_thread_of",
+    "polling",
+]
+
+
+_threads: Final[list[int]] = []
+
+
+@contextmanager
+def polling() -> Iterator[None]:
+    """Mark the calling thread as waiting, so that the engine's event loop may advance the clock."""
+    _threads.append(get_ident())
+    try:
+        yield
+    finally:
+        _threads.remove(get_ident())
+
+
+def is_polling(ident: int) -> bool:
+    """Whether the thread with this ident is inside `polling`."""
+    return ident in _threads
+
 
 _WAITING: Final = ("/threading.py", "/queue.py")
 _CONDITION_WAIT: Final = threading.Condition.wait.__code__
@@ -69,3 +102,22 @@ def loop_thread_of(thread: threading.Thread) -> int | None:
     if not type(thread).__module__.startswith("anyio."):
         return None
     return getattr(getattr(thread, "loop", None), "_thread_id", None)
+
+
+def idle_pools() -> dict[int, ThreadPoolExecutor | None]:
+    """Return the pool of each idle worker by thread ident, or None if the pool is gone.
+
+    An idle pool does not prevent a fork, because the child starts new workers when it needs them.
+    """
+    pools = {}
+    for ident, innermost in stacks().items():
+        if is_idle(innermost):
+            for frame in frames_of(innermost):
+                if frame.f_code.co_name == "_worker":
+                    pools[ident] = frame.f_locals["executor_reference"]()
+    return pools
+
+
+def forget_workers(pool: ThreadPoolExecutor) -> None:
+    """In a forked child, reset a pool whose workers stayed in the parent."""
+    vars(pool).update(_threads=set(), _idle_semaphore=threading.Semaphore(0), _work_queue=queue.SimpleQueue())
