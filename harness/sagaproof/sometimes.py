@@ -6,6 +6,6 @@ run reached it.
 
 from __future__ import annotations
 
-from sagaproof._sometimes.sometimes import Sometimes, Stage
+from sagaproof._sometimes.protocol import Sometimes, Stage
 
 __all__ = ["Sometimes", "Stage"]

@@ -21,7 +21,7 @@ from sagaproof._api.options import FileOptions, Options, file_options, settings_
 from sagaproof._api.registry import SystemSpec
 from sagaproof._api.subjects import subject_of_scenario, subject_of_test, systems_of_test
 from sagaproof._checks.campaign_check import Check
-from sagaproof._drivers.fed import FedSaga
+from sagaproof._drivers.tool_dispatcher import FedSaga
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof._machine.choices import Choices
 from sagaproof._machine.decisions import Decisions

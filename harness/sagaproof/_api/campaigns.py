@@ -14,7 +14,7 @@ from sagaproof._api.failure_text import verdict
 from sagaproof._api.options import FileOptions
 from sagaproof._api.subjects import subject_of_test, systems_of_test
 from sagaproof._api.user_checks import breakages
-from sagaproof._drivers.hosted import DirectCall
+from sagaproof._drivers.existing_test import DirectCall
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import Script

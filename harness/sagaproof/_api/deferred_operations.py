@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Final
 
-from sagaproof._drivers.recovery import no_recovery
+from sagaproof._drivers.protocol import no_recovery
 from sagaproof._model.fault import applicable
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.operation import STORE_HOOKS, durable_write

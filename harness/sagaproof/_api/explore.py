@@ -13,11 +13,11 @@ from sagaproof._api.pytest_items import current_call
 from sagaproof._api.registry import SystemSpec
 from sagaproof._checks.campaign_check import Check
 from sagaproof._drivers.entry_point import saga_of
-from sagaproof._drivers.fed import FedSaga
+from sagaproof._drivers.tool_dispatcher import FedSaga
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.event import Called
 from sagaproof._model.script import Script
-from sagaproof._sometimes.sometimes import Sometimes
+from sagaproof._sometimes.protocol import Sometimes
 from sagaproof.errors import UsageError
 
 __all__ = ["explore"]

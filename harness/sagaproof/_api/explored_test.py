@@ -14,12 +14,12 @@ from sagaproof._api.registry import SystemSpec
 from sagaproof._checks.builtin.retry_budgets import RetryBudgets
 from sagaproof._checks.campaign_check import CampaignCheck, Check
 from sagaproof._checks.protocol import RunCheck
-from sagaproof._drivers.fed import FedSaga
+from sagaproof._drivers.tool_dispatcher import FedSaga
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.event import Called
 from sagaproof._model.script import Script
 from sagaproof._search.settings import Settings
-from sagaproof._sometimes.sometimes import Sometimes
+from sagaproof._sometimes.protocol import Sometimes
 from sagaproof._wire.declarations import Route
 from sagaproof.errors import UsageError
 

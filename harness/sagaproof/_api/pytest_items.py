@@ -17,7 +17,7 @@ from typing import Any, Final
 
 import pytest
 
-from sagaproof._drivers.hosted import TestCall
+from sagaproof._drivers.existing_test import TestCall
 from sagaproof._sandbox.patching import require
 from sagaproof.errors import UsageError
 

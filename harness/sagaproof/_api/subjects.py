@@ -16,15 +16,15 @@ from sagaproof._api.user_checks import of_user
 from sagaproof._checks import catalogue
 from sagaproof._checks.campaign_check import Check
 from sagaproof._drivers.callable import CallableDriver
-from sagaproof._drivers.fed import FedDriver
-from sagaproof._drivers.hosted import HostedBody, HostedSaga, HostedTest, TestRuns
+from sagaproof._drivers.existing_test import HostedBody, HostedSaga, HostedTest, TestRuns
 from sagaproof._drivers.protocol import Driver
+from sagaproof._drivers.tool_dispatcher import FedDriver
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.script import OPAQUE, Script
 from sagaproof._search.scenario import Scenario
 from sagaproof._search.subject import Subject
 from sagaproof._sometimes import catalogue as states
-from sagaproof._sometimes.sometimes import Sometimes
+from sagaproof._sometimes.protocol import Sometimes
 from sagaproof._world.system import System
 from sagaproof.errors import UsageError, suggest
 

@@ -1,1 +1,1 @@
-"""The checks: one file each, history to verdict; `ALL` lists them."""
+"""Checks turn a history into a verdict."""

@@ -17,7 +17,7 @@ from sagaproof._model.operation import STORE_HOOKS, EffectClass, Operation, dura
 from sagaproof._model.point import Phase
 from sagaproof._search.scenario import Scenario
 from sagaproof._sometimes import catalogue as states
-from sagaproof._sometimes.sometimes import Sometimes
+from sagaproof._sometimes.protocol import Sometimes
 from sagaproof._world.operation import Declared
 from sagaproof._world.system import System
 

@@ -1,1 +1,1 @@
-"""Which lines of the undo code ran under which plans: coverage.py's measurement, joined to the runs."""
+"""Measure with coverage.py which lines of the compensation code ran under which plans."""

@@ -1,26 +1,144 @@
-"""What of the undo code ran: the regions of a file held against what coverage.py says of its statements."""
+"""Find the compensation code in the user's files, and compare it with the measured lines."""
 
 from __future__ import annotations
 
+import ast
 import json
 import tempfile
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
-from typing import Any
+from typing import Any, Final, NamedTuple
 
 from coverage import Coverage
 from coverage.exceptions import CoverageException
 
-from sagaproof._coverage.found import Branch, CodeFound, UndoFunction
-from sagaproof._coverage.hits import Hits
-from sagaproof._coverage.regions import Region, regions
-from sagaproof._coverage.sites import Sites
+from sagaproof._coverage.recording import Hits, Sites
+from sagaproof._coverage.results import Branch, CodeFound, UndoFunction
 
-__all__ = ["analysed"]
+__all__ = ["Region", "analysed", "regions"]
+
+
+_FUNCTIONS: Final = (ast.FunctionDef, ast.AsyncFunctionDef)
+_Function = ast.FunctionDef | ast.AsyncFunctionDef
+
+
+class Region(NamedTuple):
+    """A range of lines in a function, inclusive."""
+
+    function: str
+    first: int
+    last: int
+
+
+class _Block(NamedTuple):
+    function: str
+    body: list[ast.stmt]
+
+    @property
+    def region(self) -> Region:
+        return Region(self.function, _first(self.body[0]), self.body[-1].end_lineno or 0)
+
+    def has(self, line: int) -> bool:
+        return self.region.first <= line <= self.region.last
+
+
+def regions(
+    source: bytes, undo: Iterable[int], forward: Iterable[int], defined: Iterable[int]
+) -> list[Region]:
+    """Return the compensation code of a file, or nothing if the text is not Python.
+
+    A region grows from each line that made an undo call for as long as it contains no forward call. That is
+    an `except` block in a function that does both, or a whole function that only compensates. `defined` has
+    the lines where declared undos begin.
+    """
+    try:
+        tree = ast.parse(source)
+    except (SyntaxError, ValueError):
+        return []
+    going = frozenset(forward)
+    found = {region for line in undo if line not in going for region in _around(tree, line, going)}
+    wanted = frozenset(defined)
+    for function, name in _functions(tree):
+        if _first(function) in wanted:
+            found.add(_Block(name, function.body).region)
+    return sorted(r for r in found if not any(_within(r, other) for other in found))
+
+
+def _within(inner: Region, outer: Region) -> bool:
+    same = inner.function == outer.function and inner != outer
+    return same and outer.first <= inner.first and inner.last <= outer.last
+
+
+def _around(tree: ast.Module, line: int, forward: frozenset[int]) -> Iterator[Region]:
+    """Yield the outermost block around a line, up to its function, that made no forward call."""
+    for block in _blocks_at(tree, line):
+        found = block.region
+        if not any(found.first <= other <= found.last for other in forward):
+            yield found
+            return
+    for block in [*_blocks_at(tree, line)][-1:]:
+        for statement in block.body:
+            yield from _alone(_Block(block.function, [statement]), line)
+
+
+def _alone(block: _Block, line: int) -> Iterator[Region]:
+    if block.has(line):
+        yield Region(block.function, line, line)
+
+
+def _blocks_at(tree: ast.Module, line: int) -> list[_Block]:
+    """Return the blocks around a line in its innermost function, outermost first."""
+    chain: list[_Block] = []
+    for function, name in _functions(tree):
+        block = _Block(name, function.body)
+        if block.has(line):
+            chain = [block, *_inner(function.body, name, line)]
+    return chain
+
+
+def _inner(body: list[ast.stmt], name: str, line: int) -> Iterator[_Block]:
+    """Yield the nested blocks that contain a line, except functions and classes."""
+    for statement in body:
+        if isinstance(statement, (*_FUNCTIONS, ast.ClassDef)):
+            continue
+        for inner in _bodies(statement):
+            block = _Block(name, inner)
+            if block.has(line):
+                yield block
+                yield from _inner(inner, name, line)
+
+
+def _bodies(statement: ast.stmt) -> Iterator[list[ast.stmt]]:
+    for field in ("body", "orelse", "finalbody"):
+        body = getattr(statement, field, None)
+        if body:
+            yield body
+    for part in (*getattr(statement, "handlers", ()), *getattr(statement, "cases", ())):
+        yield part.body
+
+
+def _functions(node: ast.AST, prefix: str = "") -> Iterator[tuple[_Function, str]]:
+    """Yield each function with its qualified name, outer ones first."""
+    for child in ast.iter_child_nodes(node):
+        name = prefix
+        if isinstance(child, _FUNCTIONS):
+            name = f"{prefix}{child.name}"
+            yield child, name
+            name += ".<locals>."
+        elif isinstance(child, ast.ClassDef):
+            name = f"{prefix}{child.name}."
+        yield from _functions(child, name)
+
+
+def _first(node: ast.stmt) -> int:
+    """Return the first line of a statement, including decorators, as code objects do."""
+    decorators = getattr(node, "decorator_list", ())
+    first: int = min([node.lineno, *(one.lineno for one in decorators)])
+    return first
 
 
 def analysed(sites: Sites, hits: Hits, *, branch: bool) -> CodeFound:
-    """The undo code that these sites point to, and which of its lines and branches ran."""
+    """Return the compensation code that the call sites point to, with the lines and branches that ran."""
     found = {file: of_file for file in _files(sites) if (of_file := [*_regions(file, sites)])}
     judged = _judged({file: hits for file in found if file in hits.files}, branch=branch)
     functions: list[UndoFunction] = []
@@ -72,7 +190,7 @@ def _function(
 
 
 def _judged(ran: Mapping[str, Hits], *, branch: bool) -> dict[str, dict[str, Any]]:
-    """What coverage.py reports of each file, under the rules of the user for what does not count."""
+    """Return coverage.py's report of each file, with the user's exclusion rules."""
     if not ran:
         return {}
     judge = Coverage(data_file=None, branch=branch, config_file=False, messages=False)
@@ -82,7 +200,7 @@ def _judged(ran: Mapping[str, Hits], *, branch: bool) -> dict[str, dict[str, Any
     finally:
         judge.get_data().close(force=True)  # a database in memory, which Python 3.13 warns of
     resolved = {str(Path(file).resolve()): file for file in ran}
-    by_path = {str(Path(name).resolve()): found for name, found in files.items()}  # relative, or as it likes
+    by_path = {str(Path(name).resolve()): found for name, found in files.items()}  # possibly relative
     return {resolved[path]: found for path, found in by_path.items() if path in resolved}
 
 

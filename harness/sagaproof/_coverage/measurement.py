@@ -1,26 +1,94 @@
-"""A measurement for the time of a campaign: that of the user where there is one, else one of our own."""
+"""Measure lines during a campaign. All uses of coverage.py's private API are in this module.
+
+A second measurement would stop the user's, so an existing one is shared: its data goes to a `Sink` during the
+campaign and is handed back afterwards. Its own data, contexts and reports are unaffected.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Collection, Mapping
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, Final, Self
+from typing import Any, Final, Protocol, Self
 
-from coverage import Coverage
+from coverage import Coverage, CoverageData
 from coverage.exceptions import ConfigError
 
-from sagaproof._coverage.foreign import Collector, Sink, collector_of
+from sagaproof.errors import InternalError, UsageError
 
-__all__ = ["Measurement"]
+__all__ = ["Collector", "Measurement", "Sink", "collector_of"]
+
+
+Pairs = dict[str, set[tuple[int, int]]]
+
+
+class Collector(Protocol):
+    """The private part of a `Coverage` that gathers the tracers' data and writes it to `covdata`."""
+
+    covdata: CoverageData
+    branch: bool
+
+    def flush_data(self) -> object:
+        """Write the data gathered since the last flush."""
+
+    def tracer_name(self) -> str:
+        """Return the class name of the tracers."""
+
+
+def collector_of(measuring: Coverage) -> Collector:
+    """Return the collector of a started measurement. Raises `UsageError` if it sees each line only once."""
+    collector: Collector | None = getattr(measuring, "_collector", None)
+    if not all(hasattr(collector, name) for name in ("covdata", "branch", "flush_data", "tracer_name")):
+        raise InternalError(
+            "coverage.py has changed inside",
+            advice="Install coverage>=7.6,<8, and please report the version that you have.",
+        )
+    assert collector is not None
+    if collector.tracer_name() == "SysMonitor":
+        raise UsageError(
+            "coverage.py measures with sys.monitoring, which sees a line once and not under which plan",
+            advice="Set COVERAGE_CORE=ctrace, or core = 'ctrace' under [tool.coverage.run].",
+        )
+    return collector
+
+
+class Sink(CoverageData):
+    """Replaces the data object of a measurement, and buffers the arcs that it receives."""
+
+    def __init__(self) -> None:
+        super().__init__(no_disk=True)
+        self.tracers: dict[str, str] = {}
+        self._fresh: Pairs = {}
+
+    def take(self) -> Pairs:
+        """Return and clear the buffer."""
+        fresh, self._fresh = self._fresh, {}
+        return fresh
+
+    def put(self, pairs: Mapping[str, Collection[tuple[int, int]]]) -> None:
+        """Add arcs."""
+        for file, found in pairs.items():
+            if found:
+                self._fresh.setdefault(file, set()).update(found)
+
+    def add_arcs(self, arc_data: Mapping[str, Collection[tuple[int, int]]]) -> None:
+        """Buffer arcs."""
+        self.put(arc_data)
+
+    def add_lines(self, line_data: Mapping[str, Collection[int]]) -> None:
+        """Buffer lines, as arcs from line 0."""
+        self.put({file: [(0, line) for line in lines] for file, lines in line_data.items()})
+
+    def add_file_tracers(self, file_tracers: Mapping[str, str]) -> None:
+        """Buffer the names of file tracers."""
+        self.tracers.update(file_tracers)
+
 
 _OURS: Final = [str(Path(__file__).parents[1] / "*"), "*/sagaproof_fakes/*"]
 
 
 class Measurement:
-    """Entered once; `take` gives what ran since it was last asked.
-
-    A measurement of the user's gets all of it in the end, under the context that it had before.
-    """
+    """The measurement of one campaign. The user's own gets all data at the end, in its earlier context."""
 
     def __init__(self) -> None:
         self._sink = Sink()
@@ -67,11 +135,11 @@ class Measurement:
 
     @property
     def branch(self) -> bool:
-        """Whether it is measured which line came after which."""
+        """Whether branches are measured."""
         return self._collector is not None and self._collector.branch
 
     def take(self) -> dict[str, set[tuple[int, int]]]:
-        """What ran since the last time, by file."""
+        """Return the arcs that ran since the last call, by file."""
         assert self._collector is not None
         self._collector.flush_data()
         fresh = self._sink.take()
@@ -79,10 +147,8 @@ class Measurement:
             self._whole.setdefault(file, set()).update(pairs)
         return fresh
 
-    # From one process to another ------------------------------------------------------------------------
-
     def begin_in_fork(self) -> None:
-        """Measure on in a new process, from nothing: also where coverage.py has begun anew in it."""
+        """Continue in a forked process with empty data, even if coverage.py has restarted there."""
         current = Coverage.current()
         if current is not None:
             self._collector = collector_of(current)
@@ -90,17 +156,17 @@ class Measurement:
         self.take()
 
     def export(self) -> object:
-        """What ran in this process."""
+        """Return the arcs that ran in this process."""
         return self.take()
 
     def restore(self, state: Any) -> None:
-        """Count what ran in another process as run here."""
+        """Add the arcs that ran in another process."""
         self._sink.put(state)
 
 
 def _own() -> Coverage:
-    """A measurement that leaves no file, and leaves out what is ours."""
+    """Create a measurement that writes no file and omits sagaproof."""
     own = Coverage(data_file=None, branch=True, config_file=False, omit=_OURS, check_preimported=False)
-    with suppress(ConfigError):  # older versions have no such option, nor another core unless they are told
+    with suppress(ConfigError):  # older versions lack this option, and default to the right core
         own.set_option("run:core", "ctrace")
     return own

@@ -1,14 +1,13 @@
-"""A runner whose runs are measured, also in the processes that it forks."""
+"""A runner that measures its runs, including those in forked processes."""
 
 from __future__ import annotations
 
 from typing import Any, Self
 
 from sagaproof._coverage.analysis import analysed
-from sagaproof._coverage.found import CodeFound
-from sagaproof._coverage.hits import Hits
 from sagaproof._coverage.measurement import Measurement
-from sagaproof._coverage.sites import Sites
+from sagaproof._coverage.recording import Hits, Sites
+from sagaproof._coverage.results import CodeFound
 from sagaproof._intercept.tools import Tools
 from sagaproof._model.history import History
 from sagaproof._model.operation import Operation
@@ -21,7 +20,7 @@ __all__ = ["MeasuredRunner"]
 
 
 class MeasuredRunner(Runner):
-    """Knows, at the end of a campaign, which lines of the undo code ran under which plans."""
+    """Records which lines of the compensation code ran under which plans."""
 
     def __init__(self, *args: Any, **options: Any) -> None:
         self._measurement = Measurement()
@@ -46,7 +45,7 @@ class MeasuredRunner(Runner):
             self._measurement.__exit__()
 
     def run(self, script: Script, plan: Plan, twin: History | None = None) -> History:
-        """One run, as of any runner; what it ran is counted under its plan."""
+        """Make a run, and attribute its lines to its plan."""
         outer, self._under = self._under, plan
         self._count(outer)
         try:
@@ -59,13 +58,13 @@ class MeasuredRunner(Runner):
         return history
 
     def _count(self, plan: Plan | None) -> None:
-        """Count what ran up to now under this plan; without one it was no run."""
+        """Attribute the lines measured so far to a plan. With None, discard them."""
         ran = self._measurement.take()
         if plan is not None:
             self._hits.add(ran, plan)
 
     def _register(self) -> None:
-        """Note the undos that are declared: with tools of the world, or of the saga."""
+        """Record the undos that are declared with `world.tool` or by the saga's tools."""
         for system in self.world.state.systems.values():
             if isinstance(system, Tools):
                 for undo in system.undo_functions():
@@ -74,12 +73,12 @@ class MeasuredRunner(Runner):
             self._places.register(getattr(tool, "undo", None))
 
     def found(self) -> CodeFound:
-        """What is known so far; to be asked before it is left."""
+        """Return the result so far. Call this before the runner exits."""
         return analysed(self._places, self._hits, branch=self._measurement.branch)
 
 
 class _Observer:
-    """What is seen in the processes of a run, on its way to the one that counts."""
+    """Carries call sites and measurements out of forked processes."""
 
     def __init__(self, measurement: Measurement, places: Sites) -> None:
         self._measurement = measurement
@@ -90,15 +89,15 @@ class _Observer:
         self._places.see(phase, operation, calm=not plan)
 
     def begin_in_fork(self) -> None:
-        """Measure on in a new process."""
+        """Continue measuring in a forked process."""
         self._measurement.begin_in_fork()
 
     def export(self) -> object:
-        """What was seen in this process."""
+        """Return the data of this process."""
         return self._measurement.export(), self._places.export()
 
     def restore(self, state: Any) -> None:
-        """Count it as seen here."""
+        """Add the data of another process."""
         ran, places = state
         self._measurement.restore(ran)
         self._places.restore(places)

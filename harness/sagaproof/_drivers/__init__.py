@@ -1,1 +1,1 @@
-"""How a saga under test is started, fed, stopped and asked what it claims."""
+"""Drivers start, feed and restart the code under test, and read the outcome that it reports."""

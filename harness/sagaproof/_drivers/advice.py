@@ -1,4 +1,4 @@
-"""Whether the saga under test needs to be one, as far as a run without a fault shows."""
+"""Advise against a saga where the fault-free run shows that something simpler would do."""
 
 from __future__ import annotations
 
@@ -13,11 +13,8 @@ __all__ = ["advice_for"]
 
 
 def advice_for(baselines: Iterable[History]) -> list[str]:
-    """What speaks against a saga of these calls. Runs that do not go through say nothing of that.
-
-    Nor do runs with observed services, whose declarations say too little about what they offer.
-    """
-    from sagaproof.saga.advice import advice  # noqa: PLC0415  # with it comes the whole runtime
+    """Return the advice for these runs. Incomplete runs and observed services give too little evidence."""
+    from sagaproof.saga.advice import advice  # noqa: PLC0415  # imports the whole runtime
 
     whole = [h for h in baselines if h.claim is Claim.COMPLETED and h.script.give_up_after is None]
     if any(FORWARDED in call.operation.traits for history in whole for call in history.calls):
@@ -32,5 +29,5 @@ def advice_for(baselines: Iterable[History]) -> list[str]:
 
 
 def _system(name: str) -> str | None:
-    """The system that a call goes to; wrapped callables may go to any."""
+    """Return the system of a call. A wrapped callable may reach any."""
     return None if name == "tools" else name

@@ -1,4 +1,4 @@
-"""A test body as the saga under test: one opaque script."""
+"""The driver for a test body that is itself the saga."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import inspect
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from sagaproof._drivers.recovery import recovered
+from sagaproof._drivers.protocol import recovered
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.script import Script, ToolCall
 from sagaproof.errors import InternalError
@@ -15,7 +15,7 @@ __all__ = ["CallableDriver"]
 
 
 class CallableDriver:
-    """Runs `body(world)`, sync or async; what it returns is the claim. After a crash, `recover(world)` is."""
+    """Runs `body(world)`, or `recover(world)` after a crash. The return value is the outcome."""
 
     def __init__(
         self,
@@ -29,7 +29,7 @@ class CallableDriver:
         self._world: WorldHandle | None = None
 
     def __getstate__(self) -> dict[str, Any]:
-        """A pickled one has no run behind it."""
+        """Pickle without the state of a run."""
         return {**vars(self), "_world": None}
 
     def start(self, world: WorldHandle, _script: Script) -> None:
@@ -37,7 +37,7 @@ class CallableDriver:
         self._world = world
 
     def restart(self, world: WorldHandle) -> Any:
-        """Recover; never the body again."""
+        """Call `recover`. The body never runs twice."""
         return recovered(self._recover, world)
 
     def call(self, call: ToolCall) -> Any:

@@ -1,15 +1,73 @@
-"""The journal that a world lends to a saga: that of production, in memory, with a tap around its writes."""
+"""`world.journal`: the production journal, in memory, with its writes as fault points."""
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable
+from collections.abc import Callable, Hashable, Iterable
 from contextlib import closing
 from pathlib import Path
 from sqlite3 import connect
 from typing import TYPE_CHECKING, Any
 
-from sagaproof._drivers.journal_store import journal_store
+from sagaproof._inject.storage_faults import Store
 from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.ready_stores import database
+
+__all__ = ["Journals", "WorldJournal", "journal_store"]
+
+
+if TYPE_CHECKING:
+    from sqlite3 import Connection
+
+    from sagaproof.saga.journal import Journal
+
+
+_NEW = "WHERE id > ?"
+
+
+def journal_store(journal: Journal) -> Store:
+    """Return the storage faults of a `SqliteJournal`. Any other journal can only refuse a write."""
+    connection: Connection | None = getattr(journal, "_connection", None)
+    if connection is None:
+        return Store(fails=_refused)
+    ask = connection.execute
+    whole = database(connection)
+
+    def before() -> tuple[Any, int]:
+        return whole.before(), int(ask("SELECT coalesce(max(id), 0) FROM record").fetchone()[0])
+
+    def altered(column: str, to: str) -> Callable[[tuple[Any, int]], Any]:
+        return lambda old: ask(f"UPDATE record SET {column} = {to} {_NEW}", (old[1],))  # noqa: S608  # ours
+
+    def outdate(old: tuple[Any, int]) -> None:
+        """Write a valid record of a kind that this release does not know."""
+        from sagaproof.saga._journal import sqlite as sqlite_journal  # noqa: PLC0415  # most sagas have none
+
+        rows = ask(f"SELECT id, saga, number, body FROM record {_NEW}", (old[1],)).fetchall()  # noqa: S608
+        for row, saga, number, body in rows:
+            sum_ = sqlite_journal._checksum(saga, number, _KIND, body)  # noqa: SLF001  # as that release would
+            ask("UPDATE record SET kind = ?, checksum = ? WHERE id = ?", (_KIND, sum_, row))
+
+    return Store(
+        before,
+        lose=lambda old: whole.harm("lose", old[0]),  # and the lease that came in its transaction
+        tear=altered("body", "substr(body, 1, length(body) / 2)"),
+        garble=altered("body", "replace(body, 'a', 'e') || ' '"),
+        outdate=outdate,
+        fails=_refused,
+    )
+
+
+_KIND = "of-a-later-release"
+
+
+def _refused(error: OSError) -> BaseException:
+    """Convert a disk error as the journal does."""
+    from sagaproof.saga.journal import JournalError  # noqa: PLC0415  # most sagas have none
+
+    known = JournalError(f"the journal world.journal: the record was not kept: {error.strerror}")
+    known.__cause__ = error
+    return known
+
 
 if TYPE_CHECKING:
     from sagaproof.saga._journal.leases import Lease, ParkedSaga
@@ -17,13 +75,12 @@ if TYPE_CHECKING:
     from sagaproof.saga._journal.state import Decided
     from sagaproof.saga.journal import Record
 
-__all__ = ["Journals", "WorldJournal"]
 
 _LEASES = "SELECT saga, epoch, attempts, parked, told, settled FROM lease ORDER BY saga"
 
 
 class WorldJournal:
-    """A journal of which each write is a point of the run, and which a dead process cannot even read."""
+    """Wraps a journal. Each write is a point, and a dead process cannot read or write."""
 
     def __init__(self, journal: SqliteJournal, world: WorldHandle) -> None:
         journal.machine = WorldMachine(world)
@@ -46,7 +103,7 @@ class WorldJournal:
         self._append(saga, number, record)
 
     def _keep(self, saga: str, number: int, record: Record) -> Lease | None:
-        """The write behind the tap: what is told of it are the record and its place, and no lease."""
+        """Make a write. The history records the record and its position, but no lease."""
         seconds = self._seconds.pop(saga, None)
         if seconds is not None:
             return self._journal.begin(saga, record, seconds)
@@ -103,7 +160,7 @@ class WorldJournal:
 
 
 class WorldMachine:
-    """The machine of a world: its clock, and its processes by how often it was started again."""
+    """The clock and the processes of a world, for leases."""
 
     def __init__(self, world: WorldHandle) -> None:
         self._world = world
@@ -122,10 +179,9 @@ class WorldMachine:
 
 
 class Journals:
-    """Makes the journal of each run: the same one each time, emptied, for to open one takes long.
+    """Provides the journal of each run. Opening one is slow, so one is emptied and reused.
 
-    From `use_file` on it is that file instead, opened anew by each process, as in production: for one that is
-    killed in earnest nothing in memory would do.
+    After `use_file`, each process opens that file instead, as a real crash requires.
     """
 
     def __init__(self) -> None:
@@ -135,7 +191,7 @@ class Journals:
         self._is_lent = False
 
     def begin(self) -> None:
-        """A run begins, and nobody has asked for its journal."""
+        """Start a run."""
         self._is_lent = False
 
     def __call__(self, world: WorldHandle) -> WorldJournal:
@@ -149,17 +205,17 @@ class Journals:
         return WorldJournal(self._journal, world)
 
     def use_file(self, path: Path | None) -> None:
-        """Keep the journal in this file, of which nothing is there yet; None: in memory again."""
+        """Keep the journal in this new file, or in memory again if None."""
         self._file = path
         if path is None or self._journal is None:
-            return  # no saga has asked for a journal so far: whoever does makes the file
-        if not self._empty:  # to make one takes longer than all that a short saga writes into it
+            return  # the first saga that asks for the journal creates the file
+        if not self._empty:  # creating it takes longer than the writes of a short saga
             type(self._journal)(path).close()
             self._empty = path.read_bytes()
         path.write_bytes(self._empty)
 
     def leases(self) -> Hashable:
-        """What a new process finds of leases: how often a saga was taken up in vain, not who drives it."""
+        """Return the failed takeovers of each lease, without its owner."""
         if self._file is None:
             journal = self._journal
             if journal is None or not self._is_lent:
@@ -167,19 +223,19 @@ class Journals:
             return tuple(journal._connection.execute(_LEASES))  # noqa: SLF001  # ours as well
         if not self._file.exists():
             return ()
-        # Read only: who closes it last must not put in order what the dead process has left behind.
+        # Read-only, so that closing it does not checkpoint what the dead process left behind.
         with closing(connect(f"{self._file.as_uri()}?mode=ro", uri=True)) as connection:
             return tuple(connection.execute(_LEASES))
 
     def close(self) -> None:
-        """Let go of it."""
+        """Close the journal."""
         if self._journal is not None:
             self._journal.close()
             self._journal = None
 
 
 def _opened(path: Path | str) -> SqliteJournal:
-    """A journal whose errors name it alike wherever it is kept: histories hold their words."""
+    """Open a journal whose errors do not mention its path, since histories contain their text."""
     from sagaproof.saga._journal.sqlite import SqliteJournal  # noqa: PLC0415  # most sagas have none
 
     journal = SqliteJournal(path)

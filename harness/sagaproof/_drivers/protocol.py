@@ -1,20 +1,51 @@
-"""The one adapter for anything under test."""
+"""The interface between a run and the code under test."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Any, Protocol
+import re
+from collections.abc import Callable, Sequence
+from typing import Any, Final, Protocol
 
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.script import Script, ToolCall
+from sagaproof.errors import UsageError
 
-__all__ = ["Driver"]
+__all__ = ["Driver", "no_recovery", "recovered"]
+
+
+_LOOP_IN_LOOP: Final = re.compile(
+    "from a running event loop|another loop is running|running asyncio in this thread"
+)
+"""The messages of asyncio and anyio for starting a loop inside another."""
+
+
+def no_recovery() -> UsageError:
+    """Return the error for a crash of a saga that cannot be restarted."""
+    return UsageError(
+        "the plan kills the process, and nothing says what a new one does",
+        advice="Pass recover=, a function of the world that recovers what is durable as a new process would.",
+    )
+
+
+def recovered(recover: Callable[[WorldHandle], Any] | None, world: WorldHandle) -> Any:
+    """Call `recover`. Raises `UsageError` if there is none, or if it cannot run here."""
+    if recover is None:
+        raise no_recovery()
+    try:
+        return recover(world)
+    except RuntimeError as error:
+        if not _LOOP_IN_LOOP.search(str(error)):
+            raise
+        raise UsageError(
+            "recover= starts an event loop, and the saga is asynchronous: it has one already",
+            advice="Make it an `async def`, and await in it what it now runs.",
+        ) from error
 
 
 class Driver(Protocol):
-    """Starts, feeds, asks and restarts a saga under test. If `asynchronous`, methods may return awaitables.
+    """Starts, feeds and restarts a saga. If it is `asynchronous`, its methods may return awaitables.
 
-    A driver of an opaque script gets no `call`: `start` only takes what it needs, and `claim` runs the body.
+    For an opaque script, `call` is not used: `start` only stores its arguments, and `claim` runs the body.
     """
 
     @property
@@ -23,25 +54,25 @@ class Driver(Protocol):
 
     @property
     def restarts(self) -> bool:
-        """Whether it knows what a new process does after a crash; without that none is simulated."""
+        """Whether the saga can be restarted. Crashes are injected only if it can."""
 
     def start(self, world: WorldHandle, script: Script) -> Any:
         """Begin a saga in a fresh world."""
 
     def restart(self, world: WorldHandle) -> Any:
-        """Drop all that was kept in memory, and recover from what is durable, as a new process would.
+        """Drop all state in memory and recover from durable state, as a new process would.
 
-        Of an opaque script the result is the claim. A saga that had come to its end finds nothing to do.
+        For an opaque script, the result is the outcome. A saga that had ended finds nothing to do.
         """
 
     def call(self, call: ToolCall) -> Any:
-        """The agent calls a tool; the result is what the agent sees. May raise, like any tool."""
+        """Call a tool, and return or raise what the agent receives."""
 
     def call_all(self, calls: Sequence[ToolCall]) -> Any:
-        """The agent calls several tools in one turn: their results in order. None: feed them one by one."""
+        """Make the calls of one turn and return their results, or None to get them one by one."""
 
     def give_up(self) -> Any:
-        """The agent abandons the saga: whatever has to be undone is undone now."""
+        """Abandon the saga, and compensate."""
 
     def claim(self) -> Any:
-        """Bring the saga to its end and return what it says of itself, as `read_claim` takes it."""
+        """Finish the saga, and return its outcome in a form that `read_claim` accepts."""

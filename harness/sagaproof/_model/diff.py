@@ -1,4 +1,4 @@
-"""Where the rows that a run touched differ at its end from its beginning, record and field by name."""
+"""Compare the rows that a run touched at its start and at its end, field by field."""
 
 from __future__ import annotations
 

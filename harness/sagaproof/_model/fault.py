@@ -1,4 +1,4 @@
-"""What a kind of fault is, in two halves: is the effect applied, and does the caller learn it."""
+"""The definition of a fault: whether the effect is applied, and what the caller observes."""
 
 from __future__ import annotations
 

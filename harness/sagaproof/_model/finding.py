@@ -1,4 +1,4 @@
-"""A finding: one violated check with the smallest plan that shows it."""
+"""A finding: one violated check, with the smallest plan that shows it."""
 
 from __future__ import annotations
 

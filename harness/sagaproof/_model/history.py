@@ -4,12 +4,10 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Hashable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from functools import lru_cache
-from typing import Any, Final
+from typing import Any, Final, Generic, TypeVar, overload
 
-from sagaproof._model.cached import cached
-from sagaproof._model.case_closure import closed_by
 from sagaproof._model.claim import Claim, Ending
 from sagaproof._model.diff import Difference, changed_fields, differences
 from sagaproof._model.effect import Effect
@@ -22,7 +20,7 @@ from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.operation import EffectClass, Operation, TableInfo
 from sagaproof._model.plan import Injection, Plan
 from sagaproof._model.point import Phase
-from sagaproof._model.reversal import TakenBack, amount_left
+from sagaproof._model.reversal import TakenBack, amount_left, closed_by
 from sagaproof._model.script import Script
 from sagaproof._model.timestamps import (
     Drift,
@@ -31,7 +29,37 @@ from sagaproof._model.timestamps import (
     without_volatile,
 )
 
-__all__ = ["Arrival", "Call", "History", "mask"]
+__all__ = ["Arrival", "Call", "History", "cached", "mask"]
+
+
+T = TypeVar("T")
+
+
+class cached(Generic[T]):  # noqa: N801  # reads as the decorator that it is
+    """`functools.cached_property` without the lock that it has before Python 3.12.
+
+    A campaign reads some twenty views of each history, and no two threads share one.
+    """
+
+    def __init__(self, work_out: Callable[[Any], T]) -> None:
+        self._work_out = work_out
+        self._name = ""
+        self.__doc__ = work_out.__doc__
+
+    def __set_name__(self, owner: type, name: str) -> None:
+        self._name = name
+
+    @overload
+    def __get__(self, instance: None, owner: type) -> cached[T]: ...
+    @overload
+    def __get__(self, instance: object, owner: type) -> T: ...
+    def __get__(self, instance: object, owner: type) -> T | cached[T]:
+        if instance is None:
+            return self
+        value = self._work_out(instance)
+        instance.__dict__[self._name] = value
+        return value
+
 
 _ID_MIN: Final = 3
 

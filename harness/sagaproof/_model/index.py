@@ -1,4 +1,4 @@
-"""The events of a history sorted out once: its logical calls with their attempts, its effects, its end."""
+"""Group the events of a history into logical calls, attempts and effects, in one pass."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Whether a text for a person names something: the words in any JSON value."""
+"""Find out whether an escalation, as any JSON value, mentions a name."""
 
 from __future__ import annotations
 

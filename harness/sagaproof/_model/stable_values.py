@@ -1,4 +1,4 @@
-"""Values that a tool of the user's takes or gives, put so that they can be compared over runs."""
+"""Make the arguments and results of the user's tools comparable between runs."""
 
 from __future__ import annotations
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from sagaproof._coverage.found import CodeFound, UndoFunction
+from sagaproof._coverage.results import CodeFound, UndoFunction
 from sagaproof._report.code_schema import CodePart, UndoBranchPart, UndoCodePart, UndoLinePart
 from sagaproof._report.sites import Sites
 

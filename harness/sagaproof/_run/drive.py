@@ -8,8 +8,8 @@ from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import replace
 from typing import Any
 
-from sagaproof._drivers.claims import error_links, read_claim
 from sagaproof._drivers.protocol import Driver
+from sagaproof._drivers.reported_outcome import error_links, read_claim
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.claim import Claim, Ending
 from sagaproof._model.script import AfterRestart, Script

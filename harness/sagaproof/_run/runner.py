@@ -7,7 +7,7 @@ from contextlib import contextmanager, nullcontext
 from functools import partial
 from typing import Final, Self
 
-from sagaproof._drivers.hosted import HostedTest
+from sagaproof._drivers.existing_test import HostedTest
 from sagaproof._drivers.protocol import Driver
 from sagaproof._inject.gate import Hooks
 from sagaproof._intercept.handle import WorldHandle

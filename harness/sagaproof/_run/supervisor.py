@@ -11,8 +11,8 @@ from contextvars import Context
 from dataclasses import dataclass
 from typing import Any
 
-from sagaproof._drivers.claims import read_claim
 from sagaproof._drivers.protocol import Driver
+from sagaproof._drivers.reported_outcome import read_claim
 from sagaproof._inject.gate import Gate, Hooks
 from sagaproof._model.claim import Claim, Ending
 from sagaproof._model.event import Called, Ended, Noted, Slept

@@ -7,7 +7,7 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from sagaproof._checks.protocol import Facts, RunName, State
-from sagaproof._coverage.found import CodeFound
+from sagaproof._coverage.results import CodeFound
 from sagaproof._model.finding import Finding
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan

@@ -18,7 +18,7 @@ from sagaproof._search.candidates import cells_of
 from sagaproof._search.judge import Judge
 from sagaproof._search.results import Record, RunResult
 from sagaproof._search.store import ResultStore
-from sagaproof._sometimes.sometimes import Sometimes
+from sagaproof._sometimes.protocol import Sometimes
 
 __all__ = ["Collector", "plan_size"]
 

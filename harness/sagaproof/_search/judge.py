@@ -12,7 +12,7 @@ from sagaproof._search.campaign_checks import Folds
 from sagaproof._search.results import CheckError, Record
 from sagaproof._search.settings import Settings
 from sagaproof._search.sometimes import Reached
-from sagaproof._sometimes.sometimes import Sometimes
+from sagaproof._sometimes.protocol import Sometimes
 
 __all__ = ["Judge"]
 

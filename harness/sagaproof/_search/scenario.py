@@ -9,11 +9,11 @@ from pathlib import Path
 from typing import Any
 
 from sagaproof._checks.campaign_check import Check
-from sagaproof._drivers.fed import FedSaga
+from sagaproof._drivers.tool_dispatcher import FedSaga
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.script import OPAQUE, Script
 from sagaproof._search.settings import Settings
-from sagaproof._sometimes.sometimes import Sometimes
+from sagaproof._sometimes.protocol import Sometimes
 
 __all__ = ["Scenario"]
 

@@ -11,7 +11,7 @@ from sagaproof._model.history import History
 from sagaproof._model.script import OPAQUE
 from sagaproof._search.results import Gap
 from sagaproof._search.settings import Settings
-from sagaproof._sometimes.sometimes import Sometimes
+from sagaproof._sometimes.protocol import Sometimes
 from sagaproof.errors import UsageError, suggest
 
 __all__ = ["Reached", "SometimesCount", "never_reached"]

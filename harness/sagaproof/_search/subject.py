@@ -8,14 +8,14 @@ from dataclasses import dataclass
 from typing import Any
 
 from sagaproof._checks.campaign_check import Check
-from sagaproof._coverage.found import CodeFound
-from sagaproof._drivers.hosted import HostedTest
+from sagaproof._coverage.results import CodeFound
+from sagaproof._drivers.existing_test import HostedTest
 from sagaproof._drivers.protocol import Driver
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.script import OPAQUE, Script
 from sagaproof._run.runner import Runner
 from sagaproof._search.settings import Settings
-from sagaproof._sometimes.sometimes import Sometimes
+from sagaproof._sometimes.protocol import Sometimes
 from sagaproof._world.system import System
 
 __all__ = ["Subject", "code_of", "runner_of"]

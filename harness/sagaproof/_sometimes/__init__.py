@@ -1,1 +1,1 @@
-"""States that a campaign should have come to at least once, one file for each kind of them."""
+"""Sometimes properties: states that a campaign should reach at least once."""

@@ -1,4 +1,4 @@
-"""An agent that gives up, with any number of its steps done, or that decides anew after a crash."""
+"""Properties of agents: giving up after any step, and deciding differently after a crash."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from sagaproof._checks.protocol import Facts
 from sagaproof._model.event import Answered, Asked, Restarted
 from sagaproof._model.history import History
 from sagaproof._model.script import AfterRestart, Script, calls_of
-from sagaproof._sometimes.sometimes import Sometimes
+from sagaproof._sometimes.protocol import Sometimes
 
 __all__ = ["agent"]
 

@@ -6,33 +6,29 @@ from collections.abc import Sequence
 
 from sagaproof._model.script import OPAQUE, Script
 from sagaproof._sometimes.agent import agent
-from sagaproof._sometimes.bystander import BYSTANDER
-from sagaproof._sometimes.completing import COMPLETING
-from sagaproof._sometimes.crashing import CRASHING
-from sagaproof._sometimes.landing import LANDING
-from sagaproof._sometimes.mailing import MAILING
-from sagaproof._sometimes.past_pivot import PAST_PIVOT
-from sagaproof._sometimes.pivots import PIVOTS
-from sagaproof._sometimes.sometimes import Sometimes
-from sagaproof._sometimes.turned_away import TURNED_AWAY
-from sagaproof._sometimes.undoing import UNDOING
-from sagaproof._sometimes.unwinding import UNWINDING
+from sagaproof._sometimes.compensation import UNDOING, UNWINDING
+from sagaproof._sometimes.concurrent_writes import CONCURRENT_WRITES
+from sagaproof._sometimes.crashes import CRASH_PROPERTIES
+from sagaproof._sometimes.late_calls import LATE_CALLS
+from sagaproof._sometimes.pivots import MAILING, PAST_PIVOT, PIVOTS
+from sagaproof._sometimes.protocol import Sometimes
+from sagaproof._sometimes.retries import COMPLETING, THROTTLING
 
 __all__ = ["sometimes"]
 
 
 def sometimes(scripts: Sequence[Script] = (OPAQUE,)) -> tuple[Sometimes, ...]:
-    """Every one of them; with how many steps an agent can give up hangs on its scripts."""
+    """Return all built-in properties. Those about giving up depend on the length of the scripts."""
     return (
         *COMPLETING,
         *UNDOING,
         *UNWINDING,
-        *LANDING,
+        *LATE_CALLS,
         *PIVOTS,
         *PAST_PIVOT,
-        *CRASHING,
-        *TURNED_AWAY,
-        *BYSTANDER,
+        *CRASH_PROPERTIES,
+        *THROTTLING,
+        *CONCURRENT_WRITES,
         *MAILING,
         *agent(scripts),
     )

@@ -1,4 +1,4 @@
-"""An irreversible call that does not simply succeed: refused, or in doubt until something tells."""
+"""Properties of irreversible calls: rejected, in doubt, or followed by a failure."""
 
 from __future__ import annotations
 
@@ -7,15 +7,102 @@ from collections.abc import Iterator
 from sagaproof._checks.analysis.uncertainty import in_doubt, is_found, pivot_calls
 from sagaproof._checks.protocol import Facts
 from sagaproof._model.certainty import SILENT_FAULTS, is_definite, is_silence
-from sagaproof._model.history import Call, History
+from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.operation import EffectClass
-from sagaproof._sometimes.kinds import REFUSALS
-from sagaproof._sometimes.sometimes import Sometimes
+from sagaproof._model.point import Phase
+from sagaproof._sometimes.fault_kinds import MAIL_LOST, REFUSALS
+from sagaproof._sometimes.protocol import Sometimes
 
-__all__ = ["PIVOTS"]
+__all__ = ["MAILING", "PAST_PIVOT", "PIVOTS"]
+
+
+def _mail_failed(history: History) -> bool:
+    return not history.smooth and any(True for _ in _mails(history))
+
+
+def _mails(history: History) -> Iterator[tuple[Call, Arrival]]:
+    """The attempts to send a mail that were not answered with success."""
+    for call in history.calls:
+        if "mail" in call.operation.traits:
+            for arrival in call.arrivals:
+                if arrival.told is None or not arrival.told.ok:
+                    yield call, arrival
+
+
+def _was_taken(history: History) -> bool:
+    return any(
+        arrival.position < history.applied_at[effect.id]
+        and (arrival.told is None or history.applied_at[effect.id] < arrival.told_position)
+        for call, arrival in _mails(history)
+        for effect in call.effects
+    )
+
+
+def _sends_mail(facts: Facts) -> bool:
+    return not MAIL_LOST.isdisjoint(facts.faults)
+
+
+MAILING = (
+    Sometimes(
+        "mail-taken-unheard",
+        (
+            ("an attempt to send a mail failed", _mail_failed),
+            ("although the mail was taken", _was_taken),
+        ),
+        _sends_mail,
+    ),
+)
 
 
 def _failed(history: History) -> bool:
+    return not history.smooth
+
+
+def _troubled(history: History) -> Iterator[Call]:
+    """The writes on the way there that failed at least once and were begun after an irreversible success."""
+    pivot = min((call.answered for call in pivot_calls(history) if call.ok), default=-1)
+    for call in history.calls if pivot >= 0 else ():
+        is_later = call.started > pivot and call.phase is Phase.FORWARD and call.operation.writes
+        if is_later and any(arrival.told is None or not arrival.told.ok for arrival in call.arrivals):
+            yield call
+
+
+def _failed_past_pivot(history: History) -> bool:
+    return any(True for _ in _troubled(history))
+
+
+def _succeeded_at_last(history: History) -> bool:
+    return any(call.ok for call in _troubled(history))
+
+
+def _was_told(history: History) -> bool:
+    return any(
+        history.applied_at[case.id] > call.started for call in _troubled(history) for case in history.cases
+    )
+
+
+def _goes_on(facts: Facts) -> bool:
+    return facts.past_pivot
+
+
+def _goes_on_and_tells(facts: Facts) -> bool:
+    return facts.past_pivot and facts.escalates
+
+
+_FAILED = ("a call failed", _failed)
+_PAST = ("after an irreversible one had succeeded", _failed_past_pivot)
+
+PAST_PIVOT = (
+    Sometimes(
+        "retried-past-pivot",
+        (_FAILED, _PAST, ("it succeeded when tried again", _succeeded_at_last)),
+        _goes_on,
+    ),
+    Sometimes("told-past-pivot", (_FAILED, _PAST, ("and a person was told", _was_told)), _goes_on_and_tells),
+)
+
+
+def _pivot_failed(history: History) -> bool:
     return not history.smooth and any(
         arrival.told is None or not arrival.told.ok
         for call in pivot_calls(history)
@@ -86,7 +173,7 @@ PIVOTS = (
     Sometimes(
         "pivot-rejected",
         (
-            ("an irreversible call failed", _failed),
+            ("an irreversible call failed", _pivot_failed),
             ("for certain, and without an effect", _was_refused),
         ),
         _is_refused,

@@ -1,1 +1,1 @@
-"""The stateful part: systems with their tables and keys, the clock, the ids and the truth log."""
+"""The state of a run: systems with their tables and idempotency keys, the clock, ids and the event log."""

@@ -1,4 +1,4 @@
-"""Which effects still stand, and which of them a new call is meant to take back."""
+"""Track the effects that are not compensated, and find the one that a new call is meant to undo."""
 
 from __future__ import annotations
 

@@ -1,17 +1,89 @@
-"""The operations that every system has without declaring them: a lookup and undos, both by key."""
+"""What every system does without declaring it: validate arguments, and look up or undo a call by its key."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
+from sagaproof._model.effect import Record
 from sagaproof._model.operation import EffectClass, Operation
-from sagaproof._world.operation import Declared, undo_of
+from sagaproof._world.keys import Remembered
+from sagaproof._world.operation import Declared, Refusal, undo_of
+from sagaproof._world.table import Table
 
-__all__ = ["LOOKUP", "built_in", "is_built_in_undo"]
+__all__ = ["LOOKUP", "built_in", "check_args", "is_built_in_undo", "next_version", "put_back"]
+
+
+def check_args(known: Declared, args: Record) -> None:
+    """Raise a `Refusal` for arguments that are unknown, missing or of the wrong type."""
+    types = known.types
+    for name, value in args.items():
+        wanted = types.get(name)
+        if wanted is None and known.takes_more:
+            continue
+        if wanted is None:
+            raise Refusal(400, "unknown_field", f"{known.operation.full} takes no {name!r}")
+        if wanted and value.__class__ not in wanted and not _is_one_of(value, wanted):
+            one = " or ".join(kind.__name__ for kind in wanted)
+            raise Refusal(400, "wrong_type", f"{known.operation.full}: {name} is {value!r}, wanted {one}")
+    if not known.required <= args.keys():
+        missing = min(known.required - args.keys())
+        raise Refusal(400, "missing_field", f"{known.operation.full} needs {missing!r}")
+
+
+def _is_one_of(value: object, wanted: tuple[type, ...]) -> bool:
+    """Whether a value is of a subclass of what is wanted; a bool is no integer."""
+    return isinstance(value, wanted) and value.__class__ is not bool
+
+
+def put_back(tables: Mapping[str, Table], cls: EffectClass, entry: Remembered) -> None:
+    """Revert the writes of a call, unless it is irreversible or the rows have changed since."""
+    if cls is EffectClass.IRREVERSIBLE:
+        raise Refusal(409, "irreversible", f"{entry.operation} has happened and cannot be taken back")
+    for name, key, before, after in reversed(entry.changes):
+        table = tables[name]
+        row = table.get(key)
+        if before is None:
+            if row is not None:
+                table.drop(key)
+        elif after is None:
+            _put_row_back(table, key, before)
+        else:
+            _put_fields_back(table, key, before, after)
+
+
+def _put_row_back(table: Table, key: str, before: Record) -> None:
+    row = table.get(key)
+    if row is None:
+        table.put(key, before)
+    elif row != before:
+        raise _changed_since(f"{table.name} {key} has been made anew")
+
+
+def _put_fields_back(table: Table, key: str, before: Record, after: Record) -> None:
+    row = table.get(key)
+    if row is None:
+        raise _changed_since(f"{table.name} {key} is gone")
+    old = {f: before.get(f) for f in after if before.get(f) != after[f] and f not in table.info.volatile}
+    if all(row.get(f) == v for f, v in old.items()):
+        return  # it has been put back already
+    clash = [f for f in old if row.get(f) != after[f]]
+    if clash:
+        raise _changed_since(f"{table.name} {key}: {clash[0]} is now {row.get(clash[0])!r}")
+    table.patch(key, **old, **{f: next_version(row) for f in ("version",) if f in row})
+
+
+def next_version(row: Record) -> int:
+    """The version that a row gets with its next write; rows without one start at 1."""
+    return int(row.get("version", 0)) + 1
+
+
+def _changed_since(what: str) -> Refusal:
+    return Refusal(409, "changed_since", what)
+
 
 LOOKUP: Final = "lookup"
-"""The built-in operation that says what has become of a key."""
+"""The built-in operation that reports the state of an idempotency key."""
 
 _UNDO: Final = "undo_"
 
@@ -25,7 +97,7 @@ def _look_up_signature(self: object, *, operation: str, key: str) -> None:
 
 
 def built_in(system: str, operations: Mapping[str, Declared]) -> Iterator[Declared]:
-    """Lookup by key, and an undo by key for each class 3 to 5 operation that names none of its own."""
+    """Return the lookup, and an undo by key for each undoable or irreversible operation without an undo."""
     keyed = [
         d for d in operations.values() if d.operation.keyed and d.operation.cls >= EffectClass.REVERSIBLE
     ]
@@ -56,5 +128,5 @@ def built_in(system: str, operations: Mapping[str, Declared]) -> Iterator[Declar
 
 
 def is_built_in_undo(known: Declared) -> bool:
-    """Whether it takes nothing but the key of what it takes back."""
+    """Return whether an operation takes only the key of the call that it undoes."""
     return known.fn is _no_function

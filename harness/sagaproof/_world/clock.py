@@ -1,4 +1,4 @@
-"""Time and ids of a world: injected, so that the same plan gives the same bytes."""
+"""The virtual clock and the ids of a world. Both are deterministic."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ __all__ = ["START", "Clock", "Ids"]
 
 
 class Clock:
-    """Virtual time in seconds; it moves only when somebody moves it.
+    """Virtual time in seconds, which advances only when it is told to.
 
-    `skew` is by how much the wall clock of the saga's own machine is ahead of that of the services, `asked`
-    whether anybody has looked at that one, `timed` whether at the monotonic one.
+    `skew` is how far the saga's wall clock is ahead of the services'. `asked` says whether the saga has read
+    its wall clock, and `timed` its monotonic clock.
     """
 
     __slots__ = ("asked", "elapsed", "skew", "timed")
@@ -25,25 +25,25 @@ class Clock:
         self.asked = self.timed = False
 
     def now(self) -> float:
-        """Seconds since the epoch, as the services have it."""
+        """Return the services' time, in seconds since the epoch."""
         return START + self.elapsed
 
     def wall(self) -> float:
-        """Seconds since the epoch, as `time.time` says on the machine of the saga."""
+        """Return the saga's time, as `time.time` does in a run."""
         self.asked = True
         return START + self.elapsed + self.skew
 
     def begin(self) -> None:
-        """Set it to the beginning of a run."""
+        """Reset the clock for a new run."""
         self.elapsed = self.skew = 0.0
         self.asked = self.timed = False
 
     def isoformat(self) -> str:
-        """The moment as an ISO 8601 text in UTC."""
+        """Return the time in ISO 8601 format, in UTC."""
         return _isoformat(self.elapsed)
 
     def advance(self, seconds: float) -> None:
-        """Move time on; a negative number is an error of the caller."""
+        """Advance the clock. `seconds` must not be negative."""
         if seconds < 0:
             msg = f"time cannot go back by {seconds} s"
             raise ValueError(msg)
@@ -52,12 +52,12 @@ class Clock:
 
 @lru_cache(maxsize=1024)
 def _isoformat(elapsed: float) -> str:
-    # Kept, for runs go through the same moments again and again.
+    # Cached, because runs repeat the same times.
     return datetime.fromtimestamp(START + elapsed, UTC).isoformat().replace("+00:00", "Z")
 
 
 class Ids:
-    """Counted ids, a sequence for each prefix: `cr_1`, `cr_2`, `inv_1`."""
+    """Sequential ids, counted for each prefix: `cr_1`, `cr_2`, `inv_1`."""
 
     __slots__ = ("_counts", "minted")
 
@@ -66,7 +66,7 @@ class Ids:
         self.minted: dict[str, str] = {}
 
     def next(self, prefix: str) -> str:
-        """The next id with this prefix; `minted` remembers it with its prefix."""
+        """Return the next id with this prefix."""
         count = self._counts.get(prefix, 0) + 1
         self._counts[prefix] = count
         name = f"{prefix}_{count}"
@@ -74,7 +74,7 @@ class Ids:
         return name
 
     def state(self) -> tuple[tuple[str, int], ...]:
-        """How far each sequence has come."""
+        """Return the counter of each prefix."""
         return tuple(sorted(self._counts.items()))
 
     def reset(self) -> None:

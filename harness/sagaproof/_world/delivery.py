@@ -1,4 +1,4 @@
-"""What goes into a service and what comes out of it: a delivery, what it did with that, its events."""
+"""The input and output of a system: a delivered call, its result, and the events that it sends."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Idempotency keys: what a service remembers of a key, for how long, and what it fences off."""
+"""Idempotency keys: stored responses, their lifetime, and fences."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What is refused of a declaration at once, when its class is made: it could only go wrong in a run."""
+"""Validate the declaration of an operation when its class is created."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The systems of one run, their clock, ids and truth log: the only place where effects are recorded."""
+"""The systems, clock, ids and event log of one run. Only this module records effects."""
 
 from __future__ import annotations
 

@@ -10,8 +10,8 @@ import pytest
 from sagaproof._checks.catalogue import checks
 from sagaproof._checks.protocol import RunCheck, Verdict
 from sagaproof._drivers.callable import CallableDriver
-from sagaproof._drivers.fed import FedDriver
 from sagaproof._drivers.protocol import Driver
+from sagaproof._drivers.tool_dispatcher import FedDriver
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Plan

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from sagaproof import AfterRestart, AgentMachine, Script, ToolCall
-from sagaproof._checks.analysis.agent_after_failure import got_over, meant_again, untold_steps
+from sagaproof._checks.analysis.agent_steps import got_over, meant_again, untold_steps
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
 from sagaproof.machine import IfFailed

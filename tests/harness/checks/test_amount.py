@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from sagaproof._checks.analysis.amount import amount_text
+from sagaproof._checks.analysis.wording import amount_text
 from sagaproof._model.effect import Change, Effect
 from sagaproof._model.operation import EffectClass
 

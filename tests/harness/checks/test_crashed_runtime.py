@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from sagaproof._checks.catalogue import checks
-from sagaproof._drivers.fed import FedDriver
+from sagaproof._drivers.tool_dispatcher import FedDriver
 from sagaproof._intercept.direct import ToolError
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.script import AfterRestart, Script, ToolCall

@@ -9,7 +9,7 @@ import pytest
 
 from sagaproof._checks.builtin.one_irreversible_per_step import OneIrreversiblePerStep
 from sagaproof._checks.protocol import State
-from sagaproof._drivers.fed import FedDriver
+from sagaproof._drivers.tool_dispatcher import FedDriver
 from sagaproof._intercept.direct import ToolError
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.history import History

@@ -17,7 +17,7 @@ from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._checks.builtin.retry_budgets import RetryBudgets
 from sagaproof._checks.protocol import State, Verdict
 from sagaproof._drivers.callable import CallableDriver
-from sagaproof._drivers.fed import FedDriver
+from sagaproof._drivers.tool_dispatcher import FedDriver
 from sagaproof._intercept.direct import ToolError
 from sagaproof._model.history import History
 from sagaproof._model.script import IfFailed, Script, ToolCall

@@ -10,8 +10,8 @@ import pytest
 
 from sagaproof._checks.builtin.undo_tries_as_hard import UndoTriesAsHard
 from sagaproof._drivers.callable import CallableDriver
-from sagaproof._drivers.fed import FedDriver
 from sagaproof._drivers.protocol import Driver
+from sagaproof._drivers.tool_dispatcher import FedDriver
 from sagaproof._intercept.direct import ToolError
 from sagaproof._model.script import OPAQUE, Script, ToolCall
 from sagaproof._search.campaign import Campaign, Status

@@ -14,10 +14,9 @@ import pytest
 from coverage import Coverage
 
 from sagaproof._checks.catalogue import checks
-from sagaproof._coverage.foreign import collector_of
-from sagaproof._coverage.found import CodeFound, UndoFunction
-from sagaproof._coverage.measurement import Measurement
-from sagaproof._coverage.regions import regions
+from sagaproof._coverage.analysis import regions
+from sagaproof._coverage.measurement import Measurement, collector_of
+from sagaproof._coverage.results import CodeFound, UndoFunction
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._intercept.direct import ToolError
 from sagaproof._report.code import code_part

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from sagaproof._drivers.claims import error_links, read_claim
+from sagaproof._drivers.reported_outcome import error_links, read_claim
 from sagaproof._model.claim import Claim
 from sagaproof.errors import UsageError
 

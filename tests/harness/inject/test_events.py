@@ -15,7 +15,7 @@ from sagaproof._checks.builtin.errors_classified import ErrorsClassified
 from sagaproof._checks.catalogue import checks
 from sagaproof._checks.protocol import State
 from sagaproof._drivers.callable import CallableDriver
-from sagaproof._drivers.fed import FedDriver
+from sagaproof._drivers.tool_dispatcher import FedDriver
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.claim import Claim
 from sagaproof._model.event import Called, Ended, Heard, Notified, Restarted, Sent

@@ -9,8 +9,8 @@ import pytest
 
 from sagaproof import AfterRestart, History, Script, ToolCall, ToolError, World
 from sagaproof._drivers.callable import CallableDriver
-from sagaproof._drivers.fed import FedDriver
 from sagaproof._drivers.protocol import Driver
+from sagaproof._drivers.tool_dispatcher import FedDriver
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import OPAQUE

@@ -11,7 +11,7 @@ import pytest
 from sagaproof import Claim, History, System, ToolError, Verdict, World
 from sagaproof._checks.builtin.compensated_is_clean import CompensatedIsClean
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, violated
-from sagaproof._drivers.fed import FedDriver
+from sagaproof._drivers.tool_dispatcher import FedDriver
 from sagaproof._model.script import Script, ToolCall
 from sagaproof._report.build import build
 from sagaproof._report.console import as_text

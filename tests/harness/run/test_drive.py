@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from sagaproof._drivers.callable import CallableDriver
-from sagaproof._drivers.fed import FedDriver
 from sagaproof._drivers.protocol import Driver
+from sagaproof._drivers.tool_dispatcher import FedDriver
 from sagaproof._intercept.direct import ToolError
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.claim import Claim, Ending

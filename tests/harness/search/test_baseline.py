@@ -11,7 +11,7 @@ import pytest
 
 from sagaproof._checks.catalogue import checks
 from sagaproof._drivers.callable import CallableDriver
-from sagaproof._drivers.fed import FedDriver
+from sagaproof._drivers.tool_dispatcher import FedDriver
 from sagaproof._intercept.direct import ToolError
 from sagaproof._model.claim import Claim, Ending
 from sagaproof._model.event import Ended

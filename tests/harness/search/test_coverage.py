@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from sagaproof._drivers.callable import CallableDriver
-from sagaproof._drivers.fed import FedDriver
+from sagaproof._drivers.tool_dispatcher import FedDriver
 from sagaproof._intercept.direct import ToolError
 from sagaproof._model.script import Script, ToolCall
 from sagaproof._search.campaign import Campaign, Status

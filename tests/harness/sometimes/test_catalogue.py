@@ -17,7 +17,7 @@ from sagaproof._model.script import OPAQUE
 from sagaproof._run.runner import Runner
 from sagaproof._search.subject import Subject
 from sagaproof._sometimes.catalogue import sometimes
-from sagaproof._sometimes.sometimes import Sometimes
+from sagaproof._sometimes.protocol import Sometimes
 from sagaproof._world.operation import operation
 from sagaproof._world.system import System
 from sagaproof._world.table import Table

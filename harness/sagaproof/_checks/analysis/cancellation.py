@@ -1,4 +1,4 @@
-"""A cancellation that comes when all is done and the result is not lost with it."""
+"""Recognize a cancellation that arrives after all work is done, and loses no result."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a process that died left open, and whether a later one came back to it."""
+"""Find the work that a crash left unfinished, and whether a later process resumed it."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""What a saga does because a person has answered its case: no fault-free run has that, and it is no secret.
-
-An answer does not excuse all that follows. It can order what the case spoke of and had not come about, once.
-"""
+"""Find the calls that a saga makes because a person decided its escalation."""
 
 from __future__ import annotations
 

@@ -1,11 +1,11 @@
-"""Whether the cases at the desk give an account of a failure that started it all."""
+"""Find out whether the escalations describe the failure that caused them."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from sagaproof._checks.analysis.agent_after_failure import got_over
+from sagaproof._checks.analysis.agent_steps import got_over
 from sagaproof._checks.analysis.crash import deaths, last_note
 from sagaproof._checks.analysis.responses import error_code, is_poor
 from sagaproof._checks.analysis.uncertainty import is_found

@@ -1,4 +1,4 @@
-"""The rows that a run has changed, as they are at its end and fit to be held against those of another run."""
+"""Normalize the final rows of a run, for comparison with another run."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the content of an answer says, and how findings put it into words."""
+"""Interpret the body of a response, and describe it for findings."""
 
 from __future__ import annotations
 

@@ -1,17 +1,4 @@
-"""What a saga can know whose records have come to harm, and what nobody could.
-
-A record of which a store has said that it is kept, and which is gone with the process, leaves no trace. What
-was done on the strength of it alone is known to nobody: the next process finds a journal that is whole, only
-shorter. So a finding about such a call is the environment's and none of the saga's, unless a later process
-has come back to it all the same: an agent that repeats its calls, a key that follows from the order. Then it
-has to be right, unless the service has forgotten the key by then. To do it twice stays a finding: a key that
-does not change from process to process prevents it, as long as the service remembers the key. That it is made
-again with other arguments under its key is none: what it had been made with is lost.
-
-A record that is torn, corrupt or of another version shows itself to whoever reads it with care. Nobody can
-ask of a saga that it takes back or names what stands in a record which it cannot read. What can be asked is
-that it says so, to a person or to its caller; what then is left undone or unnamed is no finding.
-"""
+"""Work out what a saga can still know after its records were lost or corrupted."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Whether a saga can know what became of a call: silence about it, and what ends the doubt."""
+"""Work out whether a saga can know the outcome of a call, and from when."""
 
 from __future__ import annotations
 

@@ -1,17 +1,52 @@
-"""How findings name things: an effect, a call and where it was made, what the saga said of itself."""
+"""Format effects, calls, amounts and outcomes for findings."""
 
 from __future__ import annotations
 
 from functools import lru_cache
 from pathlib import PurePath
+from typing import Final
 
-from sagaproof._checks.analysis.amount import amount_text
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Called
 from sagaproof._model.history import Call, History
 
-__all__ = ["asked_for", "call_text", "effect_text", "intent_text", "said", "site_text", "times_text"]
+__all__ = [
+    "amount_text",
+    "asked_for",
+    "call_text",
+    "effect_text",
+    "intent_text",
+    "said",
+    "site_text",
+    "times_text",
+]
+
+
+_DIGITS: Final = {
+    **dict.fromkeys(("CLP", "ISK", "JPY", "KRW", "PYG", "UGX", "VND", "XAF", "XOF"), 0),
+    **dict.fromkeys(("BHD", "IQD", "JOD", "KWD", "LYD", "OMR", "TND"), 3),
+}
+"""Digits after the point by ISO 4217, where they are not two."""
+
+
+def amount_text(effect: Effect) -> str:
+    """`2500.00 usd`; without a known currency the bare number of minor units; empty if there is no amount."""
+    if effect.amount is None:
+        return ""
+    currency = _currency(effect)
+    if currency is None:
+        return str(effect.amount)
+    digits = _DIGITS.get(currency.upper(), 2)
+    whole, rest = divmod(abs(effect.amount), 10**digits)
+    point = f".{rest:0{digits}d}" if digits else ""
+    return f"{'-' if effect.amount < 0 else ''}{whole}{point} {currency}"
+
+
+def _currency(effect: Effect) -> str | None:
+    rows = [effect.args, *(c.after for c in effect.changes), *(c.before for c in effect.changes)]
+    named = (row.get("currency") for row in rows if row is not None)
+    return next((str(c) for c in named if isinstance(c, str) and c), None)
 
 
 def effect_text(effect: Effect) -> str:

@@ -6,8 +6,7 @@ from collections import Counter
 from collections.abc import Hashable, Iterator
 from itertools import combinations
 
-from sagaproof._checks.analysis.agent_after_failure import meant_again
-from sagaproof._checks.analysis.agent_steps import steps_of
+from sagaproof._checks.analysis.agent_steps import meant_again, steps_of
 from sagaproof._checks.analysis.decisions import is_ordered
 from sagaproof._checks.analysis.responses import told_text
 from sagaproof._checks.analysis.wording import asked_for, effect_text

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from sagaproof._checks.analysis.agent_after_failure import untold_steps
+from sagaproof._checks.analysis.agent_steps import untold_steps
 from sagaproof._checks.analysis.responses import is_nothing_to_undo, told_text
 from sagaproof._checks.analysis.wording import asked_for
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated

@@ -5,8 +5,8 @@ from __future__ import annotations
 from itertools import pairwise
 from typing import Final
 
-from sagaproof._checks.analysis.rate_limit import due, too_soon
 from sagaproof._checks.analysis.responses import is_nothing_to_undo, told_text
+from sagaproof._checks.analysis.retries import due, too_soon
 from sagaproof._checks.analysis.wording import asked_for, call_text, times_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.certainty import is_definite

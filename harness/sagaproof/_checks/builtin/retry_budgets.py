@@ -7,8 +7,7 @@ from fnmatch import fnmatchcase
 from typing import Final
 
 from sagaproof._checks.analysis.responses import is_nothing_to_undo, told_text
-from sagaproof._checks.analysis.retry_attempts import attempts
-from sagaproof._checks.analysis.shared_budget import Budgets
+from sagaproof._checks.analysis.retries import GivenUp, Tries, attempts, given_up, join_fewest
 from sagaproof._checks.analysis.uncertainty import came_through
 from sagaproof._checks.analysis.wording import asked_for, call_text, times_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
@@ -16,9 +15,70 @@ from sagaproof._model.event import Died, Told
 from sagaproof._model.fault import Learnt
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass
+from sagaproof._model.point import Phase
 from sagaproof.errors import UsageError
 
-__all__ = ["RetryBudgets"]
+__all__ = ["Budgets", "RetryBudgets"]
+
+
+class Budgets:
+    """The fewest attempts of each undo under each fault: where calls were tried again before, and where not.
+
+    An outage is left out: whoever has met it on the way there may know of it by the time of the undo.
+    """
+
+    def __init__(self) -> None:
+        self._after: dict[tuple[str, bool, str], Tries] = {}
+        self._fresh: dict[tuple[str, bool, str], Tries] = {}
+
+    def observe(self, history: History) -> None:
+        """Take in the undos that were given up in one run."""
+        for given in given_up(history):
+            if given.fault == "outage" or not _takes_back_a_success(given, history):
+                continue
+            undo = given.call
+            at = (undo.operation.full, "by_key" in undo.first.args, given.fault)
+            found = self._after if _was_retried_before(undo.started, history) else self._fresh
+            tries = Tries(len(undo.arrivals), (history.script.name, history.plan), undo.index)
+            found[at] = tries.fewer(found.get(at))
+
+    def join(self, later: Budgets) -> None:
+        """Take in what was seen of the runs that came next."""
+        join_fewest(self._after, later._after)
+        join_fewest(self._fresh, later._fresh)
+
+    def conclude(self) -> Verdict:
+        """Compare; of several undos the one with the smallest plan is shown."""
+        both = [at for at in self._after if at in self._fresh]
+        worse = [at for at in both if self._after[at].attempts < self._fresh[at].attempts]
+        if not worse:
+            return HELD if both else NOT_REACHED
+        at = min(worse, key=lambda at: (len(self._after[at].run[1]), worse.index(at)))
+        after, fresh = self._after[at], self._fresh[at]
+        return violated(
+            f"gave {at[0]} up after {times_text(after.attempts)} where calls had been tried again before it, "
+            f"but after {fresh.attempts} where none had",
+            because=f"under plan '{fresh.run[1]}' it gets {times_text(fresh.attempts)}, told the same: "
+            "the way there has used up what was meant for the way back",
+            calls=[after.call],
+            run=after.run,
+            beside=fresh.run,
+        )
+
+
+def _takes_back_a_success(given: GivenUp, history: History) -> bool:
+    undo = given.call
+    if undo.phase is not Phase.UNDO or undo.undoes is None or undo.undoes.call is None:
+        return False
+    return history.calls[undo.undoes.call].ok and undo in history.undo_calls
+
+
+def _was_retried_before(position: int, history: History) -> bool:
+    return any(
+        call.phase is Phase.FORWARD and len(call.arrivals) > 1 and call.arrivals[1].position < position
+        for call in history.calls
+    )
+
 
 _ATTEMPTS_MAX: Final = 50
 """More than anybody means to make of one call in one process, if nothing else is declared."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from sagaproof._checks.analysis.retry_attempts import GivenUp, Tries, attempts, given_up, join_fewest
+from sagaproof._checks.analysis.retries import GivenUp, Tries, attempts, given_up, join_fewest
 from sagaproof._checks.analysis.wording import times_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, RunName, Verdict, violated
 from sagaproof._model.history import History

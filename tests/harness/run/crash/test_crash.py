@@ -14,8 +14,8 @@ import pytest
 
 from sagaproof._checks.catalogue import checks
 from sagaproof._drivers.callable import CallableDriver
-from sagaproof._drivers.fed import FedDriver
 from sagaproof._drivers.protocol import Driver
+from sagaproof._drivers.tool_dispatcher import FedDriver
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.event import Answered, Applied, Asked, Called, Died, Noted, Restarted, Slept
 from sagaproof._model.history import History

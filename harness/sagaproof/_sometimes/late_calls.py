@@ -1,4 +1,4 @@
-"""Calls that a service meets late, twice or not at all: a fence, a key, nothing to undo."""
+"""Properties of calls that arrive late, twice or never."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ from sagaproof._checks.analysis.responses import is_nothing_to_undo
 from sagaproof._checks.protocol import Facts
 from sagaproof._model.certainty import SILENT_FAULTS
 from sagaproof._model.history import Arrival, Call, History
-from sagaproof._sometimes.kinds import DUPLICATES, FORGETTING, LATE, UNSENT, has_met
-from sagaproof._sometimes.sometimes import Sometimes
+from sagaproof._sometimes.fault_kinds import DUPLICATES, FORGETTING, LATE, UNSENT, has_met
+from sagaproof._sometimes.protocol import Sometimes
 
-__all__ = ["LANDING"]
+__all__ = ["LATE_CALLS"]
 
 
 # Nothing to undo ----------------------------------------------------------------------------------------
@@ -136,7 +136,7 @@ def _outlasts_keys(facts: Facts) -> bool:
     return facts.keys and not FORGETTING.isdisjoint(facts.faults)
 
 
-LANDING = (
+LATE_CALLS = (
     Sometimes(
         "empty-rollback",
         (

@@ -1,4 +1,4 @@
-"""What is known of the undo code of a campaign: which of its lines ran, under what, and which never did."""
+"""The result of measuring the compensation code of a campaign."""
 
 from __future__ import annotations
 
@@ -7,14 +7,14 @@ from dataclasses import dataclass
 __all__ = ["Branch", "CodeFound", "RanUnder", "UndoFunction"]
 
 Branch = tuple[int, int]
-"""From a line to a line; a negative one is the way out of what begins there (as coverage.py counts)."""
+"""A pair of lines. As in coverage.py, a negative number is the exit from the code that begins there."""
 
 
 @dataclass(frozen=True, slots=True)
 class RanUnder:
-    """In how many runs, with which kinds of fault in their plans, and the smallest of these plans.
+    """The number of runs, the faults in their plans, and the smallest of those plans.
 
-    No kinds: it only ran where nothing failed, as when an agent gives up by itself.
+    Without faults, the code ran only when nothing failed, as when an agent gives up.
     """
 
     runs: int
@@ -24,10 +24,7 @@ class RanUnder:
 
 @dataclass(frozen=True, slots=True)
 class UndoFunction:
-    """The undo code in one function: the whole of it, or what of it only ran to undo.
-
-    Of lines and branches that ran it is told under what. Where branches are not measured there are none.
-    """
+    """The compensation code in one function, and the plans under which its lines and branches ran."""
 
     file: str
     name: str
@@ -38,13 +35,13 @@ class UndoFunction:
 
     @property
     def without_fault(self) -> tuple[int, ...]:
-        """The lines that ran, but never in a run with a fault."""
+        """The lines that ran only in fault-free runs."""
         return tuple(line for line, under in self.lines.items() if not under.faults)
 
 
 @dataclass(frozen=True, slots=True)
 class CodeFound:
-    """The undo code of a campaign. `unmeasured` names the files that the measurement leaves out."""
+    """The compensation code of a campaign. `unmeasured` names the files that the measurement omits."""
 
     functions: tuple[UndoFunction, ...]
     unmeasured: tuple[str, ...]

@@ -1,4 +1,4 @@
-"""Somebody else who writes while the saga is under way, and whose write outlives the unwind."""
+"""Properties of concurrent writers, whose writes must survive compensation."""
 
 from __future__ import annotations
 
@@ -7,10 +7,10 @@ from sagaproof._model.diff import changed_fields
 from sagaproof._model.effect import Record
 from sagaproof._model.event import Applied, Wrote
 from sagaproof._model.history import History
-from sagaproof._sometimes.kinds import OTHER_WRITERS, has_met
-from sagaproof._sometimes.sometimes import Sometimes
+from sagaproof._sometimes.fault_kinds import OTHER_WRITERS, has_met
+from sagaproof._sometimes.protocol import Sometimes
 
-__all__ = ["BYSTANDER"]
+__all__ = ["CONCURRENT_WRITES"]
 
 
 def _wrote(history: History) -> bool:
@@ -58,7 +58,7 @@ def _is_not_alone(facts: Facts) -> bool:
     return bool(facts.undos) and not OTHER_WRITERS.isdisjoint(facts.faults)
 
 
-BYSTANDER = (
+CONCURRENT_WRITES = (
     Sometimes(
         "other-write-preserved",
         (

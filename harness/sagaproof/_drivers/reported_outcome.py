@@ -1,4 +1,4 @@
-"""Reading what a saga says of itself, and the errors that reached its caller."""
+"""Read the outcome that a saga reports, and the exceptions that reached its caller."""
 
 from __future__ import annotations
 
@@ -15,12 +15,11 @@ _WORDS: Final = f"one of {', '.join(Claim)}"
 
 
 def read_claim(value: object, claim: Callable[[Any], object] | None = None) -> Claim:
-    """The claim in a returned value: a `Claim`, its name, an object whose `.status` is one, or None.
+    """Convert a return value to a `Claim`. None means completed.
 
-    None means completed. `claim` translates other values first, and may return a bool.
-
-    Raises `UsageError` for anything else, for
-    a translation that raises, and for one that has no word for what was returned.
+    It may be a `Claim`, its name, or an object whose `.status` is either. `claim` translates other values
+    first, and may return a bool. Raises `UsageError` for anything else, and if the translation raises or
+    returns nothing usable.
     """
     said = value if claim is None else _translated(value, claim)
     if said is None:
@@ -45,7 +44,7 @@ def read_claim(value: object, claim: Callable[[Any], object] | None = None) -> C
 
 
 def _translated(value: object, claim: Callable[[Any], object]) -> object:
-    """What `claim` makes of it. Its own errors are none of the saga, or a slip would pass as *raised*."""
+    """Apply `claim`. Its exceptions are usage errors, or a typo would pass as the outcome "raised"."""
     try:
         said = claim(value)
     except (AssertionError, SagaproofError):
@@ -63,7 +62,7 @@ def _translated(value: object, claim: Callable[[Any], object]) -> object:
 
 
 def error_links(error: BaseException) -> tuple[ErrorLink, ...]:
-    """The chain of an exception, newest first: itself, its causes, and the members of its groups."""
+    """Return an exception, its causes and the members of its groups, newest first."""
     links: list[ErrorLink] = []
     waiting: list[BaseException] = [error]
     seen: set[int] = set()
@@ -83,7 +82,7 @@ def error_links(error: BaseException) -> tuple[ErrorLink, ...]:
 
 
 def _text_of(error: BaseException) -> str:
-    """The text of an exception, also of one that cannot say it."""
+    """Return the text of an exception, even if its `__str__` fails."""
     try:
         return str(error)
     except Exception as broken:  # noqa: BLE001  # the code of the exception is the user's
@@ -91,7 +90,7 @@ def _text_of(error: BaseException) -> str:
 
 
 def _call_of(error: BaseException) -> int | None:
-    """The logical call whose failure an exception is: marked by a tap, or carried by its response."""
+    """Return the logical call that an exception is the failure of, from its own tag or its response's."""
     marked = getattr(error, "sagaproof_call", None)
     if isinstance(marked, int):
         return marked
@@ -101,7 +100,7 @@ def _call_of(error: BaseException) -> int | None:
 
 
 def _mark_of(response: object) -> int | None:
-    """The mark that a tap left on a response, if this is one."""
+    """Return the call number with which an interceptor tagged a response."""
     extensions = getattr(response, "extensions", None)
     found = extensions.get("sagaproof_call") if isinstance(extensions, dict) else None
     return found if isinstance(found, int) else _mark_in_headers(response)
@@ -119,7 +118,7 @@ def _mark_in_headers(owner: object) -> int | None:
 
 
 def _call_read_by(trace: TracebackType | None) -> int | None:
-    """The call whose answer was being read when an error came up: a body that is no JSON, say."""
+    """Return the call whose response was being read when an error occurred, such as invalid JSON."""
     found = None
     while trace is not None:
         mark = _mark_of(trace.tb_frame.f_locals.get("self"))

@@ -1,4 +1,4 @@
-"""A process that dies where it hurts: before it could write down what it did, in an undo, in its recovery."""
+"""Properties of crashes: before a result is stored, during compensation and during recovery."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from sagaproof._model.event import Applied, Asked, Died, Noted, Restarted
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
-from sagaproof._sometimes.sometimes import Sometimes
+from sagaproof._sometimes.protocol import Sometimes
 
-__all__ = ["CRASHING"]
+__all__ = ["CRASH_PROPERTIES"]
 
 
 def _died(history: History) -> bool:
@@ -86,7 +86,7 @@ def _is_killed_writing(facts: Facts) -> bool:
     return facts.durable and _is_killed(facts) and any(c >= EffectClass.REVERSIBLE for c in facts.classes)
 
 
-CRASHING = (
+CRASH_PROPERTIES = (
     Sometimes(
         "crash-between-effect-and-journal",
         (

@@ -1,4 +1,4 @@
-"""The kinds of fault that the sometimes properties speak of, each by what it does."""
+"""Predicates that classify faults for the sometimes properties."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A saga that is fed calls one by one, as a dispatcher of agent tools is."""
+"""The driver for an agent's tool dispatcher, which receives the calls of a script one by one."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import inspect
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Any, Protocol
 
-from sagaproof._drivers.recovery import recovered
+from sagaproof._drivers.protocol import recovered
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.script import Script, ToolCall
 
@@ -14,29 +14,28 @@ __all__ = ["FedDriver", "FedSaga"]
 
 
 class FedSaga(Protocol):
-    """What a dispatcher has to offer; each method may be async.
+    """The interface of a tool dispatcher. Each method may be async.
 
-    What `call` returns is what the agent sees. If that has an `outcome` ("ok", "failed, not applied" or
-    "unknown"), it is what the agent was told, and a `value` is what it goes on with. A dispatcher that takes
-    the calls of one turn together has `call_all` as well, for a list of calls with tool, args and call_id. If
-    it says which `tools` it has, each with a `name` and perhaps an `undo`, what is left untested is named.
+    The agent receives the return value of `call`. If that has an `outcome` ("ok", "failed, not applied" or
+    "unknown"), later calls use its `value`.
+
+    Two members are optional. `call_all` takes the calls of one turn together, each with `tool`, `args` and
+    `call_id`. `tools` lists objects with a `name` and optionally an `undo`, so that untested tools are
+    reported.
     """
 
     def call(self, tool: str, args: dict[str, Any], call_id: str) -> Any:
         """Call a tool on behalf of the agent and return its result."""
 
     def give_up(self) -> Any:
-        """Unwind and return the claim."""
+        """Compensate, and return the outcome."""
 
     def finish(self) -> Any:
-        """Return the claim at the end of a script that went through."""
+        """Return the outcome after the last call of a script."""
 
 
 class FedDriver:
-    """Starts a fresh saga for each run with `make(world)` and feeds it the calls of a script.
-
-    After a crash `recover(world)` makes it anew from what is durable; it may be async.
-    """
+    """Creates a dispatcher for each run with `make(world)`, or with `recover(world)` after a crash."""
 
     def __init__(
         self,
@@ -50,7 +49,7 @@ class FedDriver:
         self.asynchronous = inspect.iscoroutinefunction(getattr(_returned(make), "call", None))
 
     def __getstate__(self) -> dict[str, Any]:
-        """A pickled one has no run behind it."""
+        """Pickle without the state of a run."""
         return {**vars(self), "_saga": None}
 
     def start(self, world: WorldHandle, _script: Script) -> None:
@@ -82,7 +81,7 @@ class FedDriver:
 
     @property
     def has_threads(self) -> bool:
-        """Whether a saga that is not asynchronous takes the calls of one turn together: how, nobody knows."""
+        """Whether a synchronous dispatcher has `call_all`, and so may use threads."""
         return not self.asynchronous and hasattr(self._saga, "call_all")
 
     def give_up(self) -> Any:
@@ -95,7 +94,7 @@ class FedDriver:
 
     @property
     def tools(self) -> tuple[Any, ...]:
-        """What the saga says of the tools that it has; empty if it says nothing."""
+        """The tools that the dispatcher declares, if any."""
         tools = getattr(self._saga, "tools", ())
         return tuple(tools) if isinstance(tools, Iterable) else ()
 
@@ -106,12 +105,12 @@ class FedDriver:
 
 
 def _returned(make: Callable[..., Any]) -> object:
-    """The class that `make` builds: itself, or its return annotation; None if that cannot be told."""
+    """Return the class that `make` creates: itself or its return annotation. None if that is unknown."""
     if inspect.isclass(make):
         return make
     if not inspect.isfunction(make):
         return None
     try:
         return inspect.get_annotations(make, eval_str=True).get("return")
-    except NameError:  # a class that is local to a function, written as a text
+    except NameError:  # a string annotation that names a local class
         return None

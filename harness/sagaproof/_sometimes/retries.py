@@ -1,17 +1,49 @@
-"""Calls that a service turns away for now: too many of them, or nobody it knows."""
+"""Properties of faults that a retry overcomes: outages, rate limits and expired credentials."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from itertools import pairwise
 
-from sagaproof._checks.analysis.rate_limit import due
+from sagaproof._checks.analysis.crash import CRASHES
+from sagaproof._checks.analysis.retries import due
 from sagaproof._checks.protocol import Facts
+from sagaproof._model.claim import Claim
 from sagaproof._model.history import Arrival, History
-from sagaproof._sometimes.kinds import AUTH, RATE_LIMITS, has_met
-from sagaproof._sometimes.sometimes import Sometimes
+from sagaproof._sometimes.fault_kinds import AUTH, RATE_LIMITS, has_met
+from sagaproof._sometimes.protocol import Sometimes
 
-__all__ = ["TURNED_AWAY"]
+__all__ = ["COMPLETING", "THROTTLING"]
+
+
+def _failed(history: History) -> bool:
+    return bool(history.plan) and (not history.smooth or history.restarted)
+
+
+def _completed(history: History) -> bool:
+    return history.claim is Claim.COMPLETED
+
+
+def _is_as_without(history: History) -> bool:
+    return history.is_like_twin or history.net == (history.twin or history).net
+
+
+def _can_get_over_it(facts: Facts) -> bool:
+    return Claim.COMPLETED in facts.claims and (facts.retried or not CRASHES.isdisjoint(facts.faults))
+
+
+COMPLETING = (
+    Sometimes(
+        "completed-through-a-fault",
+        (
+            ("a call failed, or the process died", _failed),
+            ("the saga completed all the same", _completed),
+            ("and left what it leaves without faults", _is_as_without),
+        ),
+        _can_get_over_it,
+    ),
+)
+
 
 _ROUNDING_S = 0.001
 _UNAUTHORIZED = 401
@@ -68,7 +100,7 @@ def _is_signed_out(facts: Facts) -> bool:
     return bool(facts.undos) and not AUTH.isdisjoint(facts.faults)
 
 
-TURNED_AWAY = (
+THROTTLING = (
     Sometimes(
         "rate-limit-honoured",
         (
