@@ -16,11 +16,11 @@ from sagaproof._api.options import Options
 from sagaproof._api.registry import scenario
 from sagaproof._cli.output import Output
 from sagaproof._cli.run_scenarios import explore_scenarios
-from sagaproof._report.build import build
-from sagaproof._report.card import card
-from sagaproof._report.console import headline
+from sagaproof._report.build.scenario import build
+from sagaproof._report.files import write_reports
 from sagaproof._report.schema import Report
-from sagaproof._report.whole import write_reports
+from sagaproof._report.text.card import card
+from sagaproof._report.text.console import headline
 
 __all__ = ["main"]
 

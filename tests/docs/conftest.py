@@ -20,7 +20,7 @@ import pytest
 # Nested runs in this process find these loaded, instead of loading them anew each time.
 import sagaproof._cli.main
 import sagaproof._plugin.session
-import sagaproof._report.whole  # noqa: F401
+import sagaproof._report.files  # noqa: F401
 
 REPO = Path(__file__).parents[2]
 INI = "[pytest]\nfilterwarnings = error\n"

@@ -27,7 +27,7 @@ from sagaproof._model.fault import Applied, Fault, Harm, Learnt
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.operation import STORE_HOOKS
 from sagaproof._model.point import Phase
-from sagaproof._report.explanation import error_pages, explanations
+from sagaproof._report.check_docs import error_pages, explanations
 from sagaproof._search.settings import Settings
 from sagaproof._sometimes.catalogue import sometimes
 from sagaproof._world.operation import Declared

@@ -15,8 +15,8 @@ from sagaproof import SagaproofError
 from sagaproof._api.explored_test import exploration_of
 from sagaproof._checks import catalogue
 from sagaproof._cli.explain import page_of
-from sagaproof._report.build import build_scenario
-from sagaproof._report.card import card
+from sagaproof._report.build.scenario import build_scenario
+from sagaproof._report.text.card import card
 from sagaproof._search.campaign import Campaign, Status
 from sagaproof._search.expected import Outcome
 

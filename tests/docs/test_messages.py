@@ -11,8 +11,8 @@ import pytest
 from tests.snapshot import FOLDER, require_kept
 
 from sagaproof import System, errors, operation
+from sagaproof._report.build.tally import TallyRow, total
 from sagaproof._run import environment as surroundings
-from sagaproof._tally.rows import TallyRow, total
 from sagaproof.testing import check_system
 
 PAGE = "docs/reference/errors.md"

@@ -55,7 +55,10 @@ def test_the_wheel_holds_the_packages_with_their_data_and_nothing_else(wheel: Pa
     names = built(wheel)
 
     assert names == set(sources())
-    assert {"sagaproof/_explain/reverse-order.md", "sagaproof/_report/page/report.html.jinja"} <= names
+    assert {
+        "sagaproof/_explain/reverse-order.md",
+        "sagaproof/_report/html/templates/report.html.jinja",
+    } <= names
     assert {"sagaproof/py.typed", "sagaproof_fakes/py.typed", "sagaproof_scenarios/py.typed"} <= names
     assert not [name for name in names if re.search(r"(^|/)(tests?/|test_|conftest)", name)]
 

@@ -14,12 +14,12 @@ from sagaproof._model.finding import Finding, FindingKey
 from sagaproof._model.point import Phase, PointClass
 from sagaproof._model.script import OPAQUE
 from sagaproof._plugin.kept_tests import keep_in
-from sagaproof._report.finding import finding_part
+from sagaproof._report.baseline import Known
+from sagaproof._report.build.finding import finding_part
+from sagaproof._report.formatting import PathShortener
 from sagaproof._report.json_file import as_json
-from sagaproof._report.known import Known
 from sagaproof._report.known_file import read_known, write_known
 from sagaproof._report.schema import Report
-from sagaproof._report.sites import Sites
 from sagaproof._scaffold.settings import add_sagaproof_table, read_config
 from sagaproof._search.expected import compare
 from sagaproof.errors import PlanError, UsageError
@@ -166,7 +166,7 @@ def test_spaces_and_order_in_a_plan_change_nothing():
     ],
 )
 def test_spaces_and_order_in_a_baseline_entry_change_nothing(narrowed, fits):
-    found = finding_part(FINDING, "it", Sites(stable=True))
+    found = finding_part(FINDING, "it", PathShortener(stable=True))
     assert Known("applied-once", "r", DAY, **narrowed).fits(found, "it") is fits
 
 

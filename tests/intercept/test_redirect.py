@@ -10,7 +10,7 @@ import responses
 from tests.intercept.support import explored, findings
 
 from sagaproof import observed, write
-from sagaproof._report.build import build_scenario
+from sagaproof._report.build.scenario import build_scenario
 from sagaproof._search.expected import Outcome
 from sagaproof.saga import CallableDesk, Runtime, Tool
 

@@ -11,8 +11,8 @@ from tests.scenarios.recount import Cell, Found, Recount
 
 from sagaproof._api.registry import scenario
 from sagaproof._api.subjects import subject_of_scenario
-from sagaproof._report.build import build
-from sagaproof._report.overview import overview
+from sagaproof._report.build.scenario import build
+from sagaproof._report.html.overview import overview
 from sagaproof._report.schema import GridCellPart, Report, ScenarioPart
 from sagaproof._search.expected import Outcome
 from sagaproof._search.explorer import explore

@@ -19,8 +19,8 @@ from sagaproof._api.campaigns import campaign_of_call
 from sagaproof._api.explored_test import exploration_of
 from sagaproof._api.machine_results import RESULTS
 from sagaproof._plugin.machine_summary import lines
-from sagaproof._report.build import build_scenario
-from sagaproof._report.console import headline
+from sagaproof._report.build.scenario import build_scenario
+from sagaproof._report.text.console import headline
 from sagaproof._search.expected import Outcome
 from sagaproof.saga import Runtime, tool
 

@@ -19,7 +19,7 @@ from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import Script
 from sagaproof._printable import printable
-from sagaproof._report.build import build_scenario
+from sagaproof._report.build.scenario import build_scenario
 from sagaproof._search.campaign import Campaign, Level
 from sagaproof._search.expected import Outcome
 from sagaproof._search.explorer import explore, replay

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from sagaproof._report.console import CARDS_MAX, findings_text, gaps_text, headline, tally_line
-from sagaproof._report.explanation import explain_command
+from sagaproof._report.check_docs import explain_command
 from sagaproof._report.schema import ScenarioPart
+from sagaproof._report.text.console import CARDS_MAX, findings_text, gaps_text, headline, tally_line
 
 __all__ = ["first_line", "verdict"]
 

@@ -11,7 +11,7 @@ from sagaproof._machine.trials import Trial, Trials
 from sagaproof._model.event import Answered, Asked, Restarted
 from sagaproof._model.script import Answer, OtherWrite, Script, ToolCall
 from sagaproof._printable import printable
-from sagaproof._report.plain import plain
+from sagaproof._report.formatting import to_json_value
 from sagaproof._report.redactor import Redactor
 from sagaproof.errors import SagaproofError
 
@@ -53,7 +53,9 @@ def _turn(turn: Any, redactor: Redactor) -> Any:
         turn = turn._replace(if_failed=_turn(turn.if_failed, redactor))
     if isinstance(turn, ToolCall | OtherWrite):
         given = {name: value for name, value in turn.args.items() if not isinstance(value, Answer)}
-        hidden = {name: plain(new) for name, new in redactor.data(given).items() if new is not given[name]}
+        hidden = {
+            name: to_json_value(new) for name, new in redactor.data(given).items() if new is not given[name]
+        }
         return turn._replace(args={**turn.args, **hidden})
     return tuple(_turn(one, redactor) for one in turn) if type(turn) is tuple else turn
 

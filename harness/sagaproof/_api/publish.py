@@ -9,14 +9,13 @@ from datetime import date, timedelta
 from pathlib import Path
 from typing import Final
 
-from sagaproof._report.gates import Gates, judged
-from sagaproof._report.junit import as_junit
-from sagaproof._report.known import Known, still_needed, with_known
+from sagaproof._report.baseline import Known, apply_baseline, still_needed
+from sagaproof._report.files import append_summary, write_atomically
+from sagaproof._report.gates import Gates, apply_gates
 from sagaproof._report.known_file import read_known, write_known
-from sagaproof._report.markdown import as_markdown
 from sagaproof._report.schema import Report
-from sagaproof._report.step_summary import append_summary
-from sagaproof._report.whole import write_whole
+from sagaproof._report.text.junit import as_junit
+from sagaproof._report.text.markdown import as_markdown
 from sagaproof._sandbox import real_time
 
 __all__ = ["Closing", "today"]
@@ -81,12 +80,12 @@ class Closing:
         """A report, or a part of one, with what is known in it; gates are for the whole."""
         if self.baseline is None:
             return report
-        return with_known(report, self.known, self.day).model_copy(update={"gates": report.gates})
+        return apply_baseline(report, self.known, self.day).model_copy(update={"gates": report.gates})
 
     def judged(self, report: Report) -> Report:
         """The whole report with its gates."""
-        found = judged(report, self.gates)
-        return found if self.baseline is None else with_known(found, self.known, self.day)
+        found = apply_gates(report, self.gates)
+        return found if self.baseline is None else apply_baseline(found, self.known, self.day)
 
     def write(self, report: Report) -> list[str]:
         """Write what was asked for, whole or not at all; a line for each. Raises `UsageError`."""
@@ -95,7 +94,7 @@ class Closing:
             texts[self.junit] = as_junit(report)
         if self.markdown is not None:
             texts[self.markdown] = as_markdown(report)
-        write_whole(texts)
+        write_atomically(texts)
         lines = [f"report: {path}" for path in texts]
         if self.write_baseline is not None:
             before = still_needed(self.known, report, self.day)

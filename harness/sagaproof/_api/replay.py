@@ -17,7 +17,7 @@ from sagaproof._api.registry import scenario
 from sagaproof._api.subjects import subject_of_scenario, subject_of_test, systems_of_test
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.script import OPAQUE, Script
-from sagaproof._report.build import build_scenario
+from sagaproof._report.build.scenario import build_scenario
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.expected import Outcome
 from sagaproof._search.scenario import Scenario

@@ -14,7 +14,7 @@ from rich.text import Text
 from sagaproof._api.registry import planted
 from sagaproof._cli.explain_fault import fault_pages
 from sagaproof._model.faults import FAULTS
-from sagaproof._report.explanation import Explanation, error_pages, explanations
+from sagaproof._report.check_docs import Explanation, error_pages, explanations
 from sagaproof.errors import UsageError, suggest
 
 __all__ = ["page_of", "print_explained"]

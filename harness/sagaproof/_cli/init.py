@@ -63,7 +63,7 @@ def init_command(
 
 
 def _init_from_test(folder: Path, nodeid: str, *, force: bool, dry_run: bool) -> None:
-    from sagaproof._report.whole import write_whole  # noqa: PLC0415
+    from sagaproof._report.files import write_atomically  # noqa: PLC0415
     from sagaproof._scaffold.from_test import record_test, verify_test  # noqa: PLC0415
 
     root = folder.resolve()
@@ -78,7 +78,7 @@ def _init_from_test(folder: Path, nodeid: str, *, force: bool, dry_run: bool) ->
     if dry_run:
         echo(f"would be {file}\n\n--- {file}\n{test.source}", nl=False)
         return
-    write_whole({test.path: test.source}, "Make its folder writable.")
+    write_atomically({test.path: test.source}, "Make its folder writable.")
     echo(f"wrote    {file}\n\nnext")
     if root != Path.cwd():
         echo(f"  cd {shlex.quote(typer.format_filename(folder))}")
@@ -87,13 +87,13 @@ def _init_from_test(folder: Path, nodeid: str, *, force: bool, dry_run: bool) ->
 
 
 def _init(folder: Path, saga: str, *, force: bool, dry_run: bool) -> None:
-    from sagaproof._report.whole import write_whole  # noqa: PLC0415
+    from sagaproof._report.files import write_atomically  # noqa: PLC0415
     from sagaproof._scaffold.project import scaffold_project  # noqa: PLC0415
 
     root = folder.resolve()
     scaffold = scaffold_project(root, saga=saga, force=force)
     if not dry_run:
-        write_whole(scaffold.files, "Make its folder writable, or name another one: sagaproof init DIR.")
+        write_atomically(scaffold.files, "Make its folder writable, or name another one: sagaproof init DIR.")
     for line in scaffold.found:
         echo(f"found    {line}")
     for path in scaffold.files:

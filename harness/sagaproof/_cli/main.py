@@ -31,11 +31,10 @@ from sagaproof._cli.run_tests import is_test, run_tests
 from sagaproof._cli.saga import saga_app
 from sagaproof._cli.selfcheck import checked, put_selfcheck
 from sagaproof._cli.selfcheck_comparison import EXAMPLES, SEEDS, comparison
-from sagaproof._report.build import build
-from sagaproof._report.console import CARDS_MAX, print_scenario, print_summary
-from sagaproof._report.parts import merge_reports
+from sagaproof._report.build.scenario import build
+from sagaproof._report.files import merge_reports, write_reports
 from sagaproof._report.schema import Report
-from sagaproof._report.whole import write_reports
+from sagaproof._report.text.console import CARDS_MAX, print_scenario, print_summary
 from sagaproof.errors import SagaproofError, UsageError
 
 __all__ = ["main"]

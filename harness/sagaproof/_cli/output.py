@@ -11,9 +11,9 @@ import typer
 
 from sagaproof._api.progress import Ticker
 from sagaproof._printable import printable, printable_json
-from sagaproof._report.console import EscapingConsole
 from sagaproof._report.json_file import as_json
 from sagaproof._report.schema import Report
+from sagaproof._report.text.console import EscapingConsole
 
 __all__ = ["Output", "echo"]
 

@@ -13,15 +13,14 @@ from sagaproof._cli import gate_options as cli_gates
 from sagaproof._cli.exit import Finished
 from sagaproof._cli.output import Output
 from sagaproof._input import REPORT_BYTES_MAX, read_text, reason
-from sagaproof._report.console import print_scenario, print_summary
-from sagaproof._report.diff import difference
-from sagaproof._report.diff_text import diff_lines
-from sagaproof._report.html import as_html
+from sagaproof._report.diff import diff_lines, difference
+from sagaproof._report.files import write_atomically
+from sagaproof._report.html.page import as_html
 from sagaproof._report.json_file import as_json, from_json, json_schema
-from sagaproof._report.merge import Source, merge
-from sagaproof._report.originals import settled
+from sagaproof._report.merge.reports import Source, merge
+from sagaproof._report.merge.sources import preserve_originals
 from sagaproof._report.schema import Report
-from sagaproof._report.whole import write_whole
+from sagaproof._report.text.console import print_scenario, print_summary
 from sagaproof.errors import SagaproofError, UsageError
 
 __all__ = ["REPORT_EPILOG", "report_command"]
@@ -67,10 +66,10 @@ def report_command(
             markdown=markdown,
         )
         merged = merge(sources) if merges else sources[0].report
-        report = settled(closing.judged(merged), merged)
+        report = preserve_originals(closing.judged(merged), merged)
         texts = {} if out is None else {out: as_json(report)}
         texts |= {} if html is None else {html: as_html(report)}
-        write_whole(texts)
+        write_atomically(texts)
         for line in (*(f"report: {path}" for path in texts), *closing.write(report)):
             output.err.print(line, soft_wrap=True)
     except SagaproofError as error:

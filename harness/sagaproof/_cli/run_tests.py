@@ -14,7 +14,7 @@ from sagaproof._api.options import Options, required_as_text
 from sagaproof._api.publish import Closing
 from sagaproof._plugin.session import session_of
 from sagaproof._plugin.session_end import End
-from sagaproof._report.parts import merge_reports
+from sagaproof._report.files import merge_reports
 from sagaproof._report.schema import GatePart, Report
 from sagaproof.errors import suggest
 

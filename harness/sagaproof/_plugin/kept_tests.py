@@ -11,7 +11,7 @@ from itertools import count
 from pathlib import Path
 
 from sagaproof._input import read_text, reason
-from sagaproof._report.whole import write_whole
+from sagaproof._report.files import write_atomically
 from sagaproof.errors import UsageError
 
 __all__ = ["keep_in", "with_test"]
@@ -35,7 +35,7 @@ def keep_in(file: Path, programs: Iterable[str], *, name: str = "", force: bool 
         text, kept = with_test(text, program, where=str(file), name=name, force=force)
         names += [kept] if kept else []
     if names:
-        write_whole({file: text}, "Name another file with --into, or make this one writable.")
+        write_atomically({file: text}, "Name another file with --into, or make this one writable.")
     return names
 
 

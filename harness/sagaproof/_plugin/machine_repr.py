@@ -7,7 +7,7 @@ from _pytest._code.code import ReprExceptionInfo
 
 from sagaproof._machine.found import Found
 from sagaproof._plugin.failure_repr import as_it_is
-from sagaproof._report.explanation import explain_command
+from sagaproof._report.check_docs import explain_command
 from sagaproof.errors import SagaproofError
 from sagaproof.saga.redaction import redact_text
 

@@ -9,7 +9,7 @@ from typing import Any
 
 from sagaproof._plugin.kept_tests import keep_in
 from sagaproof._printable import printable
-from sagaproof._report.whole import write_whole
+from sagaproof._report.files import write_atomically
 
 __all__ = ["keep", "lines", "write"]
 
@@ -56,4 +56,4 @@ def keep(file: Path, machines: Sequence[Mapping[str, Any]]) -> int:
 
 def write(folder: Path, machines: Sequence[Mapping[str, Any]]) -> None:
     """Write what the machines came to into the folder of the report, whole or not at all."""
-    write_whole({folder / "machines.json": json.dumps(machines, indent=2) + "\n"})
+    write_atomically({folder / "machines.json": json.dumps(machines, indent=2) + "\n"})

@@ -5,9 +5,8 @@ from __future__ import annotations
 import shutil
 from pathlib import Path
 
-from sagaproof._report.parts import merge_parts, write_part
+from sagaproof._report.files import merge_parts, write_part, write_reports
 from sagaproof._report.schema import Report
-from sagaproof._report.whole import write_reports
 
 __all__ = ["Reports"]
 

@@ -28,7 +28,7 @@ from sagaproof._plugin.settings import PytestSettings
 from sagaproof._plugin.summary import Heard, heard_of, summary
 from sagaproof._plugin.world_fixture import PlainWorld
 from sagaproof._printable import printable
-from sagaproof._report.build import build
+from sagaproof._report.build.scenario import build
 from sagaproof._report.json_file import as_json
 from sagaproof._report.redactor import Redactor
 from sagaproof._report.schema import Report

@@ -8,9 +8,9 @@ from typing import NamedTuple
 
 from sagaproof._api.publish import Closing
 from sagaproof._plugin.reports import Reports
+from sagaproof._report.files import merge_reports
 from sagaproof._report.gates import Gates
 from sagaproof._report.json_file import from_json
-from sagaproof._report.parts import merge_reports
 from sagaproof._report.schema import GatePart, Report
 
 __all__ = ["End", "Line"]

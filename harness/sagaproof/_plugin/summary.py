@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, TypedDict
 
-from sagaproof._report.card import calls
-from sagaproof._report.code_schema import CodePart
-from sagaproof._report.code_text import code_lines
-from sagaproof._report.console import sometimes_lines
-from sagaproof._report.repeated import told_together
-from sagaproof._report.schema import ScenarioPart
+from sagaproof._report.formatting import group_by_message
+from sagaproof._report.schema import CodePart, ScenarioPart
+from sagaproof._report.text.card import replay_lines
+from sagaproof._report.text.console import sometimes_lines
+from sagaproof._report.text.undo_coverage import code_lines
 
 __all__ = ["Heard", "heard_of", "summary"]
 
@@ -43,7 +42,7 @@ def heard_of(part: ScenarioPart, line: str, whole: str = "") -> Heard:
         "findings": len(part.findings),
         "notes": list(part.notes),
         "gaps": list(part.unchecked),
-        "calls": [] if part.replayed is None or part.findings else calls(part.replayed),
+        "calls": [] if part.replayed is None or part.findings else replay_lines(part.replayed),
         "sometimes": sometimes_lines(part),
         "code": None if part.code is None else part.code.model_dump(mode="json"),
         "whole": whole,
@@ -56,7 +55,7 @@ def summary(heard: Mapping[str, Heard], *, verbose: bool) -> list[str]:
     Each is told with `verbose`. Without it only the first notes are, and no state that was reached is.
     """
     told = [(name, one) for name, one in heard.items() if verbose or one["status"] in _TOLD or one["gaps"]]
-    noted = told_together((name, note) for name, one in heard.items() for note in one["notes"])
+    noted = group_by_message((name, note) for name, one in heard.items() for note in one["notes"])
     notes = [f"{names}  note: {note}" for names, note in noted]
     if len(notes) > _NOTES_MAX and not verbose:
         more = len(notes) - _NOTES_MAX

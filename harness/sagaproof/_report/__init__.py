@@ -1,1 +1,1 @@
-"""Reports: what a campaign found and covered, as data, as text, as JSON and as a page; one file a format."""
+"""Build, merge, compare and render reports. `schema` defines the data that every format is rendered from."""

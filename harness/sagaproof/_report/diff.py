@@ -1,19 +1,81 @@
-"""Two reports held against each other: which cells and findings the newer one has, and which it lacks."""
+"""The difference of two reports as text: what got worse first."""
 
 from __future__ import annotations
 
 from collections.abc import Container, Iterable, Iterator, Mapping
-from typing import NamedTuple
+from typing import Final, Literal, NamedTuple
 
-from sagaproof._report.diff_schema import CellChange, Diff, FindingChange
-from sagaproof._report.schema import FindingPart, GridCellPart, Report, ScenarioPart
-from sagaproof._report.standing import key_of
-from sagaproof._tally.cells import COVERED
+from pydantic import ConfigDict, Field
 
-__all__ = ["difference"]
+from sagaproof._report.build.cells import COVERED
+from sagaproof._report.findings import finding_key
+from sagaproof._report.schema import FindingPart, GridCellPart, Part, Report, ScenarioPart
+
+__all__ = ["DIFF_SCHEMA", "CellChange", "Diff", "FindingChange", "diff_lines", "difference"]
 
 
-class _Place(NamedTuple):
+DIFF_SCHEMA: Final = "sagaproof-diff/1"
+
+
+class CellChange(Part):
+    """A cell that changed its state; None where the report does not have it. `plan` shows the new one."""
+
+    scenario: str
+    operation: str
+    phase: str
+    attempt: str
+    position: str
+    fault: str
+    before: str | None
+    after: str | None
+    plan: str | None = None
+    reason: str = ""
+
+
+class FindingChange(Part):
+    """A finding that only one of the reports has. `known`: the baseline lets it pass."""
+
+    scenario: str
+    check: str
+    claim: str | None
+    where: tuple[str, ...]
+    says: str
+    plan: str
+    replay: str
+    known: bool = False
+
+
+class Diff(Part):
+    """What is otherwise in the newer of two reports.
+
+    A cell is newly violated where it was not before, whether it was there or not; newly covered or
+    uncovered where runs, or plans that stand for them, now show what comes of it, or no longer do although
+    the step is still there; and gone if the newer report does not have it. A finding is fixed if it was
+    looked for again. `apart` says where the two were not made of the same: shards, settings.
+    """
+
+    model_config = ConfigDict(frozen=True, extra="forbid", populate_by_name=True)
+
+    schema_: Literal["sagaproof-diff/1"] = Field(default=DIFF_SCHEMA, alias="schema")
+    newly_violated: tuple[CellChange, ...] = ()
+    no_longer_violated: tuple[CellChange, ...] = ()
+    newly_covered: tuple[CellChange, ...] = ()
+    newly_uncovered: tuple[CellChange, ...] = ()
+    gone: tuple[CellChange, ...] = ()
+    new_findings: tuple[FindingChange, ...] = ()
+    fixed_findings: tuple[FindingChange, ...] = ()
+    new_scenarios: tuple[str, ...] = ()
+    gone_scenarios: tuple[str, ...] = ()
+    apart: tuple[str, ...] = ()
+
+    @property
+    def exit_code(self) -> int:
+        """1 if something is newly violated or uncovered, or found that no baseline lets pass; else 0."""
+        found = any(not finding.known for finding in self.new_findings)
+        return int(bool(self.newly_violated or self.newly_uncovered or found))
+
+
+class _CellKey(NamedTuple):
     scenario: str
     operation: str
     phase: str
@@ -34,7 +96,7 @@ def difference(old: Report, new: Report) -> Diff:
         at for at, (before, after) in seen.items() if before and not after and at[:-1] in steps
     )
 
-    def changes(places: Iterable[_Place]) -> tuple[CellChange, ...]:
+    def changes(places: Iterable[_CellKey]) -> tuple[CellChange, ...]:
         return tuple(_change(place, *pairs[place]) for place in places)
 
     return Diff(
@@ -49,7 +111,7 @@ def difference(old: Report, new: Report) -> Diff:
         fixed_findings=tuple(one for one in _findings(now, was) if _is_fixed(one, now, uncovered)),
         new_scenarios=tuple(name for name in now if name not in was),
         gone_scenarios=tuple(name for name in was if name not in now),
-        apart=tuple(text for name in was if name in now for text in _apart(was[name], now[name])),
+        apart=tuple(text for name in was if name in now for text in _setup_differences(was[name], now[name])),
     )
 
 
@@ -57,9 +119,9 @@ def _by_name(report: Report) -> dict[str, ScenarioPart]:
     return {scenario.name: scenario for scenario in report.scenarios}
 
 
-def _cells(scenarios: Iterable[ScenarioPart]) -> dict[_Place, GridCellPart]:
+def _cells(scenarios: Iterable[ScenarioPart]) -> dict[_CellKey, GridCellPart]:
     return {
-        _Place(scenario.name, row.operation, row.phase, row.attempt, row.position, fault): cell
+        _CellKey(scenario.name, row.operation, row.phase, row.attempt, row.position, fault): cell
         for scenario in scenarios
         for row in scenario.grid.rows
         for fault, cell in zip(scenario.grid.faults, row.cells, strict=True)
@@ -75,7 +137,7 @@ def _is_covered(cell: GridCellPart | None) -> bool:
     return cell is not None and cell.state in COVERED
 
 
-def _change(place: _Place, before: GridCellPart | None, after: GridCellPart | None) -> CellChange:
+def _change(place: _CellKey, before: GridCellPart | None, after: GridCellPart | None) -> CellChange:
     return CellChange(
         **place._asdict(),
         before=None if before is None else before.state,
@@ -91,18 +153,18 @@ def _findings(was: Mapping[str, ScenarioPart], now: Mapping[str, ScenarioPart]) 
         _finding(name, finding)
         for name, scenario in now.items()
         for finding in scenario.findings
-        if name not in was or key_of(finding) not in set(map(key_of, was[name].findings))
+        if name not in was or finding_key(finding) not in set(map(finding_key, was[name].findings))
     )
 
 
-def _is_fixed(gone: FindingChange, now: Mapping[str, ScenarioPart], uncovered: Container[_Place]) -> bool:
+def _is_fixed(gone: FindingChange, now: Mapping[str, ScenarioPart], uncovered: Container[_CellKey]) -> bool:
     """Whether a finding that is not there any more was looked for: with as many faults, and with the same."""
     scenario = now.get(gone.scenario)
     faults = [one.rpartition("=")[2].partition("/")[0] for one in gone.plan.split(",") if one]
     if scenario is None or not any(row.k == len(faults) and row.complete for row in scenario.tally):
         return False
     return not any(
-        _Place._make((gone.scenario, *where.split("/"), fault)) in uncovered
+        _CellKey._make((gone.scenario, *where.split("/"), fault)) in uncovered
         for where, fault in zip(gone.where, faults, strict=False)
     )
 
@@ -120,7 +182,7 @@ def _finding(name: str, finding: FindingPart) -> FindingChange:
     )
 
 
-def _apart(old: ScenarioPart, new: ScenarioPart) -> Iterator[str]:
+def _setup_differences(old: ScenarioPart, new: ScenarioPart) -> Iterator[str]:
     """Why a difference may come of how the two were made, and not of the saga."""
     for when, part in (("old", old), ("new", new)):
         if part.shard is not None:
@@ -134,3 +196,64 @@ def _apart(old: ScenarioPart, new: ScenarioPart) -> Iterator[str]:
     for name, value in mine.items():
         if value != yours[name]:
             yield f"{old.name}: {name} was {value!r} and is {yours[name]!r}"
+
+
+def diff_lines(diff: Diff) -> Iterator[str]:
+    """The lines, without any for what did not change."""
+    yield from _finding_lines("new findings", diff.new_findings)
+    yield from _cell_lines("newly violated", diff.newly_violated)
+    yield from _cell_lines("newly uncovered", diff.newly_uncovered)
+    yield from _cell_lines("gone", diff.gone)
+    yield from _finding_lines("fixed findings", diff.fixed_findings)
+    yield from _cell_lines("no longer violated", diff.no_longer_violated)
+    yield from _cell_lines("newly covered", diff.newly_covered)
+    for word, names in (("new", diff.new_scenarios), ("gone", diff.gone_scenarios)):
+        if names:
+            yield f"{word} scenarios: {', '.join(names)}"
+    yield from (f"not made alike: {text}" for text in diff.apart)
+    yield _headline(diff)
+
+
+def _headline(diff: Diff) -> str:
+    counts = (
+        (len(diff.new_findings), "new findings"),
+        (len(diff.newly_violated), "cells newly violated"),
+        (len(diff.newly_uncovered), "newly uncovered"),
+        (len(diff.gone), "gone"),
+        (len(diff.fixed_findings), "findings fixed"),
+        (len(diff.newly_covered), "cells newly covered"),
+    )
+    told = [f"{count} {word}" for count, word in counts if count]
+    return ", ".join(told) if told else "no difference"
+
+
+def _finding_lines(title: str, found: tuple[FindingChange, ...]) -> Iterator[str]:
+    if not found:
+        return
+    yield f"{title}: {len(found)}"
+    for one in found:
+        known = "  (known)" if one.known else ""
+        yield f"  {one.scenario}  {one.check}  {one.plan or 'no fault'}{known}"
+        yield f"    {one.says}"
+        yield f"    {one.replay}"
+
+
+def _cell_lines(title: str, found: tuple[CellChange, ...]) -> Iterator[str]:
+    """One line for each row of a grid, with all faults that share a change."""
+    if not found:
+        return
+    yield f"{title}: {len(found)}"
+    for (scenario, *where, change, reason), faults in _rows(found).items():
+        why = f"  ({reason})" if reason else ""
+        yield f"  {scenario}  {' '.join(where)}: {', '.join(faults)}  {change}{why}"
+
+
+def _rows(found: Iterable[CellChange]) -> dict[tuple[str, ...], list[str]]:
+    rows: dict[tuple[str, ...], list[str]] = {}
+    for one in found:
+        attempt = "retry" if one.attempt == "retry" else ""
+        position = one.position if one.position != "before-pivot" else ""
+        where = filter(None, (one.operation, one.phase, attempt, position))
+        change = f"{one.before or 'not there'} -> {one.after or 'not there'}"
+        rows.setdefault((one.scenario, *where, change, one.reason), []).append(one.fault)
+    return rows

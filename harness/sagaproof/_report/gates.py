@@ -9,12 +9,12 @@ from typing import Final, NamedTuple
 
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.point import Phase
-from sagaproof._report.plain import shorten
+from sagaproof._report.build.cells import COVERED, CellState
+from sagaproof._report.formatting import shorten
 from sagaproof._report.schema import GatePart, Report
-from sagaproof._tally.cells import COVERED, CellState
 from sagaproof.errors import UsageError, suggest
 
-__all__ = ["Gates", "judged"]
+__all__ = ["Gates", "apply_gates"]
 
 _NAMES: Final = frozenset({*map(str, Phase), *(fault.family for fault in FAULTS.values())})
 _NAMED_MAX: Final = 3
@@ -64,12 +64,12 @@ class _Cell(NamedTuple):
         return name in {self.phase, _family(self.fault)}
 
 
-def judged(report: Report, gates: Gates) -> Report:
+def apply_gates(report: Report, gates: Gates) -> Report:
     """The report with what each gate came to. The cells of all its scenarios are counted together."""
     cells = list(_cells(report))
     parts = [*report.gates]
     if gates.fail_under is not None:
-        parts.append(_share(cells, gates.fail_under))
+        parts.append(_fail_under(cells, gates.fail_under))
     parts.extend(_required(name, cells, report) for name in gates.require)
     return report.model_copy(update={"gates": tuple(parts)})
 
@@ -82,14 +82,14 @@ def _cells(report: Report) -> Iterator[_Cell]:
                 yield _Cell(CellState(cell.state), fault, row.phase, where, cell.reason)
 
 
-def _share(cells: Iterable[_Cell], least: float) -> GatePart:
+def _fail_under(cells: Iterable[_Cell], least: float) -> GatePart:
     asked = [cell for cell in cells if cell.can_be]
     covered = sum(cell.is_covered for cell in asked)
     # Not rounded: 94.96 per cent is not 95.
     passed = bool(asked) and 100 * covered >= least * len(asked)
-    share = f"{_down(100 * covered / len(asked))} %" if asked else "none"
+    share = f"{_floor_percent(100 * covered / len(asked))} %" if asked else "none"
     text = f"fail-under: {covered} of {len(asked)} cells are covered ({share}), at least {least:g} % wanted"
-    return GatePart(gate="fail-under", passed=passed, text=text + _left(asked if not passed else ()))
+    return GatePart(gate="fail-under", passed=passed, text=text + _skipped_text(asked if not passed else ()))
 
 
 def _required(name: str, cells: Iterable[_Cell], report: Report) -> GatePart:
@@ -97,13 +97,13 @@ def _required(name: str, cells: Iterable[_Cell], report: Report) -> GatePart:
     asked = [cell for cell in of_it if cell.can_be]
     covered = sum(cell.is_covered for cell in asked)
     passed = bool(covered) and covered == len(asked)
-    text = f"require {name}: {covered} of {len(asked)} cells are covered{_left(asked)}"
+    text = f"require {name}: {covered} of {len(asked)} cells are covered{_skipped_text(asked)}"
     if not asked:
-        text = f"require {name}: {_why_none(name, of_it, report)}"
+        text = f"require {name}: {_why_uncoverable(name, of_it, report)}"
     return GatePart(gate="require", passed=passed, text=text)
 
 
-def _why_none(name: str, of_it: list[_Cell], report: Report) -> str:
+def _why_uncoverable(name: str, of_it: list[_Cell], report: Report) -> str:
     """Why there is nothing that could be covered, by the first reason that is known."""
     reasons = [f"{cell.state.value}: {cell.reason}" for cell in of_it if cell.reason]
     reasons += [
@@ -117,7 +117,7 @@ def _why_none(name: str, of_it: list[_Cell], report: Report) -> str:
     return f"no cell of it can be covered{why}. {advice}"
 
 
-def _left(cells: Iterable[_Cell]) -> str:
+def _skipped_text(cells: Iterable[_Cell]) -> str:
     """The first cells that are not covered."""
     left = [shorten(cell.where, _WIDTH) for cell in cells if not cell.is_covered]
     if not left:
@@ -141,6 +141,6 @@ def _spaced(name: str) -> str:
     return name.replace("-", " ")
 
 
-def _down(share: float) -> str:
+def _floor_percent(share: float) -> str:
     """Per cent with one digit, never rounded up."""
     return f"{int(share * 10) / 10:.1f}"

@@ -1,18 +1,18 @@
-"""The report as JSON, to be read by other programs and read back by this one."""
+"""Why a text cannot be read as a report: it is none, it breaks off, it is damaged, or of another version."""
 
 from __future__ import annotations
 
 import json
-from typing import Any
+import re
+from typing import Any, Final
 
 from pydantic import ValidationError
 
 from sagaproof._input import parse_json
 from sagaproof._report.schema import SCHEMA, Report
-from sagaproof._report.unreadable import no_json, other_schema
 from sagaproof.errors import UsageError
 
-__all__ = ["as_json", "from_json", "json_schema"]
+__all__ = ["_schema_error", "_syntax_error", "as_json", "from_json", "json_schema"]
 
 
 def as_json(report: Report) -> str:
@@ -32,10 +32,10 @@ def from_json(text: str, *, where: str = "") -> Report:
     try:
         found: Any = parse_json(text)
     except ValueError as error:
-        raise no_json(text, error, where) from error
+        raise _syntax_error(text, error, where) from error
     schema = found.get("schema") if isinstance(found, dict) else None
     if schema != SCHEMA:
-        raise other_schema(schema, SCHEMA, where)
+        raise _schema_error(schema, SCHEMA, where)
     try:
         return Report.model_validate(found)
     except ValidationError as error:
@@ -44,3 +44,60 @@ def from_json(text: str, *, where: str = "") -> Report:
         raise UsageError(
             f"{place}: {first['msg']}", where=where, advice="Make the report again with this version."
         ) from error
+
+
+_FAMILY: Final = "sagaproof-report/"
+_PREFIX: Final = f'{{"schema":"{_FAMILY}'
+_LITERALS: Final = ("true", "false", "null")
+_PARTIAL_NUMBER: Final = re.compile(r"-|\.|[eE][+-]?")
+_NOT_A_REPORT_ADVICE: Final = "Name the report.json that a run has written, or its folder."
+
+
+def _syntax_error(text: str, error: ValueError, where: str) -> UsageError:
+    """What to raise for a text that a JSON reader gave up at. Only a report can be torn or damaged."""
+    if not _looks_like_report(text):
+        why = "it is not JSON" if isinstance(error, json.JSONDecodeError) else str(error)
+        why = why if text.strip() else "it is empty"
+        return UsageError(f"this is no report of sagaproof: {why}", where=where, advice=_NOT_A_REPORT_ADVICE)
+    at = error if isinstance(error, json.JSONDecodeError) else None
+    if at is not None and _is_truncated(text, at):
+        return UsageError(
+            f"the report breaks off in line {at.lineno}", where=where, advice="It is torn: make it again."
+        )
+    place = "" if at is None else f" in line {at.lineno}, column {at.colno}"
+    why = str(error) if at is None else at.msg
+    return UsageError(f"the report is damaged{place}: {why}", where=where, advice="Make it again.")
+
+
+def _schema_error(schema: object, current: str, where: str) -> UsageError:
+    """What to raise for JSON with another schema than the `current` one, or with none (None)."""
+    if not isinstance(schema, str) or not schema.startswith(_FAMILY):
+        why = "its JSON names no schema" if schema is None else f"its schema is {schema!r}"
+        return UsageError(f"this is no report of sagaproof: {why}", where=where, advice=_NOT_A_REPORT_ADVICE)
+    newer = _schema_version(schema) > _schema_version(current)
+    advice = "Read it with a newer sagaproof." if newer else "Make the report again with this version."
+    return UsageError(f"the schema is {schema!r} and not {current!r}", where=where, advice=advice)
+
+
+def _looks_like_report(text: str) -> bool:
+    """Whether a report of any version begins like this, or names its schema further down."""
+    begins = "".join(text[: 2 * len(_PREFIX)].split())[: len(_PREFIX)]
+    return bool(begins) and (_PREFIX.startswith(begins) or f'"{_FAMILY}' in text)
+
+
+def _is_truncated(text: str, error: json.JSONDecodeError) -> bool:
+    """Whether what was expected is missing because the text is at its end."""
+    rest = text[error.pos :].strip()
+    return (
+        not rest
+        or error.msg.startswith("Unterminated string")
+        or (error.msg.startswith("Invalid \\u") and len(rest) < len("\\uXXXX"))
+        or any(literal.startswith(rest) for literal in _LITERALS)
+        or _PARTIAL_NUMBER.fullmatch(rest) is not None
+    )
+
+
+def _schema_version(schema: str) -> int:
+    """The version in the name of a schema; -1 in any other text."""
+    number = schema.removeprefix(_FAMILY)
+    return int(number) if number.isdecimal() else -1

@@ -13,7 +13,7 @@ from typing import Any, Final, Self, TypeVar
 from pydantic import BaseModel
 
 from sagaproof._model.history import History
-from sagaproof._report.plain import plain
+from sagaproof._report.formatting import to_json_value
 from sagaproof._search.campaign import Campaign
 from sagaproof.saga.redaction import REDACTED, redact_data, redact_text, secrets_in
 
@@ -22,9 +22,7 @@ __all__ = ["Redactor"]
 Part = TypeVar("Part", bound=BaseModel)
 
 _DEPTH_MAX: Final = 24
-_USERS_DATA: Final = frozenset(
-    {"args", "body", "record", "before", "after", "key", "text", "detail", "error"}
-)
+_USER_DATA: Final = frozenset({"args", "body", "record", "before", "after", "key", "text", "detail", "error"})
 """The fields of events, and of the tuples inside them, that come from the user's code."""
 
 _IDENTIFIERS: Final = frozenset(
@@ -73,7 +71,7 @@ class Redactor:
         for history in histories:
             public.update(history.operations)
             for event in history.events:
-                values |= secrets_in(plain(_data_of(event)), self._names)
+                values |= secrets_in(to_json_value(_data_of(event)), self._names)
         self._values = [value for value in values if not any(value in name for name in public)]
 
     @classmethod
@@ -102,7 +100,7 @@ class Redactor:
             if len(items) == 2 and isinstance(value[0], str):  # as in a list of headers
                 items[1] = self._field(value[0], value[1], depth, items[1])
             return value if all(new is old for new, old in zip(items, value, strict=True)) else items
-        shown = value if isinstance(value, str) else str(plain(value))
+        shown = value if isinstance(value, str) else str(to_json_value(value))
         return value if self.text(shown) == shown else _Hidden(self.text(shown), value)
 
     def _field(self, name: object, value: Any, depth: int, redacted: Any = None) -> Any:
@@ -134,7 +132,7 @@ class Redactor:
         if not hasattr(event, "_fields"):
             return tuple(map(self._event, event))
         fields = zip(event._fields, event, strict=True)
-        return type(event)(*(self.data(v) if name in _USERS_DATA else self._event(v) for name, v in fields))
+        return type(event)(*(self.data(v) if name in _USER_DATA else self._event(v) for name, v in fields))
 
     def part(self, part: Part) -> Part:
         """Return a part of a report with all of its free text redacted."""
@@ -155,4 +153,4 @@ def _data_of(event: Any) -> list[Any]:
     if not hasattr(event, "_fields"):
         return [data for inner in event for data in _data_of(inner)]
     fields = zip(event._fields, event, strict=True)
-    return [data for name, value in fields for data in ([value] if name in _USERS_DATA else _data_of(value))]
+    return [data for name, value in fields for data in ([value] if name in _USER_DATA else _data_of(value))]

@@ -6,13 +6,12 @@ from typing import Final, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, JsonValue
 
-from sagaproof._report.code_schema import CodePart
-
 __all__ = [
     "SCHEMA",
     "Case",
     "CellsPart",
     "CheckPart",
+    "CodePart",
     "ConflictPart",
     "ErrorPart",
     "ExclusionPart",
@@ -24,6 +23,7 @@ __all__ = [
     "GridPart",
     "GridRowPart",
     "OriginalPart",
+    "Part",
     "PrunedPart",
     "ReplayPart",
     "Report",
@@ -36,17 +36,70 @@ __all__ = [
     "TallyPart",
     "ToldPart",
     "TwinPart",
+    "UndoBranchPart",
+    "UndoCodePart",
+    "UndoLinePart",
     "WorldRow",
 ]
+
 
 SCHEMA: Final = "sagaproof-report/2"
 
 
-class _Part(BaseModel):
+class Part(BaseModel):
+    """Base class of the immutable report models."""
+
     model_config = ConfigDict(frozen=True, extra="forbid")
 
 
-class PrunedPart(_Part):
+class UndoLinePart(Part):
+    """A line that ran: in how many runs, with which kinds of fault in them, and their smallest plan.
+
+    No faults: it only ran where nothing failed.
+    """
+
+    line: int
+    runs: int
+    faults: tuple[str, ...]
+    plan: str
+
+
+class UndoBranchPart(Part):
+    """A branch that was taken, told of as a line is. A negative `to` is the way out of what begins there."""
+
+    line: int
+    to: int
+    runs: int
+    faults: tuple[str, ...]
+    plan: str
+
+
+class UndoCodePart(Part):
+    """The undo code in one function: the whole of it, or the blocks from which nothing but undos is called.
+
+    `missing` are the lines and branches that no run has come to.
+    """
+
+    file: str
+    function: str
+    lines: tuple[UndoLinePart, ...]
+    missing: tuple[int, ...]
+    branches: tuple[UndoBranchPart, ...]
+    missing_branches: tuple[tuple[int, int], ...]
+
+
+class CodePart(Part):
+    """The undo code of a scenario, as far as it was seen: called by a run, or registered as an undo.
+
+    `branch` says whether branches were measured, `unmeasured` names files that the measurement leaves out.
+    """
+
+    branch: bool
+    undos: tuple[UndoCodePart, ...]
+    unmeasured: tuple[str, ...] = ()
+
+
+class PrunedPart(Part):
     """How many plans a rule left out, and whether it is known, or only likely, that they show nothing new."""
 
     rule: str
@@ -54,7 +107,7 @@ class PrunedPart(_Part):
     certainty: Literal["sound", "heuristic"]
 
 
-class TallyPart(_Part):
+class TallyPart(Part):
     """The plans with k faults: reachable = run + pruned + skipped; `text` is the same as one line."""
 
     k: int
@@ -71,7 +124,7 @@ class TallyPart(_Part):
     text: str
 
 
-class CheckPart(_Part):
+class CheckPart(Part):
     """A check over all runs: in how many it held, was violated, or was not reached.
 
     One that compares runs is judged, and counted, once for all of them: `over_runs` is that verdict.
@@ -85,7 +138,7 @@ class CheckPart(_Part):
     over_runs: Literal["held", "violated", "not reached"] | None = None
 
 
-class SometimesPart(_Part):
+class SometimesPart(Part):
     """A state that a campaign should reach: in how many runs, and how far the best of them got.
 
     `best` of the `stages` were met by the run of `script` under `plan`, the first that got as far; the two
@@ -102,7 +155,7 @@ class SometimesPart(_Part):
     number: int = 0
 
 
-class GridCellPart(_Part):
+class GridCellPart(Part):
     """A kind of fault at a class of points, in exactly one state; "not applicable" is room between cells.
 
     `runs` had the fault there, of which `violated` violated a check and `inert` were as without it;
@@ -135,7 +188,7 @@ class GridCellPart(_Part):
     representative: str | None = None
 
 
-class CellsPart(_Part):
+class CellsPart(Part):
     """How many cells of the grid are in each state: total = the sum of all states.
 
     `covered` = held + violated + inert + pruned, of `coverable` = covered + skipped.
@@ -153,7 +206,7 @@ class CellsPart(_Part):
     coverable: int = 0
 
 
-class GridRowPart(_Part):
+class GridRowPart(Part):
     """A class of points, with one cell for each fault of the grid.
 
     `step` is the place of its operation among those of the fault-free run; those that are not in it are last.
@@ -167,14 +220,14 @@ class GridRowPart(_Part):
     step: int = 0
 
 
-class GridPart(_Part):
+class GridPart(Part):
     """Steps and phases down, kinds of fault across."""
 
     faults: tuple[str, ...]
     rows: tuple[GridRowPart, ...]
 
 
-class ExclusionPart(_Part):
+class ExclusionPart(Part):
     """A fault that was left out at an operation, and why."""
 
     operation: str
@@ -182,7 +235,7 @@ class ExclusionPart(_Part):
     reason: str
 
 
-class FaultPart(_Part):
+class FaultPart(Part):
     """A fault of a plan: its number in the plan from 1, where it is put, what it does in words."""
 
     number: int
@@ -191,7 +244,7 @@ class FaultPart(_Part):
     text: str
 
 
-class Step(_Part):
+class Step(Part):
     """A row of a timeline.
 
     `kind` is call, landed (late), slept, wrote (by no call), broke (an invariant) or ended. A call carries
@@ -244,7 +297,7 @@ class Step(_Part):
     site: str = ""
 
 
-class WorldRow(_Part):
+class WorldRow(Part):
     """A field (or, with field "", a whole row) that is not as it was, or not as without faults.
 
     `changed` means: other than at the start, so that somebody would have to take it back. `differs` means:
@@ -262,7 +315,7 @@ class WorldRow(_Part):
     differs: bool
 
 
-class Residue(_Part):
+class Residue(Part):
     """An effect that still stands and that somebody would have to take back. `amount` is in minor units.
 
     `number` is the call that made it; `named` says whether an open case names it.
@@ -278,7 +331,7 @@ class Residue(_Part):
     text: str
 
 
-class ErrorPart(_Part):
+class ErrorPart(Part):
     """An exception of the chain that reached the caller; `number` is the call whose failure it is."""
 
     type: str
@@ -286,7 +339,7 @@ class ErrorPart(_Part):
     number: int | None
 
 
-class Case(_Part):
+class Case(Part):
     """What a person was told: the call that told it and its arguments."""
 
     number: int
@@ -295,7 +348,7 @@ class Case(_Part):
     args: JsonValue
 
 
-class ToldPart(_Part):
+class ToldPart(Part):
     """What the saga told: its claim, how it ended, the errors its caller got, the cases it opened."""
 
     claim: str | None
@@ -305,7 +358,7 @@ class ToldPart(_Part):
     cases: tuple[Case, ...]
 
 
-class TwinPart(_Part):
+class TwinPart(Part):
     """The nearest plan under which the check held, and the first step where the two runs differ.
 
     Where the check compares runs, it is the run to hold against this one, and `script` names its script.
@@ -318,7 +371,7 @@ class TwinPart(_Part):
     there: str
 
 
-class FindingPart(_Part):
+class FindingPart(Part):
     """A violated check with the smallest plan that shows it; `plans` counts all plans that do.
 
     `help` is the command that explains the check, empty for one that the user brought. `known` is the reason
@@ -346,14 +399,14 @@ class FindingPart(_Part):
     known: str | None = None
 
 
-class ReplayPart(_Part):
+class ReplayPart(Part):
     """The run of a plan that was replayed, whatever came of it."""
 
     faults: tuple[FaultPart, ...]
     timeline: tuple[Step, ...]
 
 
-class SettingsPart(_Part):
+class SettingsPart(Part):
     """What decides which plans there are. `exclude` and `when` are as texts.
 
     `require_sometimes` are the states to be reached; None stands for all of them.
@@ -372,14 +425,14 @@ class SettingsPart(_Part):
     require_sometimes: tuple[str, ...] | None = None
 
 
-class ShardPart(_Part):
+class ShardPart(Part):
     """Which shards of a campaign, of how many, are counted here."""
 
     parts: tuple[int, ...]
     of: int
 
 
-class GapPart(_Part):
+class GapPart(Part):
     """What no run of a shard showed: a gap, or worth a note, unless another shard did."""
 
     kind: Literal["check", "sometimes", "undo", "taken back", "called", "when", "idle", "expected"]
@@ -388,7 +441,7 @@ class GapPart(_Part):
     spoils: bool
 
 
-class ScenarioPart(_Part):
+class ScenarioPart(Part):
     """One explored saga. `expected_met` is None where nothing was expected; `seconds` is real time.
 
     A shard to which no plan fell is `empty`: there was nothing that could have been clean.
@@ -429,7 +482,7 @@ class ScenarioPart(_Part):
     unchecked: tuple[str, ...] = ()
 
 
-class OriginalPart(_Part):
+class OriginalPart(Part):
     """A report of one scenario that a merged one was made of, as its run wrote it, and the files it was in.
 
     `version` is that of the sagaproof that ran it. `scenario` is None where the merged report has the same.
@@ -441,7 +494,7 @@ class OriginalPart(_Part):
     scenario: ScenarioPart | None = None
 
 
-class ConflictPart(_Part):
+class ConflictPart(Part):
     """Where two reports that were merged say different things of a scenario, and what was kept of them."""
 
     scenario: str
@@ -455,7 +508,7 @@ class ConflictPart(_Part):
         return f"{self.scenario}, {self.what}{' ' if self.where else ''}{self.where}: {self.text}"
 
 
-class GatePart(_Part):
+class GatePart(Part):
     """What was asked of the report as a whole, and whether it is so. `text` has both figures."""
 
     gate: Literal["fail-under", "require", "baseline"]
@@ -463,7 +516,7 @@ class GatePart(_Part):
     text: str
 
 
-class Report(_Part):
+class Report(Part):
     """All scenarios of a run. `problems` says what of it is missing, such as a part that cannot be read.
 
     If it was merged of others, `conflicts` is what these do not agree about, and `made_of` has all of them,

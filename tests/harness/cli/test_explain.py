@@ -15,9 +15,9 @@ from sagaproof._checks import catalogue
 from sagaproof._cli import main as cli
 from sagaproof._cli.explain import page_of, print_explained
 from sagaproof._model.faults import FAULTS
-from sagaproof._report.build import build
-from sagaproof._report.explanation import effect_of, explain_command, explanations
-from sagaproof._report.html import as_html
+from sagaproof._report.build.scenario import build
+from sagaproof._report.check_docs import effect_of, explain_command, explanations
+from sagaproof._report.html.page import as_html
 from sagaproof._report.json_file import as_json
 from sagaproof._report.schema import Report
 from sagaproof._search.expected import Outcome

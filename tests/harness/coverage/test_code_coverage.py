@@ -19,11 +19,11 @@ from sagaproof._coverage.measurement import Measurement, collector_of
 from sagaproof._coverage.results import CodeFound, UndoFunction
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._intercept.direct import ToolError
-from sagaproof._report.code import code_part
-from sagaproof._report.code_merge import merged_code
-from sagaproof._report.code_text import code_lines, ranges
-from sagaproof._report.code_view import code_view
-from sagaproof._report.sites import Sites
+from sagaproof._report.build.scenario import code_part
+from sagaproof._report.formatting import PathShortener
+from sagaproof._report.html.page import code_view
+from sagaproof._report.merge.counts import merge_code
+from sagaproof._report.text.undo_coverage import code_lines, ranges
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.explorer import explore
 from sagaproof._search.settings import Settings
@@ -254,7 +254,7 @@ def test_a_saga_that_undoes_nothing_has_no_undo_code(campaign: Any) -> None:
     found = campaign(goes_on_after_a_crash)
 
     assert found.code == CodeFound((), (), branch=True)
-    assert code_lines([code_part(found.code, Sites(stable=True))]) == [
+    assert code_lines([code_part(found.code, PathShortener(stable=True))]) == [
         "undo code: none was seen, as no run called to undo and no undo is registered"
     ]
 
@@ -300,7 +300,7 @@ def test_a_file_that_the_user_leaves_out_is_named_and_not_guessed(campaign: Any)
         found = campaign(undoes_in_place)
 
     assert found.code == CodeFound((), (str(HERE),), branch=False)
-    assert code_lines([code_part(found.code, Sites(stable=True))]) == [
+    assert code_lines([code_part(found.code, PathShortener(stable=True))]) == [
         f"undo code not measured, as coverage.py leaves it out: {HERE.name}"
     ]
 
@@ -357,7 +357,7 @@ def test_nothing_of_coverage_is_loaded_where_nobody_asks() -> None:
 
 
 def told(*functions: UndoFunction, branch: bool = True) -> list[str]:
-    return code_lines([code_part(CodeFound(functions, (), branch), Sites(stable=True))])
+    return code_lines([code_part(CodeFound(functions, (), branch), PathShortener(stable=True))])
 
 
 def test_lines_are_joined_over_what_is_no_statement() -> None:
@@ -367,7 +367,7 @@ def test_lines_are_joined_over_what_is_no_statement() -> None:
 
 def test_what_one_test_reaches_is_not_missed_by_another(campaign: Any) -> None:
     one, two = (
-        code_part(campaign(undoes_in_a_function, families=STATUS, faults=k).code, Sites(stable=True))
+        code_part(campaign(undoes_in_a_function, families=STATUS, faults=k).code, PathShortener(stable=True))
         for k in (1, 2)
     )
     raising, never = line_of("never on its own") - 2, line_of("never on its own")
@@ -379,7 +379,7 @@ def test_what_one_test_reaches_is_not_missed_by_another(campaign: Any) -> None:
 
 
 def test_the_page_has_a_row_for_each_function(campaign: Any) -> None:
-    view = code_view(code_part(campaign(undoes_in_place).code, Sites(stable=True)))
+    view = code_view(code_part(campaign(undoes_in_place).code, PathShortener(stable=True)))
 
     assert view is not None
     (row,) = view["rows"]
@@ -390,14 +390,14 @@ def test_the_page_has_a_row_for_each_function(campaign: Any) -> None:
 
 def test_reports_laid_over_each_other_have_reached_what_any_of_them_has(campaign: Any) -> None:
     small, large = (
-        code_part(campaign(undoes_in_a_function, families=STATUS, faults=k).code, Sites(stable=True))
+        code_part(campaign(undoes_in_a_function, families=STATUS, faults=k).code, PathShortener(stable=True))
         for k in (1, 2)
     )
-    both = merged_code([small, None, large])
+    both = merge_code([small, None, large])
 
     assert both is not None
     assert large is not None
     assert code_lines([both]) == code_lines([large])
     for found, expected in zip(both.undos, large.undos, strict=True):
         assert found == expected, "the larger one has all of the smaller one"
-    assert merged_code([None]) is None
+    assert merge_code([None]) is None

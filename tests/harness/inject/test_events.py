@@ -23,8 +23,8 @@ from sagaproof._model.faults import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE, Script, ToolCall
-from sagaproof._report.sites import Sites
-from sagaproof._report.timeline import timeline
+from sagaproof._report.formatting import PathShortener
+from sagaproof._report.timeline.rows import timeline
 from sagaproof._run.runner import Runner
 from sagaproof._search.explorer import explore
 from sagaproof._search.pruning.fingerprints import signature
@@ -579,7 +579,7 @@ def test_a_saga_that_does_nothing_unless_it_is_told_is_found_when_the_event_is_l
 
 def test_events_are_rows_of_the_timeline() -> None:
     history = run(paying("1"), "till.events.1=event-late")
-    rows = [step for step in timeline(history, Sites(stable=True)) if step.kind == "event"]
+    rows = [step for step in timeline(history, PathShortener(stable=True)) if step.kind == "event"]
     assert [(step.what, step.happened, step.faults) for step in rows] == [
         ("till.events.1 money.in", "", (1,)),
         ("money.in", "comes after the end", ()),

@@ -15,7 +15,7 @@ from sagaproof._drivers.callable import CallableDriver
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import OPAQUE
-from sagaproof._report.build import build
+from sagaproof._report.build.scenario import build
 from sagaproof._report.schema import Report
 from sagaproof._run.runner import Runner
 from sagaproof._search.campaign import Campaign

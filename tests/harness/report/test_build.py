@@ -9,7 +9,7 @@ import pytest
 from sagaproof import Claim, History, Verdict, World
 from sagaproof._checks.builtin.compensated_is_clean import CompensatedIsClean
 from sagaproof._checks.protocol import HELD, Facts, violated
-from sagaproof._report.build import build
+from sagaproof._report.build.scenario import build
 from sagaproof._report.schema import Report, ScenarioPart
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.expected import Expectation, Outcome

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from sagaproof._report.card import card
-from sagaproof._report.group import grouped
+from sagaproof._report.findings import group_by_run
 from sagaproof._report.schema import FindingPart, Report, Step
+from sagaproof._report.text.card import card
 
 PAIR = "shop.send.1=503,shop.set_status.2=503"
 
@@ -41,7 +41,7 @@ def test_a_card_is_laid_out_for_reading(finding: FindingPart) -> None:
 
 @pytest.mark.parametrize("width", [40, 60, 80, 100, 200])
 def test_no_line_but_those_to_copy_is_wider_than_the_terminal(report: Report, width: int) -> None:
-    for group in grouped(report.scenarios[0].findings):
+    for group in group_by_run(report.scenarios[0].findings):
         lines = card(group.lead, group.also, width=width)
         assert max(map(len, lines[:-2])) <= width
         assert lines[-2] == f"   explain {group.lead.help}"
@@ -49,7 +49,7 @@ def test_no_line_but_those_to_copy_is_wider_than_the_terminal(report: Report, wi
 
 
 def test_checks_that_one_run_violates_share_a_card(report: Report) -> None:
-    groups = grouped(report.scenarios[0].findings)
+    groups = group_by_run(report.scenarios[0].findings)
     shared = next(group for group in groups if group.also)
     assert {f.plan for f in (shared.lead, *shared.also)} == {shared.lead.plan}
     assert (shared.lead.check, shared.also[0].check) == ("compensated-is-clean", "no-mail")

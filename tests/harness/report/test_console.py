@@ -8,10 +8,10 @@ from collections.abc import Callable
 import pytest
 from rich.console import Console
 
-from sagaproof._report.build import build
-from sagaproof._report.console import as_text, findings_text, headline, print_summary, tally_line
-from sagaproof._report.html import as_html
+from sagaproof._report.build.scenario import build
+from sagaproof._report.html.page import as_html
 from sagaproof._report.schema import Report, ScenarioPart
+from sagaproof._report.text.console import as_text, findings_text, headline, print_summary, tally_line
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.expected import Outcome
 from sagaproof._search.settings import Settings

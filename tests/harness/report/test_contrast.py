@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from tests.seeds import property_settings
 
-from sagaproof._report.contrast import contrast
+from sagaproof._report.html.finding import contrast
 
 TEXTS = st.text(alphabet="ab ;.", max_size=12)
 

@@ -14,12 +14,12 @@ from sagaproof._drivers.tool_dispatcher import FedDriver
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import OPAQUE
-from sagaproof._report.card import calls, card
-from sagaproof._report.fault_words import fault_parts
-from sagaproof._report.html import as_html
+from sagaproof._report.formatting import PathShortener
+from sagaproof._report.html.page import as_html
 from sagaproof._report.schema import FindingPart, ReplayPart, Report, Step
-from sagaproof._report.sites import Sites
-from sagaproof._report.timeline import timeline
+from sagaproof._report.text.card import card, replay_lines
+from sagaproof._report.timeline.faults import fault_parts
+from sagaproof._report.timeline.rows import timeline
 from sagaproof._run.runner import Runner
 from sagaproof._world.system import System
 
@@ -57,7 +57,7 @@ def go_on(world: World) -> None:
 
 
 def steps(history: History) -> tuple[Step, ...]:
-    return timeline(history, Sites(stable=True))
+    return timeline(history, PathShortener(stable=True))
 
 
 def kinds(found: Sequence[Step]) -> list[str]:
@@ -65,7 +65,9 @@ def kinds(found: Sequence[Step]) -> list[str]:
 
 
 def lines(history: History) -> list[str]:
-    return calls(ReplayPart(faults=fault_parts(history.plan, history), timeline=steps(history)), width=110)
+    return replay_lines(
+        ReplayPart(faults=fault_parts(history.plan, history), timeline=steps(history)), width=110
+    )
 
 
 # The process ------------------------------------------------------------------------------------------------

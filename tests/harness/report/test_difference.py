@@ -11,10 +11,8 @@ import pytest
 
 from sagaproof import World
 from sagaproof._checks.builtin.compensated_is_clean import CompensatedIsClean
-from sagaproof._report.build import build
-from sagaproof._report.diff import difference
-from sagaproof._report.diff_schema import Diff
-from sagaproof._report.diff_text import diff_lines
+from sagaproof._report.build.scenario import build
+from sagaproof._report.diff import Diff, diff_lines, difference
 from sagaproof._report.schema import Report
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.expected import Outcome

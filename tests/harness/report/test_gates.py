@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 
 from sagaproof._api.publish import Closing
-from sagaproof._report.gates import Gates, judged
-from sagaproof._report.known import Known, still_needed, with_known
+from sagaproof._report.baseline import Known, apply_baseline, still_needed
+from sagaproof._report.gates import Gates, apply_gates
 from sagaproof._report.known_file import read_known, write_known
 from sagaproof._report.schema import (
     CheckPart,
@@ -85,7 +85,7 @@ def skipped(n: int) -> TallyPart:
 def test_the_share_of_covered_cells_is_of_those_that_could_be(
     report_of: Make, rows: dict[str, str], passed: bool, figures: str
 ) -> None:
-    (gate,) = judged(report_of(**rows), Gates(fail_under=75)).gates
+    (gate,) = apply_gates(report_of(**rows), Gates(fail_under=75)).gates
 
     assert (gate.gate, gate.passed) == ("fail-under", passed)
     assert figures in gate.text
@@ -96,7 +96,7 @@ def test_a_share_just_below_is_not_rounded_up(scenario_of: Make) -> None:
     rows = (*rows, *grid({"forward": "held,skipped"}).rows)
     report = Report(scenarios=(scenario_of(grid=GridPart(faults=("503", "crash-after"), rows=rows)),))
 
-    (gate,) = judged(report, Gates(fail_under=99.9)).gates
+    (gate,) = apply_gates(report, Gates(fail_under=99.9)).gates
 
     assert not gate.passed
     assert "601 of 602 cells are covered (99.8 %)" in gate.text
@@ -108,14 +108,14 @@ def test_the_cells_of_all_scenarios_are_counted_together(scenario_of: Make) -> N
         for n, states in (("a", "held,held"), ("b", "held,skipped"))
     ]
 
-    (gate,) = judged(Report(scenarios=tuple(scenarios)), Gates(fail_under=75)).gates
+    (gate,) = apply_gates(Report(scenarios=tuple(scenarios)), Gates(fail_under=75)).gates
 
     assert gate.passed
     assert "3 of 4" in gate.text
 
 
 def test_a_gate_that_fails_names_what_was_skipped(report_of: Make) -> None:
-    (gate,) = judged(report_of(undo="held,skipped"), Gates(fail_under=90)).gates
+    (gate,) = apply_gates(report_of(undo="held,skipped"), Gates(fail_under=90)).gates
 
     assert gate.text.endswith("skipped: crash-after at a.b (undo, first) in shop")
 
@@ -139,7 +139,7 @@ def test_a_gate_that_fails_names_what_was_skipped(report_of: Make) -> None:
 def test_a_phase_or_family_is_covered_if_none_of_its_cells_is_skipped(
     report_of: Make, name: str, rows: dict[str, str], passed: bool, says: str
 ) -> None:
-    (gate,) = judged(report_of(**rows), Gates(require=(name,))).gates
+    (gate,) = apply_gates(report_of(**rows), Gates(require=(name,))).gates
 
     assert (gate.gate, gate.passed) == ("require", passed)
     assert says in gate.text
@@ -148,13 +148,13 @@ def test_a_phase_or_family_is_covered_if_none_of_its_cells_is_skipped(
 def test_a_family_that_is_left_out_everywhere_is_named_with_its_reason(scenario_of: Make) -> None:
     left = (ExclusionPart(operation="*", fault="crash-*", reason="nothing says what a new process does"),)
 
-    (gate,) = judged(Report(scenarios=(scenario_of(excluded=left),)), Gates(require=("crash",))).gates
+    (gate,) = apply_gates(Report(scenarios=(scenario_of(excluded=left),)), Gates(require=("crash",))).gates
 
     assert "left out: nothing says what a new process does" in gate.text
 
 
 def test_a_family_of_two_words_may_have_a_dash(report_of: Make) -> None:
-    (gate,) = judged(report_of(undo="held,held"), Gates(require=("lost-answer",))).gates
+    (gate,) = apply_gates(report_of(undo="held,held"), Gates(require=("lost-answer",))).gates
 
     assert gate.text.startswith("require lost-answer: ")
 
@@ -179,9 +179,9 @@ def test_a_gate_that_makes_no_sense_is_refused(values: dict[str, Any], says: str
 def test_a_gate_that_was_not_passed_makes_the_report_incomplete(report_of: Make) -> None:
     report = report_of(undo="held,skipped")
 
-    assert judged(report, Gates(fail_under=50)).exit_code == 0
-    assert judged(report, Gates(fail_under=95)).exit_code == 2
-    assert judged(report, Gates(require=("undo",))).exit_code == 2
+    assert apply_gates(report, Gates(fail_under=50)).exit_code == 0
+    assert apply_gates(report, Gates(fail_under=95)).exit_code == 2
+    assert apply_gates(report, Gates(require=("undo",))).exit_code == 2
 
 
 # Baseline -------------------------------------------------------------------------------------------------
@@ -208,7 +208,7 @@ def test_a_finding_of_the_baseline_no_longer_counts(
     report = Report(scenarios=(scenario_of(findings=(finding_of(),)),))
     assert report.exit_code == 1
 
-    found = with_known(report, [known(**more)], TODAY)
+    found = apply_baseline(report, [known(**more)], TODAY)
 
     assert found.scenarios[0].findings[0].known == "see OPS-7"
     assert (found.exit_code, found.gates) == (0, ())
@@ -227,13 +227,15 @@ def test_a_finding_of_the_baseline_no_longer_counts(
 def test_any_other_finding_counts(scenario_of: Make, finding_of: Make, more: dict[str, Any]) -> None:
     report = Report(scenarios=(scenario_of(findings=(finding_of(),)),))
 
-    assert with_known(report, [known(**more)], TODAY).exit_code == 1
+    assert apply_baseline(report, [known(**more)], TODAY).exit_code == 1
 
 
 def test_a_new_finding_beside_a_known_one_counts(scenario_of: Make, finding_of: Make) -> None:
     found = (finding_of(), finding_of(plan="a.b.1=422", where=("a.b/undo/first/before-pivot",)))
 
-    report = with_known(Report(scenarios=(scenario_of(findings=found),)), [known(plan="a.b.1=503")], TODAY)
+    report = apply_baseline(
+        Report(scenarios=(scenario_of(findings=found),)), [known(plan="a.b.1=503")], TODAY
+    )
 
     assert [one.known for one in report.scenarios[0].findings] == ["see OPS-7", None]
     assert report.exit_code == 1
@@ -242,7 +244,7 @@ def test_a_new_finding_beside_a_known_one_counts(scenario_of: Make, finding_of: 
 def test_an_entry_that_has_expired_fails_as_long_as_it_is_found(scenario_of: Make, finding_of: Make) -> None:
     report = Report(scenarios=(scenario_of(findings=(finding_of(),)),))
 
-    found = with_known(report, [known(expires=date(2030, 6, 14))], TODAY)
+    found = apply_baseline(report, [known(expires=date(2030, 6, 14))], TODAY)
 
     assert found.exit_code == 1
     (gate,) = found.gates
@@ -251,7 +253,7 @@ def test_an_entry_that_has_expired_fails_as_long_as_it_is_found(scenario_of: Mak
 
 
 def test_an_entry_that_is_no_longer_found_is_told_and_fails_nothing(scenario_of: Make) -> None:
-    found = with_known(Report(scenarios=(scenario_of(),)), [known(scenario="shop")], TODAY)
+    found = apply_baseline(Report(scenarios=(scenario_of(),)), [known(scenario="shop")], TODAY)
 
     (gate,) = found.gates
     assert (gate.passed, found.exit_code) == (True, 0)
@@ -263,7 +265,7 @@ def test_an_entry_whose_check_is_misspelt_is_told_which_one_was_meant(scenario_o
     report = Report(scenarios=(scenario_of(checks=(row,)),))
 
     entries = [known(), known(check="rest-is-rset"), known(check="x")]
-    right, wrong, other = with_known(report, entries, TODAY).gates
+    right, wrong, other = apply_baseline(report, entries, TODAY).gates
 
     assert right.text.endswith("is no longer found. Take the entry out")
     assert wrong.text.endswith("There is no such check here. Did you mean 'rest-is-rest'?")
@@ -273,20 +275,20 @@ def test_an_entry_whose_check_is_misspelt_is_told_which_one_was_meant(scenario_o
 def test_an_entry_of_what_was_not_run_to_its_end_is_not_told(scenario_of: Make) -> None:
     cut = Report(scenarios=(scenario_of(tally=(skipped(3),)),))
 
-    assert with_known(cut, [known(), known(scenario="desk")], TODAY).gates == ()
+    assert apply_baseline(cut, [known(), known(scenario="desk")], TODAY).gates == ()
 
 
 def test_what_is_incomplete_stays_so_without_its_known_findings(scenario_of: Make, finding_of: Make) -> None:
     report = Report(scenarios=(scenario_of(findings=(finding_of(),), incomplete=("interrupted",)),))
 
-    assert with_known(report, [known()], TODAY).exit_code == 2
+    assert apply_baseline(report, [known()], TODAY).exit_code == 2
 
 
 def test_a_known_finding_is_not_held_against_what_is_expected(scenario_of: Make, finding_of: Make) -> None:
     surplus = ("rest-is-rest [a.b/forward/first/before-pivot] completed",)
     one = scenario_of(findings=(finding_of(),), expected_met=False, surplus=surplus)
 
-    found = with_known(Report(scenarios=(one,)), [known()], TODAY).scenarios[0]
+    found = apply_baseline(Report(scenarios=(one,)), [known()], TODAY).scenarios[0]
 
     assert (found.expected_met, found.surplus, found.exit_code) == (True, (), 0)
 
@@ -311,7 +313,7 @@ def test_what_is_written_is_read_back_once_it_has_reasons(
     found = read_known(file)
     assert found[0] == old
     assert (found[1].scenario, found[1].reason, found[1].expires) == ('a "b"', "later", date(2030, 9, 13))
-    assert with_known(report, found, TODAY).exit_code == 0
+    assert apply_baseline(report, found, TODAY).exit_code == 0
 
 
 def test_a_new_entry_says_above_it_what_was_found_and_with_which_plan(

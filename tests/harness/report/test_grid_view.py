@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 from tests.harness.report.browser.made import FAULT_NAMES, made
 
-from sagaproof._report.card_view import anchors
-from sagaproof._report.grid_view import GridView, grid_view
+from sagaproof._report.html.finding import anchors
+from sagaproof._report.html.grid import GridView, grid_view
 from sagaproof._report.schema import GridCellPart, GridPart, GridRowPart
 
 

@@ -13,16 +13,15 @@ import pytest
 from sagaproof import History, Verdict, World
 from sagaproof._checks.protocol import Facts, violated
 from sagaproof._model.faults import FAULTS
-from sagaproof._report.build import build
-from sagaproof._report.check_view import CheckView, checked
-from sagaproof._report.fault_words import meaning_of
-from sagaproof._report.grid_view import MEANINGS
-from sagaproof._report.html import as_html
+from sagaproof._report.build.cells import GLYPHS, CellState
+from sagaproof._report.build.scenario import build
+from sagaproof._report.html.grid import MEANINGS
+from sagaproof._report.html.page import CheckView, as_html, check_table
 from sagaproof._report.schema import CheckPart, Report
+from sagaproof._report.timeline.faults import meaning_of
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.expected import Expectation, Outcome
 from sagaproof._search.settings import Exclusion, Settings
-from sagaproof._tally.cells import GLYPHS, CellState
 
 EVIL: Final = "<script>alert(1)</script>\"'&{{ 12345 * 1001 }}"
 VOID: Final = {"meta", "br", "hr", "img", "input", "link", "wbr"}
@@ -148,7 +147,7 @@ def test_runs_are_counted_apart_from_what_is_judged_over_all_of_them() -> None:
         counts = {"held": held, "violated": 0, "not_reached": not_reached}
         return CheckPart(check=check, state=state, over_runs=over_runs, **counts)
 
-    found = checked(
+    found = check_table(
         (
             row("both", "held", "held", held=6, not_reached=5),
             row("each-run", "held", held=10),

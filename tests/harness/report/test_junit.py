@@ -8,8 +8,8 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from sagaproof._report.junit import as_junit
 from sagaproof._report.schema import CheckPart, GatePart, Report
+from sagaproof._report.text.junit import as_junit
 
 Make = Callable[..., Any]
 

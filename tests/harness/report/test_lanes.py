@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from tests.harness.report.browser.made_finding import finding
 
-from sagaproof._report.lanes import lanes
+from sagaproof._report.html.finding import lanes
 from sagaproof._report.schema import Step
 
 FINDING = finding(1, 0, "mail.send.1=503")

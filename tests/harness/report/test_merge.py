@@ -13,11 +13,11 @@ from sagaproof._checks.builtin.compensated_is_clean import CompensatedIsClean
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, violated
 from sagaproof._drivers.tool_dispatcher import FedDriver
 from sagaproof._model.script import Script, ToolCall
-from sagaproof._report.build import build
-from sagaproof._report.console import as_text
-from sagaproof._report.markdown import as_markdown
-from sagaproof._report.merge import Source, merge
+from sagaproof._report.build.scenario import build
+from sagaproof._report.merge.reports import Source, merge
 from sagaproof._report.schema import GridCellPart, Report, ScenarioPart
+from sagaproof._report.text.console import as_text
+from sagaproof._report.text.markdown import as_markdown
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.expected import Outcome
 from sagaproof._search.explorer import explore

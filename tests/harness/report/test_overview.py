@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from tests.harness.report.browser.made import made
 
-from sagaproof._report.card_view import anchors, cards, worst
-from sagaproof._report.overview import overview, verdict
+from sagaproof._report.html.finding import anchors, cards, worst
+from sagaproof._report.html.overview import overview, verdict
 from sagaproof._report.schema import Report, ScenarioPart
 
 REPORT = made(scenarios=2, findings=6)

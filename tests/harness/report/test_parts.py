@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from sagaproof._report.parts import merge_parts, write_part
+from sagaproof._report.files import merge_parts, write_part
 from sagaproof._report.schema import Report
 
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from sagaproof._report.plain import one_line, plain, printable, shorten, show
+from sagaproof._report.formatting import one_line, printable, shorten, show, to_json_value
 
 
 class Sulky:
@@ -48,23 +48,23 @@ ODD = [
 
 @pytest.mark.parametrize("value", ODD, ids=lambda value: type(value).__name__)
 def test_every_value_becomes_json_that_can_be_written(value: object) -> None:
-    text = json.dumps(plain(value), ensure_ascii=False, allow_nan=False)
+    text = json.dumps(to_json_value(value), ensure_ascii=False, allow_nan=False)
     text.encode("utf-8")
     assert one_line(show(value)) == show(value)
 
 
 def test_json_values_stay_what_they_are() -> None:
     value = {"a": [1, 2.5, True, None, "x"], "b": {}}
-    assert plain(value) == value
+    assert to_json_value(value) == value
 
 
 def test_subclasses_of_plain_types_become_plain() -> None:
-    assert type(plain(Level.HIGH)) is int
+    assert type(to_json_value(Level.HIGH)) is int
 
 
 def test_two_runs_of_one_object_compare() -> None:
-    assert plain(object()) == plain(object())
-    assert plain({"b", "a", "c"}) == ["a", "b", "c"]
+    assert to_json_value(object()) == to_json_value(object())
+    assert to_json_value({"b", "a", "c"}) == ["a", "b", "c"]
 
 
 def test_what_would_move_the_cursor_is_made_visible() -> None:

@@ -9,7 +9,7 @@ import pytest
 
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import OPAQUE, Script
-from sagaproof._report.replay import replay_line, snippet
+from sagaproof._report.build.finding import replay_line, snippet
 
 PLAN = Plan.parse("mail.send.1=503,billing.reverse_credit.1=503/all")
 

@@ -9,9 +9,9 @@ import pytest
 
 from sagaproof import World
 from sagaproof._model.point import Phase
+from sagaproof._report.build.grid import _PHASES, CellState, Grid, GridCell, grid
 from sagaproof._search.campaign import Campaign, Cell
 from sagaproof._search.settings import Exclusion, Settings
-from sagaproof._tally.grid import _PHASES, CellState, Grid, GridCell, grid
 
 Explored = Callable[..., Campaign]
 OUTAGES = ("outage",)

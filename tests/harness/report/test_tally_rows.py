@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
+from sagaproof._report.build.tally import TallyRow, rows, tally_text, total
 from sagaproof._search.campaign import Campaign
-from sagaproof._tally.rows import TallyRow, ledger, rows, total
 from sagaproof.errors import InternalError
 
 EXACT = TallyRow(1, 46, "exact", 46, 0, 0, 0, 0, complete=True, attempted=True)
@@ -39,7 +39,7 @@ def test_each_size_of_plan_has_one_row(campaign: Campaign) -> None:
     ],
 )
 def test_a_line_says_what_it_counts(row: TallyRow, text: str) -> None:
-    assert ledger(row) == text
+    assert tally_text(row) == text
 
 
 def test_the_total_leaves_out_what_was_not_attempted() -> None:

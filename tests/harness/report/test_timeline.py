@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 
 from sagaproof import History, ToolError, World
-from sagaproof._report.fault_words import fault_parts
+from sagaproof._report.formatting import PathShortener
 from sagaproof._report.schema import Step
-from sagaproof._report.sites import Sites
-from sagaproof._report.timeline import timeline
+from sagaproof._report.timeline.faults import fault_parts
+from sagaproof._report.timeline.rows import timeline
 
 Run = Callable[[Callable[[World], object], str], History]
 
@@ -21,7 +21,7 @@ ERRORS = (ToolError, OSError)
 
 
 def steps(history: History, about: Sequence[int] = ()) -> tuple[Step, ...]:
-    return timeline(history, Sites(stable=True), about)
+    return timeline(history, PathShortener(stable=True), about)
 
 
 def retrying(world: World) -> str:

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from sagaproof._report.files import FORMATS, write_atomically, write_reports
 from sagaproof._report.json_file import from_json
 from sagaproof._report.schema import Report
-from sagaproof._report.whole import FORMATS, write_reports, write_whole
 from sagaproof.errors import UsageError
 
 
@@ -39,14 +39,14 @@ def test_what_stops_the_writing_leaves_the_old_report(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, interruption: BaseException | type[BaseException]
 ) -> None:
     one, other = tmp_path / "a", tmp_path / "b"
-    write_whole({one: "old", other: "old"})
+    write_atomically({one: "old", other: "old"})
 
     def stop(_: int) -> None:
         raise interruption
 
     monkeypatch.setattr("os.fsync", stop)
     with pytest.raises((KeyboardInterrupt, UsageError)):
-        write_whole({one: "new", other: "new"})
+        write_atomically({one: "new", other: "new"})
     assert names(tmp_path) == ["a", "b"]
     assert (one.read_text(), other.read_text()) == ("old", "old")
 
@@ -57,7 +57,7 @@ def test_a_failure_between_two_files_leaves_no_draft(tmp_path: Path, monkeypatch
 
     monkeypatch.setattr(Path, "replace", stop)
     with pytest.raises(UsageError, match="Permission denied"):
-        write_whole({tmp_path / "a": "x"})
+        write_atomically({tmp_path / "a": "x"})
     assert names(tmp_path) == []
 
 

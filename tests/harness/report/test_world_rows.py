@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 from sagaproof import History, ToolError, World
-from sagaproof._report.world_rows import world_rows
+from sagaproof._report.build.finding import world_rows
 
 Run = Callable[[Callable[[World], object], str], History]
 

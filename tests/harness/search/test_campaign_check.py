@@ -15,8 +15,8 @@ from sagaproof._checks.campaign_check import Check, Fold
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._intercept.direct import ToolError
 from sagaproof._model.plan import EMPTY, Plan
-from sagaproof._report.build import build_scenario
-from sagaproof._report.html import as_html
+from sagaproof._report.build.scenario import build_scenario
+from sagaproof._report.html.page import as_html
 from sagaproof._report.schema import Report
 from sagaproof._search.campaign import Campaign, Status
 from sagaproof._search.expected import Outcome

@@ -17,7 +17,7 @@ import pytest
 from sagaproof._api.registry import scenario
 from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._drivers.callable import CallableDriver
-from sagaproof._report.build import build
+from sagaproof._report.build.scenario import build
 from sagaproof._report.json_file import as_json
 from sagaproof._search.campaign import Campaign, Status
 from sagaproof._search.expected import Outcome

@@ -26,13 +26,13 @@ from sagaproof._model.history import History
 from sagaproof._model.plan import ALL, EMPTY, Injection, Plan
 from sagaproof._model.point import Phase
 from sagaproof._model.script import OPAQUE, Script
+from sagaproof._report.build.tally import rows
 from sagaproof._run.runner import Runner
 from sagaproof._search.campaign import Campaign, Status
 from sagaproof._search.explorer import Explorer, explore, replay
 from sagaproof._search.scheduler import Progress
 from sagaproof._search.settings import Exclusion, Settings
 from sagaproof._search.subject import Subject
-from sagaproof._tally.rows import rows
 from sagaproof._world.system import System
 from sagaproof.errors import NotInjected, UsageError
 

@@ -19,6 +19,7 @@ from sagaproof._intercept.direct import ToolError
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE
+from sagaproof._report.build.tally import rows
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.collector import Collector
 from sagaproof._search.explorer import explore
@@ -30,7 +31,6 @@ from sagaproof._search.results import FaultFingerprints, Job, Record
 from sagaproof._search.scheduler import Progress
 from sagaproof._search.settings import Exclusion, Settings
 from sagaproof._search.subject import Subject, runner_of
-from sagaproof._tally.rows import rows
 from sagaproof._world.system import System
 from sagaproof.stores import sequence
 

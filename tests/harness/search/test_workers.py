@@ -22,7 +22,7 @@ from sagaproof._cli.main import main
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._model.event import Called
 from sagaproof._model.history import History
-from sagaproof._report.build import build
+from sagaproof._report.build.scenario import build
 from sagaproof._report.json_file import as_json
 from sagaproof._search.campaign import Campaign, Status
 from sagaproof._search.expected import Outcome

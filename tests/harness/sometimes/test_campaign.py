@@ -14,11 +14,11 @@ from sagaproof._checks.protocol import RunCheck
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._intercept.direct import ToolError
 from sagaproof._model.plan import Plan
-from sagaproof._report.build import build_scenario
-from sagaproof._report.console import sometimes_lines
-from sagaproof._report.html import as_html
+from sagaproof._report.build.scenario import build_scenario
+from sagaproof._report.html.page import as_html
 from sagaproof._report.json_file import as_json, from_json
 from sagaproof._report.schema import Report
+from sagaproof._report.text.console import sometimes_lines
 from sagaproof._search.campaign import Campaign, Status
 from sagaproof._search.expected import Outcome
 from sagaproof._search.explorer import explore, replay

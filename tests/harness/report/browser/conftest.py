@@ -12,7 +12,7 @@ import pytest
 from playwright.sync_api import Browser, Page, sync_playwright
 from tests.harness.report.browser.made import made
 
-from sagaproof._report.html import as_html
+from sagaproof._report.html.page import as_html
 from sagaproof._report.schema import Report
 
 PROGRAMS: Final = ("chromium", "chromium-browser", "google-chrome")

@@ -7,7 +7,7 @@ from typing import Final
 from tests.harness.report.browser.made_finding import CHECKS, SYSTEMS, finding
 
 from sagaproof._model.faults import FAULTS
-from sagaproof._report.grid_parts import cells_part
+from sagaproof._report.build.grid import GLYPHS, CellState, cells_part
 from sagaproof._report.schema import (
     CheckPart,
     ExclusionPart,
@@ -20,7 +20,6 @@ from sagaproof._report.schema import (
     SometimesPart,
     TallyPart,
 )
-from sagaproof._tally.grid import GLYPHS, CellState
 
 __all__ = ["FAULT_NAMES", "made"]
 

@@ -1,0 +1,1 @@
+"""Convert campaign results into the report schema."""

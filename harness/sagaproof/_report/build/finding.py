@@ -1,0 +1,295 @@
+"""How a finding is seen again: the command line, and a test to keep."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Final, NamedTuple
+
+from sagaproof._checks.analysis.wording import effect_text
+from sagaproof._model.effect import Change, Effect, Record
+from sagaproof._model.event import Applied, Called, Wrote
+from sagaproof._model.finding import Finding
+from sagaproof._model.history import History
+from sagaproof._model.operation import TableInfo
+from sagaproof._model.plan import Plan
+from sagaproof._model.script import Script
+from sagaproof._report.check_docs import explain_command
+from sagaproof._report.formatting import PathShortener, one_line, printable, to_json_value
+from sagaproof._report.schema import Case, ErrorPart, FindingPart, Residue, Step, ToldPart, TwinPart, WorldRow
+from sagaproof._report.timeline.faults import fault_parts
+from sagaproof._report.timeline.rows import timeline
+
+__all__ = ["finding_part", "replay_line", "snippet", "snippet_over_runs", "world_rows"]
+
+
+def finding_part(finding: Finding, name: str, sites: PathShortener) -> FindingPart:
+    """The finding of the scenario `name`. Where its runs are missing, so are timeline and world."""
+    history = finding.history
+    steps = () if history is None else timeline(history, sites, finding.calls)
+    runs = (history, finding.twin_history) if finding.over_runs else (history,)
+    return FindingPart(
+        check=finding.check,
+        claim=None if finding.claim is None else finding.claim.value,
+        where=tuple(map(str, finding.key.classes)),
+        says=sites.short(one_line(finding.says)),
+        because=sites.short(one_line(finding.because)),
+        plan=str(finding.plan),
+        script=finding.script.name,
+        replay=replay_line(
+            name,
+            finding.plan,
+            finding.script,
+            real=any(one is not None and one.killed for one in runs),
+            beside=_comparison_run(finding),
+        ),
+        snippet=snippet_over_runs(name, finding.check)
+        if finding.over_runs
+        else snippet(name, finding.check, finding.plan, finding.script),
+        help=explain_command(finding.check),
+        over_runs=finding.over_runs,
+        plans=finding.plans,
+        faults=fault_parts(finding.plan, history),
+        timeline=steps,
+        world_diff=() if history is None else world_rows(history),
+        residue=() if history is None else tuple(_residue(e, history) for e in history.residue),
+        told=None if history is None else _reported_outcome(history, sites),
+        twin=_twin(finding, sites),
+    )
+
+
+def _comparison_run(finding: Finding) -> str | None:
+    """The second run that the replay of a comparison needs; the fault-free one if the check named none."""
+    if not finding.over_runs:
+        return None
+    if finding.twin_script is None:
+        return ""
+    is_same_script = finding.twin_script.name == finding.script.name
+    return str(finding.twin) if is_same_script else f"{finding.twin_script.name}::{finding.twin}"
+
+
+def _residue(effect: Effect, history: History) -> Residue:
+    return Residue(
+        number=effect.call + 1,
+        operation=effect.full,
+        ref=effect.ref,
+        amount=effect.amount,
+        key=effect.key,
+        effect_class=int(effect.cls),
+        named=history.is_named(effect),
+        text=one_line(effect_text(effect)),
+    )
+
+
+def _reported_outcome(history: History, sites: PathShortener) -> ToldPart:
+    ending = history.ending
+    return ToldPart(
+        claim=None if ending.claim is None else ending.claim.value,
+        how=ending.how,
+        where=sites.short(ending.where),
+        errors=tuple(
+            ErrorPart(
+                type=error.type,
+                text=sites.short(printable(error.text)),
+                number=None if error.call is None else error.call + 1,
+            )
+            for error in ending.errors
+        ),
+        cases=tuple(
+            Case(number=case.call + 1, operation=case.full, ref=case.ref, args=to_json_value(case.args))
+            for case in history.cases
+        ),
+    )
+
+
+def _twin(finding: Finding, sites: PathShortener) -> TwinPart | None:
+    if finding.twin is None:
+        return None
+    plan = str(finding.twin)
+    script = None if finding.twin_script is None else finding.twin_script.name
+    if finding.history is None or finding.twin_history is None:
+        return TwinPart(plan=plan, script=script, step="", here="", there="")
+    steps = timeline(finding.history, sites, fold=False)
+    others = timeline(finding.twin_history, sites, fold=False)
+    for position in range(max(len(steps), len(others))):
+        here = steps[position] if position < len(steps) else None
+        there = others[position] if position < len(others) else None
+        if _step_summary(here) != _step_summary(there):
+            named = here is None or there is None or here.what != there.what
+            return TwinPart(
+                plan=plan,
+                script=script,
+                step=_step_name(here or there),
+                here=_step_summary(here, named=named),
+                there=_step_summary(there, named=named),
+            )
+    return TwinPart(plan=plan, script=script, step="", here="", there="")
+
+
+def _step_summary(step: Step | None, *, named: bool = True) -> str:
+    if step is None:
+        return "nothing more"
+    told = f"told {step.told}; {step.happened}" if step.kind == "call" else step.happened
+    return ": ".join(filter(None, (step.what if named or not told else "", told)))
+
+
+def _step_name(step: Step | None) -> str:
+    assert step is not None
+    return step.what if step.number is None else f"{step.number} {step.what}"
+
+
+_RowKey = tuple[str, str, str]
+
+
+class _Ends(NamedTuple):
+    before: Record | None
+    after: Record | None
+
+
+def world_rows(history: History) -> tuple[WorldRow, ...]:
+    """What is not as it was, first what somebody would have to take back. Cases at a desk are left out."""
+    here = _touched(history)
+    free = here if history.twin is None else _touched(history.twin)
+    owed = {(d.system, d.table, d.key, d.field) for d in history.differences}
+    found: list[WorldRow] = []
+    for place in dict.fromkeys((*here, *free)):
+        start = (here[place] if place in here else free[place]).before
+        ends = (start, _after(here, place, start), _after(free, place, start))
+        found.extend(_rows(history.tables[place[:2]], place, ends, owed))
+    return tuple(sorted(found, key=lambda row: not row.changed))
+
+
+def _touched(history: History) -> dict[_RowKey, _Ends]:
+    found: dict[_RowKey, _Ends] = {}
+    began = False
+    for event in history.events:
+        if event.__class__ is Called:
+            began = True
+        elif isinstance(event, Applied):
+            if not history.operations[event.effect.full].escalates:
+                for change in event.effect.changes:
+                    _record_change(found, event.effect.system, change)
+        elif isinstance(event, Wrote):
+            _record_change(found, event.system, change=event.change, start=not began)
+    return found
+
+
+def _record_change(found: dict[_RowKey, _Ends], system: str, change: Change, *, start: bool = False) -> None:
+    place = (system, change.table, change.key)
+    before = change.after if start else found[place].before if place in found else change.before
+    found[place] = _Ends(before, change.after)
+
+
+def _after(rows: Mapping[_RowKey, _Ends], place: _RowKey, start: Record | None) -> Record | None:
+    return rows[place].after if place in rows else start
+
+
+def _rows(
+    info: TableInfo,
+    place: _RowKey,
+    ends: tuple[Record | None, Record | None, Record | None],
+    owed: set[tuple[str, str, str, str]],
+) -> Iterator[WorldRow]:
+    start, here, free = (None if _is_deleted(info, row) else row for row in ends)
+    if start is None or here is None or free is None:
+        changed = any(at[:3] == place for at in owed)
+        differs = (here is None) != (free is None) or _differ(info, here or {}, free or {})
+        if changed or differs:
+            shown = tuple(None if row is None else _without_volatile(info, row) for row in ends)
+            yield _row(place, "", shown, changed=changed, differs=differs)
+        return
+    for field in sorted((start.keys() | here.keys() | free.keys()) - info.volatile):
+        values = (start.get(field), here.get(field), free.get(field))
+        changed, differs = (*place, field) in owed, values[1] != values[2]
+        if changed or differs:
+            yield _row(place, field, values, changed=changed, differs=differs)
+
+
+def _row(place: _RowKey, field: str, ends: tuple[object, ...], *, changed: bool, differs: bool) -> WorldRow:
+    before, after, fault_free = map(to_json_value, ends)
+    return WorldRow(
+        system=place[0],
+        table=place[1],
+        key=one_line(place[2]),
+        field=one_line(field),
+        before=before,
+        after=after,
+        fault_free=fault_free,
+        changed=changed,
+        differs=differs,
+    )
+
+
+def _differ(info: TableInfo, one: Record, other: Record) -> bool:
+    return any(one.get(f) != other.get(f) for f in (one.keys() | other.keys()) - info.volatile)
+
+
+def _without_volatile(info: TableInfo, row: Record) -> Record:
+    return {field: value for field, value in row.items() if field not in info.volatile}
+
+
+def _is_deleted(info: TableInfo, row: Record | None) -> bool:
+    return row is None or any(row.get(field) in values for field, values in info.gone)
+
+
+_SAFE: Final = re.compile(r"[\w@%+=:,./-]+")
+
+
+def replay_line(
+    name: str, plan: Plan, script: Script, *, real: bool = False, beside: str | None = None
+) -> str:
+    """The command that runs this plan again: pytest for a node id, `sagaproof replay` for a scenario.
+
+    `real` says that its processes were killed in earnest. `beside` is the run to compare it with.
+    """
+    if "::" in name:
+        chosen = "" if script.opaque else f" --saga-script={_quoted(script.name)}"
+        chosen += "" if beside is None else f" --saga-beside={_quoted(beside)}"
+        chosen += " --saga-crash=real" if real else ""
+        return f"pytest {_quoted(name, always=True)} --saga-plan={_quoted(str(plan))}{chosen}"
+    chosen = "" if script.opaque else f" --script {_quoted(script.name)}"
+    chosen += "" if beside is None else f" --beside {_quoted(beside)}"
+    chosen += " --crash real" if real else ""
+    return f"sagaproof replay {_quoted(name)} {_quoted(str(plan))}{chosen}"
+
+
+def snippet(name: str, check: str, plan: Plan, script: Script) -> str:
+    """A test that runs this one plan and fails as long as it shows a finding."""
+    command = ["replay", name, str(plan)]
+    if not script.opaque:
+        command += ["--script", script.name]
+    return _test(name, check, _docstring(plan), command)
+
+
+def snippet_over_runs(name: str, check: str) -> str:
+    """A test that explores it all again: what compares runs is not shown by one plan."""
+    return _test(name, check, "Holds over all runs.", ["run", name])
+
+
+def _test(name: str, check: str, says: str, command: list[str]) -> str:
+    title = _identifier(f"{name.rpartition('::')[2]}_{check}")
+    return "\n".join(
+        (
+            "import subprocess",
+            "",
+            "",
+            f"def test_{title}():",
+            f'    """{says}"""',
+            f"    command = {['sagaproof', *command]!r}",
+            "    subprocess.run(command, check=True)",
+        )
+    )
+
+
+def _docstring(plan: Plan) -> str:
+    return f"Holds under {plan}." if plan else "Holds without a fault."
+
+
+def _identifier(text: str) -> str:
+    return re.sub(r"\W+", "_", text.removeprefix("test_"), flags=re.ASCII).strip("_").lower()
+
+
+def _quoted(text: str, *, always: bool = False) -> str:
+    if _SAFE.fullmatch(text) and not always:
+        return text
+    return "'" + text.replace("'", "'\"'\"'") + "'"

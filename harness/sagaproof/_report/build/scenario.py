@@ -1,0 +1,262 @@
+"""From what was measured of the undo code to its part of a report."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+from collections.abc import Sequence
+from importlib.metadata import PackageNotFoundError, version
+from typing import Final
+
+from sagaproof._coverage.results import CodeFound, UndoFunction
+from sagaproof._model.event import Called, Ended, Told
+from sagaproof._model.history import History
+from sagaproof._model.script import OPAQUE, Script
+from sagaproof._report.build.finding import finding_part, replay_line
+from sagaproof._report.build.grid import cells_part, grid, grid_part
+from sagaproof._report.build.tally import TallyRow, rows, tally_text
+from sagaproof._report.formatting import PathShortener, collapse_errors, one_line, printable
+from sagaproof._report.redactor import Redactor
+from sagaproof._report.schema import (
+    CheckPart,
+    CodePart,
+    ExclusionPart,
+    GapPart,
+    ReplayPart,
+    Report,
+    ScenarioPart,
+    SettingsPart,
+    ShardPart,
+    SometimesPart,
+    TallyPart,
+    UndoBranchPart,
+    UndoCodePart,
+    UndoLinePart,
+)
+from sagaproof._report.timeline.faults import fault_parts
+from sagaproof._report.timeline.rows import timeline
+from sagaproof._search.campaign import Campaign, CheckCount
+from sagaproof._search.expected import Outcome
+from sagaproof._search.pruning.rules import RULES
+from sagaproof._search.settings import Settings
+from sagaproof._search.sometimes import SometimesCount
+
+__all__ = [
+    "REVISION_NAMES",
+    "_history_digest",
+    "_revision",
+    "_settings_part",
+    "build",
+    "build_scenario",
+    "code_part",
+    "tally_part",
+]
+
+
+def build(outcomes: Sequence[Outcome], *, stable: bool = False) -> Report:
+    """The report of these outcomes, in their order.
+
+    With `stable` it has no times, versions or folders: the same campaign gives the same bytes anywhere.
+    """
+    scenarios = tuple(build_scenario(outcome, stable=stable) for outcome in outcomes)
+    return Report(version=None if stable else _version(), scenarios=scenarios)
+
+
+def build_scenario(outcome: Outcome, *, stable: bool = False) -> ScenarioPart:
+    """The part of a report that one outcome makes, without credentials."""
+    redactor = Redactor.of(outcome.campaign)
+    return redactor.part(_scenario(outcome, redactor.campaign(outcome.campaign), stable=stable))
+
+
+def _scenario(outcome: Outcome, campaign: Campaign, *, stable: bool) -> ScenarioPart:
+    expectation = outcome.expectation
+    sites = PathShortener(stable=stable)
+
+    def texts(found: Sequence[str]) -> tuple[str, ...]:
+        return tuple(dict.fromkeys(sites.short(printable(text)) for text in found))
+
+    found = grid_part(grid(campaign))
+    return ScenarioPart(
+        name=one_line(campaign.name),
+        status=campaign.status.value,
+        exit_code=outcome.exit_code,
+        expected_met=None if expectation is None else expectation.met,
+        missing=() if expectation is None else expectation.missing,
+        surplus=() if expectation is None else expectation.surplus,
+        scripts=tuple(campaign.scripts),
+        runs=campaign.runs,
+        findings=tuple(finding_part(finding, campaign.name, sites) for finding in campaign.findings),
+        tally=tuple(map(tally_part, rows(campaign))),
+        checks=tuple(_check(slug, count) for slug, count in campaign.checks.items()),
+        sometimes=tuple(_sometimes(slug, count) for slug, count in campaign.sometimes.items()),
+        grid=found,
+        cells=cells_part(found),
+        code=code_part(campaign.code, sites),
+        excluded=_excluded(campaign),
+        notes=texts(campaign.notes),
+        unchecked=tuple(sorted(texts(campaign.unchecked))),
+        incomplete=texts(campaign.incomplete),
+        errors=texts(collapse_errors(campaign.errors, _error_replays(campaign))),
+        seconds=None if stable else round(campaign.seconds, 3),
+        replayed=_replayed(campaign, sites),
+        settings=_settings_part(campaign.settings),
+        shard=_shard(campaign),
+        gaps=tuple(GapPart.model_validate(gap._asdict()) for gap in campaign.gaps),
+        fault_free=_history_digest(campaign.baseline),
+        revision=None if stable else _revision(),
+    )
+
+
+def _replayed(campaign: Campaign, sites: PathShortener) -> ReplayPart | None:
+    history = campaign.replayed
+    if history is None:
+        return None
+    return ReplayPart(faults=fault_parts(history.plan, history), timeline=timeline(history, sites))
+
+
+def _error_replays(campaign: Campaign) -> dict[str, str]:
+    """How the run of an error is seen again; of a replay, or of a run without faults, that is known."""
+    if campaign.replayed is not None:
+        return {}
+    real = campaign.settings.crash == "real"
+    found = {}
+    for error, (name, plan) in campaign.errors_of.items():
+        script = OPAQUE if name == OPAQUE.name else Script(name)
+        if plan:
+            found[error] = replay_line(campaign.name, plan, script, real=real)
+    return found
+
+
+def _shard(campaign: Campaign) -> ShardPart | None:
+    shard = campaign.settings.shard
+    return None if shard is None else ShardPart(parts=(shard.number,), of=shard.of)
+
+
+def tally_part(row: TallyRow) -> TallyPart:
+    """A row of the tally as data."""
+    names = (name for name in TallyPart.model_fields if name not in {"text", "pruned_by"})
+    pruned = [
+        {"rule": rule, "plans": plans, "certainty": RULES[rule]} for rule, plans in row.pruned_by.items()
+    ]
+    values = {name: getattr(row, name) for name in names}
+    return TallyPart.model_validate(values | {"text": tally_text(row), "pruned_by": pruned})
+
+
+def _check(slug: str, count: CheckCount) -> CheckPart:
+    return CheckPart(
+        check=slug,
+        state="violated"
+        if count.violated
+        else "held"
+        if count.held
+        else "not reached"
+        if count.applies
+        else "not applicable",
+        held=count.held,
+        violated=count.violated,
+        not_reached=count.not_reached,
+        over_runs=None if count.over_runs is None else count.over_runs.value,
+    )
+
+
+def _sometimes(slug: str, count: SometimesCount) -> SometimesPart:
+    script, plan = (None, None) if count.run is None else count.run
+    return SometimesPart(
+        sometimes=slug,
+        state=count.state,
+        count=count.count,
+        best=count.best,
+        stages=tuple(map(one_line, count.stages)),
+        script=script,
+        plan=None if plan is None else str(plan),
+        number=count.number,
+    )
+
+
+def _excluded(campaign: Campaign) -> tuple[ExclusionPart, ...]:
+    return tuple(
+        ExclusionPart(operation=operation, fault=fault, reason=one_line(reason))
+        for (operation, fault), reason in sorted(campaign.excluded.items())
+    )
+
+
+def _version() -> str | None:
+    try:
+        return version("sagaproof")
+    except PackageNotFoundError:
+        return None
+
+
+REVISION_NAMES: Final = ("SAGAPROOF_REVISION", "GITHUB_SHA", "CI_COMMIT_SHA")
+"""The environment variables that may name the revision of the code; the first that is set counts."""
+
+
+def _settings_part(settings: Settings) -> SettingsPart:
+    """The settings that decide which plans there are."""
+    return SettingsPart(
+        faults=settings.faults,
+        statuses=settings.statuses,
+        durations=settings.durations,
+        families=settings.families,
+        exclude=tuple(f"{one.operation}={one.fault}" for one in settings.exclude),
+        when=tuple(one.cell for one in settings.when),
+        reduce=settings.reduce,
+        audit=settings.audit,
+        seed=settings.seed,
+        crash=settings.crash,
+        require_sometimes=_required(settings.require_sometimes),
+    )
+
+
+def _required(required: bool | tuple[str, ...]) -> tuple[str, ...] | None:  # noqa: FBT001  # as it is set
+    return required if isinstance(required, tuple) else None if required else ()
+
+
+def _revision() -> str | None:
+    """The revision of the code, as the environment names it."""
+    return next((os.environ[name] for name in REVISION_NAMES if os.environ.get(name)), None)
+
+
+def _history_digest(history: History | None) -> str | None:
+    """A digest of what a run called and was told; None without a run."""
+    if history is None:
+        return None
+    said: list[object] = []
+    for event in history.events:
+        if isinstance(event, Called):
+            said.append((str(event.point), event.phase.value, event.key, event.args))
+        elif isinstance(event, Told):
+            said.append((str(event.point), str(event.learnt), event.status, event.body))
+        elif isinstance(event, Ended):
+            said.append((event.ending.how, event.ending.claim))
+    text = json.dumps(said, sort_keys=True, default=str)
+    return hashlib.sha256(text.encode()).hexdigest()[:16]
+
+
+def code_part(found: CodeFound | None, sites: PathShortener) -> CodePart | None:
+    """The part; None where nothing was measured."""
+    if found is None:
+        return None
+    return CodePart(
+        branch=found.branch,
+        undos=tuple(_undo_code_part(function, sites) for function in found.functions),
+        unmeasured=tuple(sites.short(file) for file in found.unmeasured),
+    )
+
+
+def _undo_code_part(one: UndoFunction, sites: PathShortener) -> UndoCodePart:
+    return UndoCodePart(
+        file=sites.short(one.file),
+        function=one.name,
+        lines=tuple(
+            UndoLinePart(line=line, runs=under.runs, faults=under.faults, plan=under.plan)
+            for line, under in one.lines.items()
+        ),
+        missing=one.missing,
+        branches=tuple(
+            UndoBranchPart(line=line, to=to, runs=under.runs, faults=under.faults, plan=under.plan)
+            for (line, to), under in one.branches.items()
+        ),
+        missing_branches=one.missing_branches,
+    )

@@ -1,0 +1,1 @@
+"""Render a report as a self-contained HTML page."""

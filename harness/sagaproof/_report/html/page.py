@@ -1,0 +1,229 @@
+"""A row of the world as lines of text, with those marked that are not as without faults."""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import json
+from collections import Counter
+from collections.abc import Iterable, Mapping
+from functools import cache
+from typing import Any, NamedTuple
+
+from jinja2 import Environment, PackageLoader, StrictUndefined
+from markupsafe import Markup
+from pydantic import JsonValue
+
+from sagaproof._report.build.cells import GLYPHS
+from sagaproof._report.check_docs import effect_of
+from sagaproof._report.html.finding import CardView, anchors, cards, worst
+from sagaproof._report.html.grid import MEANINGS, grid_view
+from sagaproof._report.html.overview import overview, verdict
+from sagaproof._report.schema import (
+    CheckPart,
+    CodePart,
+    FindingPart,
+    Report,
+    ScenarioPart,
+    UndoCodePart,
+    WorldRow,
+)
+from sagaproof._report.text.console import gaps_text, headline, tally_line
+from sagaproof._report.text.undo_coverage import code_lines, ranges
+from sagaproof._report.timeline.faults import meaning_of
+
+__all__ = [
+    "CheckTable",
+    "CheckView",
+    "Line",
+    "as_html",
+    "check_table",
+    "code_view",
+    "final_lines",
+    "value_text",
+]
+
+
+_OPEN_MAX = 5
+
+
+def as_html(report: Report) -> str:
+    """The page. Whatever comes from the saga or the world is escaped; no script runs but the page's own."""
+    views = [
+        _scenario_view(number, scenario, findings)
+        for number, (scenario, findings) in enumerate(
+            zip(report.scenarios, anchors(report.scenarios), strict=True), start=1
+        )
+    ]
+    every: list[CardView] = [card for view in views for card in view["cards"]]
+    script = _script()
+    return (
+        _environment()
+        .get_template("report.html.jinja")
+        .render(
+            report=report,
+            views=views,
+            sums=overview(report),
+            worst=worst(every),
+            filters=_filters(report, every),
+            script=Markup(script),  # noqa: S704  # it is ours, and holds nothing of the report
+            script_hash=base64.b64encode(hashlib.sha256(script.encode()).digest()).decode(),
+            open_max=_OPEN_MAX,
+            states=[(GLYPHS[state], state.value, text) for state, text in MEANINGS.items()],
+        )
+    )
+
+
+@cache
+def _environment() -> Environment:
+    found = Environment(
+        loader=PackageLoader("sagaproof._report.html"),
+        autoescape=True,
+        undefined=StrictUndefined,
+        trim_blocks=True,
+        lstrip_blocks=True,
+        keep_trailing_newline=True,
+    )
+    found.filters["value"] = value_text
+    found.filters["here"] = final_lines
+    found.filters["effect"] = effect_of
+    found.filters["meaning"] = meaning_of
+    found.filters["place"] = _file_names
+    return found
+
+
+@cache
+def _script() -> str:
+    """The script of the page, not as a template: its braces are its own."""
+    environment = _environment()
+    assert environment.loader is not None
+    return environment.loader.get_source(environment, "report.js")[0]
+
+
+def _scenario_view(
+    number: int, scenario: ScenarioPart, findings: Mapping[str, FindingPart]
+) -> dict[str, Any]:
+    return {
+        "anchor": f"s{number}",
+        "part": scenario,
+        "verdict": verdict(scenario),
+        "headline": headline(scenario),
+        "tally_line": tally_line(scenario) + gaps_text(scenario),
+        "code": code_view(scenario.code),
+        "checked": check_table(scenario.checks),
+        "cards": cards(scenario, findings),
+        "grid": grid_view(scenario.grid, findings, f"s{number}"),
+        "tally": [(row, _shares(row.run, row.pruned, row.skipped)) for row in scenario.tally],
+    }
+
+
+def _filters(report: Report, every: list[CardView]) -> list[tuple[str, str, list[str]]]:
+    """By what findings can be filtered: what it is called, its key, its values where there are several."""
+    found = [
+        ("scenario", "scenario", [scenario.name for scenario in report.scenarios if scenario.findings]),
+        ("check", "checks", sorted(check for card in every for check in card.checks)),
+        ("fault at", "broken", sorted(step for card in every for step in card.broken)),
+        ("claim", "claim", sorted(card.lead.claim or "no claim" for card in every)),
+        ("faults", "faults", sorted(str(len(card.lead.faults)) for card in every)),
+        ("standing", "standing", sorted(card.standing for card in every)),
+    ]
+    return [(name, key, list(dict.fromkeys(values))) for name, key, values in found if len(set(values)) > 1]
+
+
+def _shares(*counts: int) -> list[str]:
+    """Each count as a percentage of their sum, for the width of a bar."""
+    whole = sum(counts) or 1
+    return [f"{100 * count / whole:.2f}" for count in counts]
+
+
+def _file_names(site: str) -> str:
+    """The files of a site without their folders, to be read in a narrow column."""
+    return " < ".join(part.rpartition("/")[2] for part in site.split(" < "))
+
+
+class CheckView(NamedTuple):
+    """A check that applies: in how many runs it held, was violated or not reached; then its one verdict."""
+
+    check: str
+    state: str
+    held: int
+    violated: int
+    not_reached: int
+    over_runs: str
+
+
+class CheckTable(NamedTuple):
+    """The checks that apply, and the names of the others. `compared`: some look at all runs together."""
+
+    rows: tuple[CheckView, ...]
+    others: tuple[str, ...]
+    compared: bool
+
+
+def check_table(checks: Iterable[CheckPart]) -> CheckTable:
+    """The checks of a scenario."""
+    every = tuple(checks)
+    rows = tuple(_check_view(one) for one in every if one.state != "not applicable")
+    others = tuple(one.check for one in every if one.state == "not applicable")
+    return CheckTable(rows, others, any(row.over_runs for row in rows))
+
+
+def _check_view(one: CheckPart) -> CheckView:
+    runs = Counter({"held": one.held, "violated": one.violated, "not reached": one.not_reached})
+    runs.subtract(filter(None, (one.over_runs,)))
+    return CheckView(
+        one.check, one.state, runs["held"], runs["violated"], runs["not reached"], one.over_runs or ""
+    )
+
+
+def code_view(part: CodePart | None) -> dict[str, Any] | None:
+    """Lines of text and one row for each function with undo code; None where nothing was measured."""
+    if part is None:
+        return None
+    return {"lines": code_lines([part]), "rows": [_code_row(undo) for undo in part.undos]}
+
+
+def _code_row(undo: UndoCodePart) -> dict[str, object]:
+    ran = [line.line for line in undo.lines]
+    plans = [line.plan for line in undo.lines if line.plan]
+    return {
+        "file": undo.file,
+        "function": undo.function,
+        "ran": len(ran),
+        "statements": len(ran) + len(undo.missing),
+        "faults": len({fault for line in undo.lines for fault in line.faults}),
+        "missing": ranges(undo.missing, ran),
+        "plan": min(plans, key=lambda plan: (plan.count(","), len(plan), plan), default=""),
+    }
+
+
+class Line(NamedTuple):
+    """A line, and whether the fault-free run ends with another one."""
+
+    text: str
+    differs: bool
+
+
+def value_text(value: JsonValue) -> str:
+    """Nothing as an empty set, a row as its fields, one a line."""
+    return "\n".join(_value_lines(value))
+
+
+def final_lines(row: WorldRow) -> list[Line]:
+    """The value at the end of the run; where one of the two is no row of fields, no line of it is marked."""
+    lines = _value_lines(row.after)
+    both = isinstance(row.after, dict) and isinstance(row.fault_free, dict)
+    others = set(_value_lines(row.fault_free)) if both else set(lines)
+    return [Line(line, line not in others) for line in lines]
+
+
+def _value_lines(value: JsonValue) -> list[str]:
+    if value is None:
+        return ["∅"]
+    if isinstance(value, dict):
+        return [f"{name}: {_compact(inner)}" for name, inner in value.items() if inner is not None]
+    return [_compact(value)]
+
+
+def _compact(value: JsonValue) -> str:
+    return value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)

@@ -1,0 +1,1 @@
+"""Merge the reports of shards and repeated runs."""

@@ -1,0 +1,257 @@
+"""The undo code of one scenario in several reports, as one: what any of them has reached is reached."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from functools import lru_cache
+from itertools import groupby
+from typing import Any, Final, Literal, TypeVar
+
+from sagaproof._model.plan import Plan
+from sagaproof._report.build.scenario import tally_part
+from sagaproof._report.build.tally import TallyRow
+from sagaproof._report.findings import finding_key
+from sagaproof._report.schema import (
+    CheckPart,
+    CodePart,
+    FindingPart,
+    SometimesPart,
+    TallyPart,
+    UndoBranchPart,
+    UndoCodePart,
+    UndoLinePart,
+)
+from sagaproof._search.collector import plan_size
+from sagaproof.errors import SagaproofError
+
+__all__ = [
+    "best_checks",
+    "best_sometimes",
+    "best_tally",
+    "merge_code",
+    "merge_findings",
+    "plan_key",
+    "smallest",
+    "sum_checks",
+    "sum_sometimes",
+    "sum_tallies",
+]
+
+
+T = TypeVar("T")
+
+
+@lru_cache(maxsize=4096)
+def plan_key(text: str) -> tuple[Any, ...]:
+    """What orders plans; one with a fault that this version does not know comes after all others."""
+    try:
+        return (0, *plan_size(Plan.parse(text)))
+    except SagaproofError:
+        return (1, text.count(","), text)
+
+
+def smallest(found: Iterable[tuple[str | None, T]]) -> T | None:
+    """What stands beside the smallest plan; the first of those with the same. None without any plan."""
+    with_plan = [(plan, beside) for plan, beside in found if plan is not None]
+    return min(with_plan, key=lambda pair: plan_key(pair[0]))[1] if with_plan else None
+
+
+Over = Literal["held", "violated", "not reached"]
+
+_BOUNDS: Final = ("exact", "by_rule", "lower")
+_CHECKS: Final = ("violated", "held", "not reached", "not applicable")
+_SOMETIMES: Final = ("reached", "not reached", "too few faults", "not applicable")
+
+
+def _group(rows: Iterable[tuple[object, T]]) -> list[list[T]]:
+    found: dict[object, list[T]] = {}
+    for name, row in rows:
+        found.setdefault(name, []).append(row)
+    return list(found.values())
+
+
+# The tally ----------------------------------------------------------------------------------------------
+
+
+def sum_tallies(tallies: Sequence[Sequence[TallyPart]]) -> tuple[TallyPart, ...]:
+    """For each number of faults the sums."""
+    rows = _group((row.k, row) for tally in tallies for row in tally)
+    return tuple(_sum(found) for found in sorted(rows, key=lambda found: found[0].k))
+
+
+def _sum(rows: Sequence[TallyPart]) -> TallyPart:
+    by_rule: Counter[str] = Counter()
+    for row in rows:
+        by_rule.update({one.rule: one.plans for one in row.pruned_by})
+    return tally_part(
+        TallyRow(
+            rows[0].k,
+            sum(row.reachable for row in rows),
+            max((row.bound for row in rows), key=_BOUNDS.index),
+            sum(row.run for row in rows),
+            sum(row.pruned for row in rows),
+            sum(row.skipped for row in rows),
+            sum(row.audited for row in rows),
+            sum(row.mismatched for row in rows),
+            complete=all(row.complete for row in rows),
+            attempted=any(row.attempted for row in rows),
+            pruned_by=dict(sorted(by_rule.items())),
+        )
+    )
+
+
+def best_tally(tallies: Sequence[Sequence[TallyPart]]) -> tuple[TallyPart, ...]:
+    """For each number of faults the row that is complete, or else has most."""
+    rows = _group((row.k, row) for tally in tallies for row in tally)
+    found = (
+        max(rows_of_k, key=lambda row: (row.attempted, row.complete, row.run + row.pruned, row.reachable))
+        for rows_of_k in rows
+    )
+    return tuple(sorted(found, key=lambda row: row.k))
+
+
+# Checks -------------------------------------------------------------------------------------------------
+
+
+def sum_checks(checks: Sequence[Sequence[CheckPart]]) -> tuple[CheckPart, ...]:
+    """For each check the sums; what a check says over all runs of each shard is one verdict."""
+    return tuple(map(_check, _group((row.check, row) for rows in checks for row in rows)))
+
+
+def _check(rows: Sequence[CheckPart]) -> CheckPart:
+    counts = Counter[str]()
+    for row in rows:
+        counts.update({"held": row.held, "violated": row.violated, "not reached": row.not_reached})
+        counts.subtract(filter(None, (row.over_runs,)))
+    over = _over_runs(rows)
+    counts.update(filter(None, (over,)))
+    applies = any(row.state != "not applicable" for row in rows)
+    return CheckPart(
+        check=rows[0].check,
+        state="violated"
+        if counts["violated"]
+        else "held"
+        if counts["held"]
+        else "not reached"
+        if applies
+        else "not applicable",
+        held=counts["held"],
+        violated=counts["violated"],
+        not_reached=counts["not reached"],
+        over_runs=over,
+    )
+
+
+def _over_runs(rows: Sequence[CheckPart]) -> Over | None:
+    found = [row.over_runs for row in rows if row.over_runs is not None]
+    return min(found, key=_CHECKS.index) if found else None
+
+
+def best_checks(checks: Sequence[Sequence[CheckPart]]) -> tuple[CheckPart, ...]:
+    """Of each check the worst row, and of those the one with most runs."""
+    rows = _group((row.check, row) for found in checks for row in found)
+    return tuple(
+        min(found, key=lambda row: (_CHECKS.index(row.state), -row.held - row.violated)) for found in rows
+    )
+
+
+# States to be reached -----------------------------------------------------------------------------------
+
+
+def sum_sometimes(rows: Sequence[Sequence[SometimesPart]]) -> tuple[SometimesPart, ...]:
+    """For each state the sums, and the first run of the campaign that came furthest."""
+    return tuple(
+        best.model_copy(
+            update={
+                "count": sum(row.count for row in found),
+                "state": min((row.state for row in found), key=_SOMETIMES.index),
+            }
+        )
+        for found in _group((row.sometimes, row) for part in rows for row in part)
+        for best in [min(found, key=lambda row: (-row.best, row.number))]
+    )
+
+
+def best_sometimes(rows: Sequence[Sequence[SometimesPart]]) -> tuple[SometimesPart, ...]:
+    """Of each state the row that came furthest."""
+    found = _group((row.sometimes, row) for part in rows for row in part)
+    return tuple(
+        min(same, key=lambda row: (_SOMETIMES.index(row.state), -row.best, -row.count)) for same in found
+    )
+
+
+# Findings -----------------------------------------------------------------------------------------------
+
+
+def merge_findings(
+    findings: Sequence[Sequence[FindingPart]], scripts: Sequence[str], *, add: bool
+) -> tuple[FindingPart, ...]:
+    """Each finding with its smallest plan. The plans that show it add up, or else the most of them count."""
+    place = {name: number for number, name in enumerate(scripts)}
+
+    def size(part: FindingPart) -> tuple[object, ...]:
+        return (*plan_key(part.plan), place.get(part.script, len(place)))
+
+    merged = []
+    for same in _group(((one.check, one.where, one.claim), one) for part in findings for one in part):
+        plans = [one.plans for one in same]
+        count = sum(plans) if add and not same[0].over_runs else max(plans)
+        reasons = [one.known for one in same]
+        known = None if None in reasons else reasons[0]
+        merged.append(min(same, key=size).model_copy(update={"plans": count, "known": known}))
+    return tuple(sorted(merged, key=lambda one: (plan_key(one.plan), one.check, finding_key(one))))
+
+
+def merge_code(parts: Iterable[CodePart | None]) -> CodePart | None:
+    """One part of all that there are; None of none.
+
+    The same run may have been made for several reports, so that `runs` is the most that one of them counted.
+    """
+    found = [part for part in parts if part is not None]
+    if not found:
+        return None
+    undos = sorted((undo for part in found for undo in part.undos), key=_function_key)
+    unmeasured = {file for part in found for file in part.unmeasured} - {undo.file for undo in undos}
+    return CodePart(
+        branch=all(part.branch for part in found),
+        undos=tuple(_merge_function([*same]) for _, same in groupby(undos, key=_function_key)),
+        unmeasured=tuple(sorted(unmeasured)),
+    )
+
+
+def _function_key(undo: UndoCodePart) -> tuple[str, str]:
+    return undo.file, undo.function
+
+
+def _merge_function(same: Sequence[UndoCodePart]) -> UndoCodePart:
+    lines: dict[int, UndoLinePart] = {}
+    branches: dict[tuple[int, int], UndoBranchPart] = {}
+    for undo in same:
+        for line in undo.lines:
+            known = lines.get(line.line)
+            lines[line.line] = line if known is None else known.model_copy(update=_merge_hits(known, line))
+        for branch in undo.branches:
+            at = branch.line, branch.to
+            taken = branches.get(at)
+            branches[at] = branch if taken is None else taken.model_copy(update=_merge_hits(taken, branch))
+    missing = {line for undo in same for line in undo.missing}
+    missing_branches = {branch for undo in same for branch in undo.missing_branches}
+    return UndoCodePart(
+        file=same[0].file,
+        function=same[0].function,
+        lines=tuple(lines[line] for line in sorted(lines)),
+        missing=tuple(sorted(missing - lines.keys())),
+        branches=tuple(branches[at] for at in sorted(branches)),
+        missing_branches=tuple(sorted(missing_branches - branches.keys())),
+    )
+
+
+def _merge_hits(
+    one: UndoLinePart | UndoBranchPart, other: UndoLinePart | UndoBranchPart
+) -> dict[str, object]:
+    return {
+        "runs": max(one.runs, other.runs),
+        "faults": tuple(sorted({*one.faults, *other.faults})),
+        "plan": min(one.plan, other.plan, key=plan_key),
+    }

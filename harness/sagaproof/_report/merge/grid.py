@@ -1,0 +1,130 @@
+"""Grids of several reports as one: each cell is what all of them together say of it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Final
+
+from sagaproof._model.faults import FAULTS
+from sagaproof._model.point import Phase, PointClass
+from sagaproof._report.build.cells import COVERED, GLYPHS, NOT_IN_SHARD, CellState, state_of
+from sagaproof._report.build.grid import row_order
+from sagaproof._report.merge.counts import smallest
+from sagaproof._report.schema import GridCellPart, GridPart, GridRowPart
+
+__all__ = ["RowKey", "finalize_cell", "merge_grids", "row_key", "sum_cells", "worst_cell"]
+
+RowKey = tuple[str, str, str, str]
+CellMerger = Callable[[Sequence[GridCellPart]], GridCellPart]
+
+_BLANK: Final = GridCellPart(
+    state="not applicable", glyph=GLYPHS[CellState.NOT_APPLICABLE], runs=0, violated=0, reason=""
+)
+_RANKS: Final = ("violated", "inert", "held", "pruned", "skipped", "excluded", "unreachable")
+
+
+def row_key(row: GridRowPart) -> RowKey:
+    """What tells rows apart."""
+    return (row.operation, row.phase, row.attempt, row.position)
+
+
+def merge_grids(grids: Sequence[GridPart], one_of: CellMerger) -> GridPart:
+    """The rows and columns of all grids; `one_of` makes one cell of those that are in the same place."""
+    order = {name: place for place, name in enumerate(FAULTS)}
+    names = {name for grid in grids for name in grid.faults}
+    faults = tuple(sorted(names, key=lambda name: (order.get(name, len(order)), name)))
+    places: dict[RowKey, list[tuple[GridRowPart, dict[str, GridCellPart]]]] = {}
+    for grid in grids:
+        for row in grid.rows:
+            cells = dict(zip(grid.faults, row.cells, strict=True))
+            places.setdefault(row_key(row), []).append((row, cells))
+    rows = [
+        found[0][0].model_copy(
+            update={
+                "cells": tuple(one_of([cells.get(fault, _BLANK) for _, cells in found]) for fault in faults)
+            }
+        )
+        for found in places.values()
+    ]
+    return GridPart(faults=faults, rows=tuple(sorted(_without_placeholders(rows), key=_order)))
+
+
+def _order(row: GridRowPart) -> tuple[int, int, str, str, int]:
+    return row_order(PointClass(row.operation, Phase(row.phase), row.attempt, row.position), row.step)
+
+
+def _without_placeholders(rows: Sequence[GridRowPart]) -> list[GridRowPart]:
+    """Without the rows that stand for an undo which was never met, where another report has met it."""
+    met = {row.operation for row in rows if row.phase == Phase.UNDO and _is_counted(row)}
+    return [
+        row
+        for row in rows
+        if row.phase != Phase.UNDO
+        or row.operation not in met
+        or _is_counted(row)
+        or (row.attempt, row.position) != ("first", "before-pivot")
+    ]
+
+
+def _is_counted(row: GridRowPart) -> bool:
+    return any(cell.state in COVERED for cell in row.cells)
+
+
+def sum_cells(cells: Sequence[GridCellPart], scripts: Sequence[str]) -> GridCellPart:
+    """The cell of shards: their counts add up. Of two scripts with the same plan the first one shows it."""
+    fits = [cell for cell in cells if cell.state != "not applicable"]
+    counted = [cell for cell in fits if cell.runs or cell.pruned]
+    if not counted:
+        return worst_cell(cells)
+    names = ("runs", "violated", "inert", "pruned", "suspect")
+    runs, violated, inert, pruned, suspect = (sum(getattr(cell, name) for cell in counted) for name in names)
+    state = state_of(runs=runs, violated=violated, inert=inert, suspect=suspect)
+    place = {name: number for number, name in enumerate(scripts)}
+    counted.sort(key=lambda cell: place.get(cell.script or "", len(place)))
+    shows = [cell for cell in counted if _is_example_of(cell, state, suspect=suspect > 0)]
+    example = smallest((cell.plan, cell) for cell in shows) or counted[0]
+    reason = next((cell.reason for cell in counted if cell.reason), "")
+    return example.model_copy(
+        update={
+            "state": state.value,
+            "glyph": GLYPHS[state],
+            "runs": runs,
+            "violated": violated,
+            "inert": inert,
+            "pruned": pruned,
+            "suspect": suspect,
+            "reason": reason,
+        }
+    )
+
+
+def _is_example_of(cell: GridCellPart, state: CellState, *, suspect: bool) -> bool:
+    """Whether the plan of a shard's cell may stand for that state of the whole."""
+    if state is CellState.VIOLATED:
+        return cell.violated > 0
+    if suspect:
+        return cell.suspect > 0
+    return cell.runs > 0 or state is CellState.PRUNED
+
+
+def worst_cell(cells: Sequence[GridCellPart]) -> GridCellPart:
+    """The cell of reports that tell of the same plans: the worst, and of those the one with most runs."""
+    return min(cells, key=_rank)
+
+
+def _rank(cell: GridCellPart) -> tuple[float, int, bool]:
+    """What came of it, before why nothing did; a reason that is known, before that nobody came near."""
+    known = cell.state in _RANKS and not cell.reason.startswith(NOT_IN_SHARD)
+    place: float = _RANKS.index(cell.state) if known else len(_RANKS) + (cell.state == "not applicable")
+    if cell.suspect and cell.state == "pruned":
+        place = _RANKS.index("violated") + 0.5
+    return (place, -cell.runs, "no run with" in cell.reason)
+
+
+def finalize_cell(cell: GridCellPart) -> GridCellPart:
+    """The cell once the reports of all shards are there: what none of them has a plan of is unreachable."""
+    if not cell.reason.startswith(NOT_IN_SHARD):
+        return cell
+    reason = cell.reason.removeprefix(NOT_IN_SHARD)
+    state = CellState.UNREACHABLE
+    return cell.model_copy(update={"state": state.value, "glyph": GLYPHS[state], "reason": reason})

@@ -1,0 +1,117 @@
+"""What a merged report was made of: each report of a scenario as its run wrote it, once.
+
+A merged file holds them, so that merging it again is merging them: whatever the order and the grouping, and
+however files overlap, the same reports make the same file.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final, NamedTuple
+
+from sagaproof._report.schema import OriginalPart, Report, ScenarioPart
+from sagaproof.errors import UsageError
+
+__all__ = ["Original", "Source", "as_parts", "names_of", "originals_of", "preserve_originals"]
+
+_NAMED_MAX: Final = 3
+_MERGE_AGAIN: Final = "Merge the reports again that it was made of."
+
+
+class Source(NamedTuple):
+    """A report, and the name of the file that it came from."""
+
+    name: str
+    report: Report
+
+
+class Original(NamedTuple):
+    """A report of one scenario, as its run wrote it, and the files that it was read from."""
+
+    files: tuple[str, ...]
+    version: str | None
+    part: ScenarioPart
+
+    @property
+    def label(self) -> str:
+        """Its files, for a sentence."""
+        return names_of(self.files)
+
+
+def originals_of(sources: Iterable[Source]) -> list[Original]:
+    """The reports that these are, or were made of, in an order of their own.
+
+    Two that differ in nothing but the time they took are one.
+    """
+    found: dict[str, Original] = {}
+    for one in (one for source in sources for one in _unpack(source)):
+        digest = _digest(one)
+        known = found.get(digest)
+        found[digest] = one if known is None else _joined(known, one)
+    return [found[digest] for digest in sorted(found, key=lambda digest: (*_sort_key(found[digest]), digest))]
+
+
+def as_parts(originals: Sequence[Original], scenarios: Sequence[ScenarioPart]) -> tuple[OriginalPart, ...]:
+    """The originals to be kept beside the merged `scenarios`; what is in these already is not kept twice."""
+    there = {scenario.name: scenario for scenario in scenarios}
+    return tuple(
+        OriginalPart(
+            name=one.part.name,
+            files=one.files,
+            version=one.version,
+            scenario=None if there.get(one.part.name) == one.part else one.part,
+        )
+        for one in originals
+    )
+
+
+def preserve_originals(report: Report, merged: Report) -> Report:
+    """`report` is `merged` with marks, say of a baseline: its originals are those of before."""
+    before = {scenario.name: scenario for scenario in merged.scenarios}
+    after = {scenario.name: scenario for scenario in report.scenarios}
+    parts = (
+        part.model_copy(update={"scenario": before[part.name]})
+        if part.scenario is None and before[part.name] != after.get(part.name)
+        else part
+        for part in report.made_of
+    )
+    return report.model_copy(update={"made_of": tuple(parts)})
+
+
+def names_of(names: Sequence[str]) -> str:
+    """All of a few names, the first of many."""
+    few = names if len(names) <= _NAMED_MAX else names[: _NAMED_MAX - 1]
+    more = len(names) - len(few)
+    return ", ".join(few) + (f" and {more} more" if more else "")
+
+
+def _unpack(source: Source) -> Iterator[Original]:
+    report = source.report
+    there = {scenario.name: scenario for scenario in report.scenarios}
+    if not report.made_of:
+        yield from (Original((source.name,), report.version, scenario) for scenario in report.scenarios)
+    for part in report.made_of:
+        scenario = part.scenario or there.get(part.name)
+        if scenario is None:
+            raise UsageError(
+                f"made_of names {part.name!r}, which is not there", where=source.name, advice=_MERGE_AGAIN
+            )
+        yield Original(part.files, part.version, scenario)
+
+
+def _digest(one: Original) -> str:
+    """The same for what two runs have found that were the same."""
+    timeless = one.part.model_copy(update={"seconds": None})
+    return hashlib.sha256(f"{one.version}\0{timeless.model_dump_json()}".encode()).hexdigest()
+
+
+def _sort_key(one: Original) -> tuple[object, ...]:
+    shard = one.part.shard
+    return (one.part.name, 0 if shard is None else shard.of, () if shard is None else shard.parts, one.files)
+
+
+def _joined(one: Original, other: Original) -> Original:
+    known = [part.seconds for part in (one.part, other.part) if part.seconds is not None]
+    part = one.part.model_copy(update={"seconds": max(known, default=None)})
+    return Original(tuple(sorted({*one.files, *other.files})), one.version, part)

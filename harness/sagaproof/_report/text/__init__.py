@@ -1,0 +1,1 @@
+"""Render a report as console text, Markdown or JUnit XML."""

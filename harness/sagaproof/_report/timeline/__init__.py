@@ -1,0 +1,1 @@
+"""Convert the history of a run into timeline rows."""

@@ -1,0 +1,234 @@
+"""The rows of a timeline about the process of a saga: what it wrote down, where it died, its restarts."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Final
+
+from sagaproof._model.event import (
+    Answered,
+    Asked,
+    Died,
+    Event,
+    Heard,
+    Noted,
+    Notified,
+    Paused,
+    Restarted,
+    Sent,
+    Spoiled,
+    Woke,
+)
+from sagaproof._model.fault import Learnt
+from sagaproof._model.faults import FAULTS
+from sagaproof._model.history import History
+from sagaproof._model.point import Point
+from sagaproof._report.formatting import PathShortener, one_line, round_time, shorten
+from sagaproof._report.schema import Step
+from sagaproof._report.timeline.calls import args_text, brief_args
+from sagaproof._report.timeline.faults import FaultIndex
+
+__all__ = [
+    "EventRows",
+    "agent_rows",
+    "can_fold",
+    "died",
+    "paused",
+    "restarted",
+    "spoiled",
+    "woke",
+    "writes_row",
+]
+
+
+_TEXT_MAX: Final = 80
+
+
+def agent_rows(events: Iterable[Event]) -> dict[int, Step]:
+    """A row for each call of the agent, by its position, with the answer that came in the same process."""
+    asked: dict[int, Asked] = {}
+    told: dict[int, Answered] = {}
+    open_at: dict[int, int] = {}
+    for position, event in enumerate(events):
+        if isinstance(event, Asked):
+            asked[position] = event
+            open_at[event.step] = position
+        elif isinstance(event, Answered) and event.step in open_at:
+            told[open_at.pop(event.step)] = event
+        elif isinstance(event, Restarted):
+            open_at.clear()
+    return {position: _agent_row(event, told.get(position)) for position, event in asked.items()}
+
+
+def _agent_row(asked: Asked, answered: Answered | None) -> Step:
+    brief = brief_args(asked.args)
+    return Step(
+        kind="asked",
+        at=round_time(asked.at),
+        what=one_line(f"agent, step {asked.step}: {asked.tool} {brief}"),
+        n=asked.step,
+        args=args_text(asked.args),
+        brief=brief,
+        key=one_line(asked.call_id) or None,
+        told="nothing" if answered is None else _agent_response(answered),
+        ok=answered is not None and answered.outcome == "ok",
+    )
+
+
+def _agent_response(answered: Answered) -> str:
+    text = shorten(one_line(answered.text), _TEXT_MAX)
+    return f"{answered.outcome}: {text}" if text else answered.outcome
+
+
+class EventRows:
+    """Makes the rows of one history. An event that comes at once, as it should, has but one."""
+
+    def __init__(self, history: History, book: FaultIndex) -> None:
+        self._book = book
+        self._on_time: set[Point] = {e.point for e in history.of(Sent) if e.fault is None}
+
+    def sent(self, _: int, event: Sent) -> Step:
+        """A system sends an event."""
+        number = self._book.number_at(event)
+        point = event.point
+        return Step(
+            kind="event",
+            at=round_time(event.at),
+            what=f"{point._replace(restart=0)} {event.type}",
+            operation=point.operation,
+            n=point.n,
+            phase=event.phase.value,
+            ok=True,
+            faults=() if number is None else (number,),
+        )
+
+    def notified(self, _: int, event: Notified) -> Step | None:
+        """It comes at another moment than the one at which it was sent, or once more."""
+        if event.point in self._on_time and not event.late:
+            return None
+        comes = "comes after the end" if event.late else "comes"
+        again = ", once more" if event.point.attempt > 1 else ""
+        return self._step(event, event.type, f"{comes}{again}")
+
+    def heard(self, _: int, event: Heard) -> Step:
+        """What its handler said."""
+        if event.claim is not None:
+            return self._step(event, "the handler", f"says '{event.claim.value}'", ok=True)
+        return self._step(event, "the handler", f"raises {event.error}", ok=False)
+
+    @staticmethod
+    def _step(event: Notified | Heard, what: str, happened: str, *, ok: bool = True) -> Step:
+        point = event.point
+        return Step(
+            kind="event",
+            at=round_time(event.at),
+            what=what,
+            operation=point.operation,
+            n=point.n,
+            ok=ok,
+            happened=one_line(happened),
+        )
+
+
+_WORD_MAX: Final = 24
+_WORDS_MAX: Final = 3
+_SUMMARY_MAX: Final = 60
+
+
+def can_fold(one: Noted, other: Noted) -> bool:
+    """Whether two writes, the second right after the first, are one row: no fault was put on either."""
+    same = one.point.operation == other.point.operation and one.kept == other.kept
+    return same and one.fault is None and other.fault is None
+
+
+def writes_row(writes: Sequence[Noted], fault: int | None, sites: PathShortener) -> Step:
+    """Some writes in a row that were all kept or all not; `fault` is the number of the one that they met."""
+    first, last = writes[0], writes[-1]
+    until = f" to {last.point.n}" if len(writes) > 1 else ""
+    became = "written" if first.kept else "lost" if _is_crash(first.fault) else "failed"
+    return Step(
+        kind="noted",
+        at=round_time(first.at),
+        what=f"{_name(first.point)}{until}",
+        operation=first.point.operation,
+        n=first.point.n,
+        phase=first.phase.value,
+        attempts=len(writes),
+        ok=first.kept,
+        happened=became,
+        remark=shorten(_records_summary([write.record for write in writes]), _SUMMARY_MAX),
+        faults=() if fault is None else (fault,),
+        site=sites.short(first.site),
+    )
+
+
+def died(event: Died) -> Step:
+    """Where the process died."""
+    point = event.point
+    what = f"the process died at {_name(point)}"
+    return Step(kind="died", at=round_time(event.at), what=what, operation=point.operation, n=point.n)
+
+
+def spoiled(event: Spoiled) -> Step:
+    """What became of a record that was kept."""
+    point = event.point
+    what = f"{_name(point)} is {event.harm}"
+    return Step(kind="spoiled", at=round_time(event.at), what=what, operation=point.operation, n=point.n)
+
+
+def restarted(event: Restarted) -> Step:
+    """A new process."""
+    does = "recovers" if not event.at_rest else "looks, at rest, for what is left to do"
+    what = f"restart {event.restart}: a new process {does}"
+    return Step(kind="restarted", at=round_time(event.at), what=what, n=event.restart)
+
+
+def paused(event: Paused) -> Step:
+    """Where the process stood still."""
+    point = event.point
+    what = f"the process stands still at {_name(point)}"
+    return Step(kind="died", at=round_time(event.at), what=what, operation=point.operation, n=point.n)
+
+
+def woke(event: Woke) -> Step:
+    """The process that stood still goes on."""
+    which = f"restart {event.restart}" if event.restart else "the first process"
+    return Step(kind="restarted", at=round_time(event.at), what=f"{which} goes on, and knows nothing of that")
+
+
+def _is_crash(fault: str | None) -> bool:
+    return fault is not None and FAULTS[fault].learnt is Learnt.DEATH
+
+
+def _name(point: Point) -> str:
+    """The point by its call; how often there had been a restart is told by the rows before it."""
+    return str(point._replace(restart=0))
+
+
+def _records_summary(records: Sequence[object]) -> str:
+    """What the records are known by; of each but the first only what the one before it did not say."""
+    gists: list[str] = []
+    before: list[str] = []
+    for record in records:
+        words = _words(record)
+        gists.append(" ".join(word for word in words if word not in before))
+        before = words
+    return "; ".join(filter(None, gists))
+
+
+def _words(record: object) -> list[str]:
+    """The first short texts in a record, in its order."""
+    texts = (one_line(text) for text in _texts(record))
+    short = dict.fromkeys(text for text in texts if text and len(text) <= _WORD_MAX)
+    return list(short)[:_WORDS_MAX]
+
+
+def _texts(record: object) -> Iterator[str]:
+    if isinstance(record, str):
+        yield record
+    elif isinstance(record, Mapping):
+        for value in record.values():
+            yield from _texts(value)
+    elif isinstance(record, list):
+        for value in record:
+            yield from _texts(value)
