@@ -17,7 +17,12 @@ from sagaproof._cli.output import Output
 from sagaproof._cli.selfcheck import checked
 from sagaproof._cli.selfcheck_comparison import EXAMPLES, SEEDS, comparison
 from sagaproof._selfcheck.comparison import Comparison
-from sagaproof._selfcheck.comparison_text import head, rows, summary, totals
+from sagaproof._selfcheck.text_output import (
+    comparison_header,
+    comparison_rows,
+    comparison_summary,
+    comparison_totals,
+)
 
 REPO: Final = Path(__file__).parents[2]
 PAGE: Final = REPO / "tests" / "bench" / "results" / "strategies.md"
@@ -31,8 +36,8 @@ PART: Final = re.compile(
 
 def with_table(text: str, result: Comparison) -> str:
     """The text of the page with what was compared."""
-    table = _table(head(result), [*rows(result), _bold(totals(result))])
-    *_, controls = summary(result)
+    table = _table(comparison_header(result), [*comparison_rows(result), _bold(comparison_totals(result))])
+    *_, controls = comparison_summary(result)
     return _filled(text, f"\n**{sentence(result)}**\n\n{table}\n\n{controls[0].upper()}{controls[1:]}.\n\n")
 
 

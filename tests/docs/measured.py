@@ -14,9 +14,8 @@ from typing import Final
 
 from sagaproof._cli.output import Output
 from sagaproof._cli.selfcheck import checked
-from sagaproof._selfcheck.ablation import SelfCheck
-from sagaproof._selfcheck.selfcheck_text import summary
-from sagaproof._selfcheck.trials import Fate
+from sagaproof._selfcheck.text_output import summary
+from sagaproof._selfcheck.trials import SelfCheck, TrialStatus
 
 PAGE: Final = Path(__file__).parents[2] / "docs" / "internals" / "benchmarks.md"
 COMMAND: Final = "./dev exec python tests/docs/measured.py"
@@ -30,7 +29,7 @@ def filled(text: str, result: SelfCheck) -> str:
 
 
 def _measured(result: SelfCheck) -> str:
-    killed = len(result.of(Fate.KILLED))
+    killed = len(result.of(TrialStatus.KILLED))
     rows = ([w.family, f"{w.killed} of {killed}", " ".join(w.missed)] for w in result.ablation)
     ablation = _table(("without", "killed", "missed"), rows)
     return f"**{summary(result)}.**\n\n{ablation}"

@@ -19,8 +19,7 @@ from sagaproof._cli.selfcheck import checked
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.plan import Plan
 from sagaproof._search.explorer import replay
-from sagaproof._selfcheck.ablation import SelfCheck
-from sagaproof._selfcheck.trials import Fate, settings_of, tried
+from sagaproof._selfcheck.trials import SelfCheck, TrialStatus, run_trial, settings_of
 from sagaproof_scenarios.planted.listening import PAID
 from sagaproof_scenarios.planted.reference import Reference, Step
 from sagaproof_scenarios.planted.stories import BOOKING, CUSTOMER, FULL, INVOICE, MAIL, MAIL_EARLY, saga
@@ -70,7 +69,7 @@ def whole() -> SelfCheck:
     return checked((), Output(as_json=True))
 
 
-def fate(name: str) -> Fate:
+def fate(name: str) -> TrialStatus:
     return next(trial.fate for trial in whole().trials if trial.planted.id == name)
 
 
@@ -93,9 +92,9 @@ def test_a_bug_that_needs_at_most_one_fault_is_found(name: str) -> None:
     one = BUNDLED[name]
     assert one.scenario is not None
 
-    trial = tried(one, subject_of_scenario(one.scenario))
+    trial = run_trial(one, subject_of_scenario(one.scenario))
 
-    assert (trial.fate, trial.k) == (Fate.KILLED, 0 if name in WITHOUT_A_FAULT else 1)
+    assert (trial.fate, trial.k) == (TrialStatus.KILLED, 0 if name in WITHOUT_A_FAULT else 1)
 
 
 @pytest.mark.parametrize("name", KNOWN_PAIRS)
@@ -117,25 +116,25 @@ def test_no_check_complains_of_a_right_saga_under_single_faults(name: str) -> No
     one = BUNDLED[name]
     assert one.scenario is not None
 
-    assert tried(replace(one, faults=1), subject_of_scenario(one.scenario)).fate is Fate.SILENT
+    assert run_trial(replace(one, faults=1), subject_of_scenario(one.scenario)).fate is TrialStatus.SILENT
 
 
 @pytest.mark.soak
 @pytest.mark.parametrize("name", BUGS)
 def test_a_planted_bug_is_seen_by_a_check_that_is_meant_for_it(name: str) -> None:
-    assert fate(name) is Fate.KILLED
+    assert fate(name) is TrialStatus.KILLED
 
 
 @pytest.mark.soak
 @pytest.mark.parametrize("name", CONTROLS)
 def test_no_check_complains_of_a_right_saga_over_complete_pairs(name: str) -> None:
     assert BUNDLED[name].faults == 2
-    assert fate(name) is Fate.SILENT
+    assert fate(name) is TrialStatus.SILENT
 
 
 @pytest.mark.soak
 def test_it_takes_as_many_faults_as_the_bug_needs() -> None:
-    sizes = {trial.planted.id: trial.k for trial in whole().of(Fate.KILLED)}
+    sizes = {trial.planted.id: trial.k for trial in whole().of(TrialStatus.KILLED)}
 
     assert {name for name, k in sizes.items() if k == 0} == WITHOUT_A_FAULT
     assert {name for name, k in sizes.items() if k == 2} == PAIRS
@@ -161,7 +160,10 @@ def test_without_any_death_of_the_process_what_a_new_one_does_wrong_is_missed(na
     assert one.scenario is not None
 
     assert deadly == {"crash", "store"}
-    assert tried(one, subject_of_scenario(one.scenario), families=tuple(harmless)).fate is not Fate.KILLED
+    assert (
+        run_trial(one, subject_of_scenario(one.scenario), families=tuple(harmless)).fate
+        is not TrialStatus.KILLED
+    )
 
 
 @pytest.mark.soak
@@ -180,6 +182,6 @@ def test_the_page_says_what_it_comes_to() -> None:
 def test_the_right_saga_is_right_with_the_steps_of_each_bug(steps: tuple[Step, ...]) -> None:
     scenario = saga("right", "the right saga", Reference, steps, recovers=True)
 
-    trial = tried(Planted("right", "control", "", scenario, faults=1), subject_of_scenario(scenario))
+    trial = run_trial(Planted("right", "control", "", scenario, faults=1), subject_of_scenario(scenario))
 
-    assert trial.fate is Fate.SILENT
+    assert trial.fate is TrialStatus.SILENT

@@ -10,13 +10,10 @@ from sagaproof._api.registry import planted
 from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._cli.output import Output
 from sagaproof._search.subject import Subject
-from sagaproof._selfcheck import comparison_data
-from sagaproof._selfcheck.ablation import SelfCheck, ablation
 from sagaproof._selfcheck.comparison import Comparison
-from sagaproof._selfcheck.comparison_text import print_comparison
-from sagaproof._selfcheck.selfcheck_data import as_data
-from sagaproof._selfcheck.selfcheck_text import print_selfcheck
-from sagaproof._selfcheck.trials import Fate, Trial, tried
+from sagaproof._selfcheck.json_output import comparison_data, selfcheck_data
+from sagaproof._selfcheck.text_output import print_comparison, print_selfcheck
+from sagaproof._selfcheck.trials import SelfCheck, Trial, TrialStatus, run_ablation, run_trial
 from sagaproof.errors import UsageError
 
 __all__ = ["checked", "put_selfcheck"]
@@ -31,15 +28,15 @@ def checked(names: Sequence[str], output: Output, *, with_ablation: bool = True)
             advice="Install a package that has some, such as sagaproof itself.",
         )
     trials = [_trial(one, output) for one in chosen]
-    return SelfCheck(trials, ablation(trials, _subject) if with_ablation else ())
+    return SelfCheck(trials, run_ablation(trials, _subject) if with_ablation else ())
 
 
 def put_selfcheck(result: SelfCheck, output: Output, beside: Comparison | None = None) -> None:
     """Print it, and what was compared with it; as one JSON object if that is asked for."""
     if output.as_json:
-        data = as_data(result)
+        data = selfcheck_data(result)
         if beside is not None:
-            data["baseline"] = comparison_data.as_data(beside)
+            data["baseline"] = comparison_data(beside)
         output.put_text(json.dumps(data, indent=1, ensure_ascii=False) + "\n")
         return
     print_selfcheck(result, output.out)
@@ -50,10 +47,10 @@ def put_selfcheck(result: SelfCheck, output: Output, beside: Comparison | None =
 
 def _trial(one: Planted, output: Output) -> Trial:
     if one.deferred:
-        return Trial(one, Fate.DEFERRED, {})
+        return Trial(one, TrialStatus.DEFERRED, {})
     if output.err.is_terminal:
         output.err.print(f"{one.id}: {one.story}", soft_wrap=True)
-    return tried(one, _subject(one))
+    return run_trial(one, _subject(one))
 
 
 def _subject(one: Planted) -> Subject:

@@ -6,10 +6,8 @@ from collections.abc import Sequence
 
 from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._cli.output import Output
-from sagaproof._selfcheck.ablation import SelfCheck
-from sagaproof._selfcheck.compare import compared, shows_in_a_run
-from sagaproof._selfcheck.comparison import Comparison, Row
-from sagaproof._selfcheck.trials import Fate
+from sagaproof._selfcheck.comparison import Comparison, Row, compare, shows_in_a_run
+from sagaproof._selfcheck.trials import SelfCheck, TrialStatus
 from sagaproof.errors import UsageError
 
 __all__ = ["EXAMPLES", "SEEDS", "comparison"]
@@ -28,12 +26,12 @@ def comparison(result: SelfCheck, examples: Sequence[int], seeds: int, output: O
         if scenario is None:
             continue
         subject = subject_of_scenario(scenario)
-        if trial.fate is Fate.BROKEN or not shows_in_a_run(trial.planted, subject):
+        if trial.fate is TrialStatus.BROKEN or not shows_in_a_run(trial.planted, subject):
             left_out.append(trial.planted.id)
             continue
         if output.err.is_terminal:
             output.err.print(f"{trial.planted.id}: by other means", soft_wrap=True)
-        rows.append(compared(trial, subject, examples, range(seeds)))
+        rows.append(compare(trial, subject, examples, range(seeds)))
     return Comparison(rows, tuple(examples), tuple(range(seeds)), tuple(left_out))
 
 

@@ -1,8 +1,8 @@
-"""Proving the checks: each planted bug has to be seen by a check meant for it, and right sagas by none."""
+"""What is caught without a family of faults: which of them are needed, and by how many planted bugs."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
@@ -15,10 +15,20 @@ from sagaproof._search.explorer import explore
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
 
-__all__ = ["Fate", "Trial", "families_of", "settings_of", "tried", "without"]
+__all__ = [
+    "Ablation",
+    "SelfCheck",
+    "Trial",
+    "TrialStatus",
+    "_families_of",
+    "_is_killed_without",
+    "run_ablation",
+    "run_trial",
+    "settings_of",
+]
 
 
-class Fate(StrEnum):
+class TrialStatus(StrEnum):
     """What became of a planted bug or a control."""
 
     KILLED = "killed"
@@ -32,7 +42,7 @@ class Fate(StrEnum):
     @property
     def is_bad(self) -> bool:
         """Whether a self-check with it fails."""
-        return self not in {Fate.KILLED, Fate.DEFERRED, Fate.SILENT}
+        return self not in {TrialStatus.KILLED, TrialStatus.DEFERRED, TrialStatus.SILENT}
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +54,7 @@ class Trial:
     """
 
     planted: Planted
-    fate: Fate
+    fate: TrialStatus
     fired: Mapping[str, Plan]
     runs: int = 0
     plan: Plan | None = None
@@ -57,7 +67,7 @@ class Trial:
         return None if self.plan is None else len(self.plan)
 
 
-def tried(planted: Planted, subject: Subject, *, families: tuple[str, ...] = ()) -> Trial:
+def run_trial(planted: Planted, subject: Subject, *, families: tuple[str, ...] = ()) -> Trial:
     """Try one; `families` are the only ones used, besides what it limits itself to."""
     assert planted.scenario is not None
     settings = settings_of(planted, families)
@@ -68,19 +78,19 @@ def tried(planted: Planted, subject: Subject, *, families: tuple[str, ...] = ())
     problem = "; ".join(e for e in campaign.errors if e.partition(":")[0] not in planted.expect)
     if planted.faults and any(f.plan == EMPTY and f.check in planted.expect for f in campaign.findings):
         problem = "it fails without any fault, so that nothing is proved"
-    fate = Fate.BROKEN if problem else _fate(planted, fired, plan)
+    fate = TrialStatus.BROKEN if problem else _status(planted, fired, plan)
     return Trial(planted, fate, fired, campaign.runs, plan, campaign.seconds, problem)
 
 
-def without(trial: Trial, family: str, subject: Subject) -> bool:
+def _is_killed_without(trial: Trial, family: str, subject: Subject) -> bool:
     """Whether a bug that was killed still is when a family of faults is taken away."""
-    if family not in families_of(trial):
+    if family not in _families_of(trial):
         return True
     others = tuple(name for name in _all_families() if name != family)
-    return tried(trial.planted, subject, families=others).fate is Fate.KILLED
+    return run_trial(trial.planted, subject, families=others).fate is TrialStatus.KILLED
 
 
-def families_of(trial: Trial) -> frozenset[str]:
+def _families_of(trial: Trial) -> frozenset[str]:
     """The families of the faults in its smallest plan."""
     return frozenset(FAULTS[injection.fault].family for injection in trial.plan or ())
 
@@ -111,9 +121,60 @@ def _fired(campaign: Campaign) -> dict[str, Plan]:
     return fired
 
 
-def _fate(planted: Planted, fired: Mapping[str, Plan], plan: Plan | None) -> Fate:
+def _status(planted: Planted, fired: Mapping[str, Plan], plan: Plan | None) -> TrialStatus:
     if planted.is_control:
-        return Fate.FALSE_ALARM if fired else Fate.SILENT
+        return TrialStatus.FALSE_ALARM if fired else TrialStatus.SILENT
     if plan is not None:
-        return Fate.KILLED
-    return Fate.WRONG_CHECK if fired else Fate.SURVIVED
+        return TrialStatus.KILLED
+    return TrialStatus.WRONG_CHECK if fired else TrialStatus.SURVIVED
+
+
+@dataclass(frozen=True, slots=True)
+class Ablation:
+    """What a family taken away costs: how many bugs are still killed, and which are missed."""
+
+    family: str
+    killed: int
+    missed: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class SelfCheck:
+    """A whole self-check: each planted bug and control, and what each family of faults is needed for."""
+
+    trials: Sequence[Trial]
+    ablation: Sequence[Ablation] = ()
+
+    def of(self, *fates: TrialStatus) -> list[Trial]:
+        """The trials that came to one of these."""
+        return [trial for trial in self.trials if trial.fate in fates]
+
+    @property
+    def mutants(self) -> list[Trial]:
+        """The planted bugs, the deferred ones among them."""
+        return [trial for trial in self.trials if not trial.planted.is_control]
+
+    @property
+    def controls(self) -> list[Trial]:
+        """The right sagas."""
+        return [trial for trial in self.trials if trial.planted.is_control]
+
+    @property
+    def exit_code(self) -> int:
+        """1 for a survivor, a wrong check or a false alarm; 3 where something could not be tried."""
+        if self.of(TrialStatus.BROKEN):
+            return 3
+        return 1 if any(trial.fate.is_bad for trial in self.trials) else 0
+
+
+def run_ablation(trials: Sequence[Trial], subject_of: Callable[[Planted], Subject]) -> list[Ablation]:
+    """Take away each family that any smallest plan uses, and try again the bugs that used it."""
+    killed = [trial for trial in trials if trial.fate is TrialStatus.KILLED]
+    used = sorted(frozenset().union(*map(_families_of, killed)))
+    found = []
+    for family in used:
+        missed = tuple(
+            t.planted.id for t in killed if not _is_killed_without(t, family, subject_of(t.planted))
+        )
+        found.append(Ablation(family, len(killed) - len(missed), missed))
+    return sorted(found, key=lambda one: (one.killed, one.family))

@@ -25,15 +25,18 @@ from sagaproof._model.plan import Injection, Plan
 from sagaproof._model.point import Point
 from sagaproof._model.script import OPAQUE, Script
 from sagaproof._search.subject import Subject
-from sagaproof._selfcheck.ablation import SelfCheck
-from sagaproof._selfcheck.compare import compared, machine
-from sagaproof._selfcheck.comparison import Comparison, Row
-from sagaproof._selfcheck.comparison_data import as_data
-from sagaproof._selfcheck.comparison_text import print_comparison
-from sagaproof._selfcheck.outcomes import FAULTS_MAX, Outcome, Outcomes
-from sagaproof._selfcheck.schedule import _one_of, drawn
-from sagaproof._selfcheck.single_errors import by_single_errors, is_error
-from sagaproof._selfcheck.trials import Fate, Trial
+from sagaproof._selfcheck.comparison import Comparison, Row, by_single_errors, compare, is_error
+from sagaproof._selfcheck.json_output import comparison_data
+from sagaproof._selfcheck.random_search import (
+    FAULTS_MAX,
+    Outcome,
+    OutcomeCache,
+    _one_of,
+    draw_run,
+    random_search,
+)
+from sagaproof._selfcheck.text_output import print_comparison
+from sagaproof._selfcheck.trials import SelfCheck, Trial, TrialStatus
 from sagaproof.errors import UsageError
 
 FIRST, SECOND, THIRD = (Injection(Point("billing.create_customer", n), "503") for n in (1, 2, 3))
@@ -62,7 +65,7 @@ def wrong_control() -> tuple[Planted, Subject]:
 # What is drawn ------------------------------------------------------------------------------------------
 
 
-class Forecast(Outcomes):
+class Forecast(OutcomeCache):
     """Three calls, at each of which one fault fits; keeps what it was asked for."""
 
     def __init__(self) -> None:
@@ -98,7 +101,7 @@ def test_three_heads_in_a_row_are_a_fault_at_that_call_and_two_faults_are_the_mo
 ) -> None:
     outcomes = Forecast()
 
-    drawn(outcomes, throws(coins.replace(" ", "")))
+    draw_run(outcomes, throws(coins.replace(" ", "")))
 
     assert outcomes.asked[-1] == Plan.of(*plan)
 
@@ -115,7 +118,7 @@ def test_each_choice_is_about_as_likely() -> None:
 
 
 def test_the_machine_finds_a_bug_that_shows_under_many_plans() -> None:
-    found = machine(*bundled("M13"), [100], [0])
+    found = random_search(*bundled("M13"), [100], [0])
 
     (first,) = found[100]
     assert first is not None
@@ -123,13 +126,13 @@ def test_the_machine_finds_a_bug_that_shows_under_many_plans() -> None:
 
 
 def test_the_machine_is_silent_on_a_right_saga() -> None:
-    assert machine(*bundled("REF-entries"), [100], [0]) == {100: (None,)}
+    assert random_search(*bundled("REF-entries"), [100], [0]) == {100: (None,)}
 
 
 def test_the_same_seed_draws_the_same_and_another_one_something_else() -> None:
-    once = machine(*bundled("M13"), [100], range(4))
+    once = random_search(*bundled("M13"), [100], range(4))
 
-    assert machine(*bundled("M13"), [100], range(4)) == once
+    assert random_search(*bundled("M13"), [100], range(4)) == once
     assert len(set(once[100])) > 1
 
 
@@ -137,21 +140,24 @@ def test_a_finding_of_a_check_that_was_not_meant_is_none() -> None:
     one, subject = wrong_control()
     other = Planted("P1", "K01", "a story", one.scenario, expect=("reverse-order",))
 
-    assert machine(other, subject, [50], [0]) == {50: (None,)}
-    assert machine(one, subject, [50], [0]) != {50: (None,)}
+    assert random_search(other, subject, [50], [0]) == {50: (None,)}
+    assert random_search(one, subject, [50], [0]) != {50: (None,)}
 
 
 def test_the_machine_draws_from_the_families_of_the_bug_alone() -> None:
     one, subject = wrong_control()
 
-    assert machine(replace(one, families=("rejection",)), subject, [50], [0]) == {50: (None,)}
-    assert machine(replace(one, families=("lost answer",)), subject, [50], [0]) != {50: (None,)}
+    assert random_search(replace(one, families=("rejection",)), subject, [50], [0]) == {50: (None,)}
+    assert random_search(replace(one, families=("lost answer",)), subject, [50], [0]) != {50: (None,)}
 
 
 @pytest.mark.parametrize(
-    ("name", "fate"), [("M13", Fate.SURVIVED), ("M61", Fate.KILLED), ("REF-entries", Fate.SILENT)]
+    ("name", "fate"),
+    [("M13", TrialStatus.SURVIVED), ("M61", TrialStatus.KILLED), ("REF-entries", TrialStatus.SILENT)],
 )
-def test_single_errors_miss_a_lost_answer_and_find_an_error_that_is_mistaken(name: str, fate: Fate) -> None:
+def test_single_errors_miss_a_lost_answer_and_find_an_error_that_is_mistaken(
+    name: str, fate: TrialStatus
+) -> None:
     assert by_single_errors(*bundled(name)).fate is fate
 
 
@@ -193,9 +199,9 @@ def test_what_is_found_on_a_right_saga_is_a_false_alarm(result: Comparison) -> N
 @pytest.mark.parametrize(("which", "is_silent"), [(wrong_control(), False), (bundled("REF-entries"), True)])
 def test_a_control_is_tried_by_each_means(which: tuple[Planted, Subject], is_silent: bool) -> None:
     one, subject = which
-    explored = Trial(one, Fate.SILENT, {}, 100)
+    explored = Trial(one, TrialStatus.SILENT, {}, 100)
 
-    row = compared(explored, subject, [30], [0])
+    row = compare(explored, subject, [30], [0])
 
     assert row.explored is None
     assert row.is_silent is is_silent
@@ -204,7 +210,7 @@ def test_a_control_is_tried_by_each_means(which: tuple[Planted, Subject], is_sil
 
 
 def test_the_data_has_the_first_run_of_each_means(result: Comparison) -> None:
-    data = as_data(result)
+    data = comparison_data(result)
 
     assert data["compared"] == 2
     assert data["not_compared"] == ["M65"]
@@ -259,7 +265,7 @@ def test_a_false_alarm_of_the_machine_fails_the_self_check(
 
 def test_what_could_not_be_tried_is_not_compared() -> None:
     one, _ = wrong_control()
-    broken = Trial(one, Fate.BROKEN, {}, problem="a check broke")
+    broken = Trial(one, TrialStatus.BROKEN, {}, problem="a check broke")
 
     result = comparison(SelfCheck([broken]), [10], 1, Output(as_json=True))
 
@@ -274,14 +280,6 @@ def test_a_number_that_draws_nothing_is_wrong_use(option: str, capsys: pytest.Ca
 
 
 # Hypothesis ---------------------------------------------------------------------------------------------
-
-
-def test_without_hypothesis_the_advice_is_to_install_it(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delitem(sys.modules, "sagaproof._selfcheck.random_faults", raising=False)
-    monkeypatch.setitem(sys.modules, "hypothesis", None)
-
-    with pytest.raises(UsageError, match="pip install hypothesis"):
-        machine(*bundled("M61"), [10], [0])
 
 
 @pytest.mark.slow

@@ -14,10 +14,9 @@ from sagaproof._api.registry import planted
 from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._cli import main as cli
 from sagaproof._search.subject import Subject
-from sagaproof._selfcheck.ablation import SelfCheck, ablation
-from sagaproof._selfcheck.selfcheck_data import as_data
-from sagaproof._selfcheck.selfcheck_text import print_selfcheck
-from sagaproof._selfcheck.trials import Fate, Trial, tried
+from sagaproof._selfcheck.json_output import selfcheck_data
+from sagaproof._selfcheck.text_output import print_selfcheck
+from sagaproof._selfcheck.trials import SelfCheck, Trial, TrialStatus, run_ablation, run_trial
 from sagaproof.errors import UsageError
 
 
@@ -54,7 +53,7 @@ def subject_of(one: Planted) -> Subject:
 
 
 def trial_of(one: Planted) -> Trial:
-    return tried(one, subject_of(one))
+    return run_trial(one, subject_of(one))
 
 
 class OneCustomer:
@@ -75,14 +74,14 @@ def test_a_check_that_the_scenario_brings_along_kills_its_bug() -> None:
     )
     trial = trial_of(Planted("P1", "K01 CLASS", "a story", scenario, ("one-customer",)))
 
-    assert trial.fate is Fate.KILLED
+    assert trial.fate is TrialStatus.KILLED
     assert "one-customer" in trial.fired
 
 
 def test_a_bug_that_the_meant_check_sees_is_killed_and_its_campaign_ends_there() -> None:
     trial = trial_of(plant(retries_without_a_key, "applied-once"))
 
-    assert trial.fate is Fate.KILLED
+    assert trial.fate is TrialStatus.KILLED
     assert str(trial.plan) == "billing.create_customer.1=lost"
     assert trial.k == 1
     assert trial.runs == 2
@@ -91,20 +90,21 @@ def test_a_bug_that_the_meant_check_sees_is_killed_and_its_campaign_ends_there()
 def test_a_bug_that_only_another_check_sees_is_no_kill() -> None:
     trial = trial_of(plant(retries_without_a_key, "reverse-order"))
 
-    assert trial.fate is Fate.WRONG_CHECK
+    assert trial.fate is TrialStatus.WRONG_CHECK
     assert "applied-once" in trial.fired
 
 
 def test_a_bug_that_no_fault_shows_has_survived() -> None:
     assert (
-        trial_of(plant(retries_without_a_key, "applied-once", families=("rejection",))).fate is Fate.SURVIVED
+        trial_of(plant(retries_without_a_key, "applied-once", families=("rejection",))).fate
+        is TrialStatus.SURVIVED
     )
 
 
 def test_a_bug_that_fails_without_any_fault_proves_nothing() -> None:
     trial = trial_of(plant(fails, "no-silent-residue"))
 
-    assert trial.fate is Fate.BROKEN
+    assert trial.fate is TrialStatus.BROKEN
     assert "without any fault" in trial.problem
 
 
@@ -112,14 +112,14 @@ def test_a_control_is_silent_or_a_false_alarm() -> None:
     right, wrong = plant(sends_a_key, families=("silence",)), plant(retries_without_a_key)
 
     assert right.is_control
-    assert trial_of(right).fate is Fate.SILENT
-    assert trial_of(wrong).fate is Fate.FALSE_ALARM
+    assert trial_of(right).fate is TrialStatus.SILENT
+    assert trial_of(wrong).fate is TrialStatus.FALSE_ALARM
 
 
 def test_a_family_that_is_taken_away_is_missed_by_the_bugs_that_need_it() -> None:
     trial = trial_of(plant(retries_without_a_key, "applied-once", families=("lost answer", "rejection")))
 
-    (without,) = ablation([trial], subject_of)
+    (without,) = run_ablation([trial], subject_of)
 
     assert (without.family, without.killed, without.missed) == ("lost answer", 0, ("P1",))
 
@@ -130,25 +130,25 @@ def test_a_planted_bug_has_a_scenario_or_a_reason() -> None:
 
 
 @pytest.fixture
-def results() -> dict[Fate, SelfCheck]:
+def results() -> dict[TrialStatus, SelfCheck]:
     one = plant(retries_without_a_key, "applied-once")
-    return {fate: SelfCheck([Trial(one, fate, {})]) for fate in Fate}
+    return {fate: SelfCheck([Trial(one, fate, {})]) for fate in TrialStatus}
 
 
 @pytest.mark.parametrize(
     ("fate", "code"),
     [
-        (Fate.KILLED, 0),
-        (Fate.DEFERRED, 0),
-        (Fate.SILENT, 0),
-        (Fate.SURVIVED, 1),
-        (Fate.WRONG_CHECK, 1),
-        (Fate.FALSE_ALARM, 1),
-        (Fate.BROKEN, 3),
+        (TrialStatus.KILLED, 0),
+        (TrialStatus.DEFERRED, 0),
+        (TrialStatus.SILENT, 0),
+        (TrialStatus.SURVIVED, 1),
+        (TrialStatus.WRONG_CHECK, 1),
+        (TrialStatus.FALSE_ALARM, 1),
+        (TrialStatus.BROKEN, 3),
     ],
 )
 def test_what_a_bug_came_to_decides_the_exit_code(
-    fate: Fate, code: int, results: dict[Fate, SelfCheck]
+    fate: TrialStatus, code: int, results: dict[TrialStatus, SelfCheck]
 ) -> None:
     assert results[fate].exit_code == code
 
@@ -167,9 +167,9 @@ def test_what_is_not_as_it_should_be_is_told(capsys: pytest.CaptureFixture[str])
 
 def test_the_data_counts_each_fate() -> None:
     killed = trial_of(plant(retries_without_a_key, "applied-once"))
-    late = Trial(Planted("M99", "K99", "a story", deferred="no such fault"), Fate.DEFERRED, {})
+    late = Trial(Planted("M99", "K99", "a story", deferred="no such fault"), TrialStatus.DEFERRED, {})
 
-    data = as_data(SelfCheck([killed, late]))
+    data = selfcheck_data(SelfCheck([killed, late]))
 
     assert data["mutants"]["total"] == 2
     assert data["mutants"]["killed"] == 1

@@ -1,0 +1,177 @@
+"""The plain machine: a test by Hypothesis that draws faults at random, without any exploration.
+
+It imports Hypothesis, which sagaproof itself does not need.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from itertools import count, groupby
+from typing import Any, Final, NamedTuple, TypeVar
+
+from hypothesis import HealthCheck, Phase, Verbosity, given, seed, settings
+from hypothesis import strategies as st
+
+from sagaproof._api.planted import Planted
+from sagaproof._model.history import History
+from sagaproof._model.plan import EMPTY, Injection, Plan
+from sagaproof._model.script import Script
+from sagaproof._run.runner import Runner
+from sagaproof._search.campaign import Campaign
+from sagaproof._search.candidates import Candidates
+from sagaproof._search.collector import Collector
+from sagaproof._search.settings import Settings
+from sagaproof._search.subject import Subject, runner_of
+from sagaproof.errors import InternalError
+
+__all__ = ["FAULTS_MAX", "Coin", "Outcome", "OutcomeCache", "draw_run", "random_search"]
+
+
+FAULTS_MAX: Final = 2
+"""The most faults in one run. Without a bound a right saga fails too: no undo succeeds for ever in vain."""
+
+
+class Outcome(NamedTuple):
+    """The checks that a run violated, and for each point after its last fault the faults that fit there."""
+
+    violated: frozenset[str]
+    later: Sequence[Sequence[Injection]]
+
+
+class OutcomeCache:
+    """Runs and judges like the explorer does. Keeps no histories but the fault-free ones."""
+
+    def __init__(self, subject: Subject, settings: Settings, runner: Runner) -> None:
+        self.scripts: Sequence[Script] = tuple(subject.all_scripts())
+        self._campaign = Campaign(subject.name, settings, ())
+        self._judge = Collector(subject.checks, self._campaign).judge
+        self._candidates = Candidates(
+            settings, restarts=subject.driver.restarts, cancels=subject.driver.asynchronous
+        )
+        self._run: Callable[[Script, Plan, History | None], History] = runner.run
+        self._fault_free: dict[str, History] = {}
+        self._known: dict[tuple[str, Plan], Outcome] = {}
+
+    def of(self, script: Script, plan: Plan) -> Outcome:
+        """What a plan comes to. Raises `InternalError` if a check broke."""
+        known = self._known.get((script.name, plan))
+        if known is None:
+            known = self._known[script.name, plan] = self._outcome(self._history(script, plan))
+        return known
+
+    def _history(self, script: Script, plan: Plan) -> History:
+        twin = self._fault_free.get(script.name)
+        if twin is None:
+            twin = self._fault_free[script.name] = self._run(script, EMPTY, None)
+            twin.twin = twin
+        return self._run(script, plan, twin) if plan else twin
+
+    def _outcome(self, history: History) -> Outcome:
+        record, _ = self._judge.judge(history)
+        if self._campaign.errors:
+            raise InternalError(self._campaign.errors[0])
+        room = len(history.plan) < FAULTS_MAX
+        later = self._candidates.of(history) if room else ()
+        by_point = groupby(later, key=lambda injection: injection.point)
+        return Outcome(record.violated, tuple(tuple(fitting) for _, fitting in by_point))
+
+
+Coin = Callable[[], bool]
+"""A fair coin, thrown."""
+
+One = TypeVar("One")
+
+_HEADS: Final = 3
+"""So many heads in a row are a fault: one call in eight."""
+
+
+def draw_run(outcomes: OutcomeCache, coin: Coin) -> Outcome:
+    """The outcome of one run: its script, and at each call whether a fault strikes and which.
+
+    Each choice is made when its call has come, from what fits that call and nothing else. To that end the run
+    is made again with the faults drawn so far, which up to the last one of them goes as it went before.
+    """
+    script = _one_of(outcomes.scripts, coin)
+    plan = EMPTY
+    while True:
+        outcome = outcomes.of(script, plan)
+        struck = _draw_fault(outcome, coin)
+        if struck is None:
+            return outcome
+        plan = plan.plus(struck)
+
+
+def _draw_fault(outcome: Outcome, coin: Coin) -> Injection | None:
+    """The next fault; None if none of the calls to come is struck."""
+    for fitting in outcome.later:
+        if all(coin() for _ in range(_HEADS)):
+            return _one_of(fitting, coin)
+    return None
+
+
+def _one_of(these: Sequence[One], coin: Coin) -> One:
+    """One of them, each about as likely: two coins more than it takes to number them."""
+    if len(these) == 1:
+        return these[0]
+    throws = len(these).bit_length() + 2
+    number = sum(1 << place for place, _ in zip(count(), range(throws)) if coin())
+    return these[number % len(these)]
+
+
+_COIN: Final = st.booleans()
+
+
+class _Found(Exception):
+    """Ends a test with the finding that was looked for."""
+
+
+def _first_finding(outcomes: OutcomeCache, planted: Planted, *, examples: int, seeded: int) -> int | None:
+    """Which example, from 1, was the first that is meant; None if none of so many was.
+
+    The same seed draws the same with the same version of Hypothesis: the schedule is made of coins, because
+    among numbers Hypothesis mixes constants of whatever modules are loaded.
+    """
+    tried = 0
+    found: int | None = None
+
+    @seed(seeded)
+    @settings(
+        max_examples=examples,
+        phases=[Phase.generate],
+        database=None,
+        deadline=None,
+        derandomize=False,
+        report_multiple_bugs=False,
+        suppress_health_check=list(HealthCheck),
+        verbosity=Verbosity.quiet,
+    )
+    @given(st.data())
+    def test(data: Any) -> None:
+        nonlocal tried, found
+        outcome = draw_run(outcomes, lambda: data.draw(_COIN))
+        tried += 1  # not before: an example that Hypothesis gives up halfway is none
+        if outcome.violated if planted.is_control else outcome.violated.intersection(planted.expect):
+            found = found or tried
+            raise _Found
+
+    with suppress(_Found):
+        test()
+    return found
+
+
+def random_search(
+    planted: Planted, subject: Subject, examples: Sequence[int], seeds: Sequence[int]
+) -> dict[int, tuple[int | None, ...]]:
+    """Return the first example with an expected finding, for each number of examples and each seed."""
+    assert planted.scenario is not None
+    options = planted.scenario.settings
+    if planted.families:
+        options = replace(options, families=planted.families)
+    with runner_of(subject, options) as runner:
+        outcomes = OutcomeCache(subject, options, runner)
+        return {
+            most: tuple(_first_finding(outcomes, planted, examples=most, seeded=seeded) for seeded in seeds)
+            for most in examples
+        }

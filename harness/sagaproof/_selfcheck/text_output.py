@@ -1,0 +1,169 @@
+"""The planted bugs by other means, for people: a row for each bug, and how many each of them kills."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from statistics import median_low
+
+from rich.console import Console
+from rich.table import Table
+from rich.text import Text
+
+from sagaproof._selfcheck.comparison import Comparison, Row
+from sagaproof._selfcheck.trials import SelfCheck, Trial, TrialStatus
+
+__all__ = [
+    "_check_rows",
+    "_matrix_rows",
+    "comparison_header",
+    "comparison_rows",
+    "comparison_summary",
+    "comparison_totals",
+    "print_comparison",
+    "print_selfcheck",
+    "summary",
+]
+
+
+_MATRIX_HEADER = ("bug", "class", "k", "runs", "smallest plan", "seen by")
+_CHECKS_HEADER = ("check", "meant", "besides")
+
+
+def print_selfcheck(result: SelfCheck, console: Console) -> None:
+    """Killed bugs with the checks that were meant and fired; then all that is not as it should be."""
+    _section(console, "planted bugs that were killed", _MATRIX_HEADER, _matrix_rows(result))
+    _section(
+        console,
+        "which check saw which bugs, up to the first finding that was meant",
+        _CHECKS_HEADER,
+        _check_rows(result),
+    )
+    without = ((w.family, _killed_text(w.killed, result), " ".join(w.missed)) for w in result.ablation)
+    _section(console, "without a family of faults", ("family", "killed", "missed"), without)
+    controls = ((t.planted.id, str(t.planted.faults), str(t.runs), t.planted.story) for t in result.controls)
+    _section(console, "controls", ("saga", "k", "runs", "what is right about it"), controls)
+    deferred = ((t.planted.id, t.planted.deferred) for t in result.of(TrialStatus.DEFERRED))
+    _section(console, "deferred", ("bug", "what is missing"), deferred)
+    bad = ((t.planted.id, t.fate.value, _failure_text(t)) for t in result.trials if t.fate.is_bad)
+    _section(console, "NOT AS IT SHOULD BE", ("bug", "fate", "because"), bad)
+    console.print(Text(summary(result), style="bold"))
+
+
+def _matrix_rows(result: SelfCheck) -> Iterator[tuple[str, ...]]:
+    """A row for each killed bug."""
+    for trial in result.of(TrialStatus.KILLED):
+        one = trial.planted
+        plan = "\n".join(map(str, trial.plan or ())) or "none"
+        seen = "\n".join(slug for slug in trial.fired if slug in one.expect)
+        yield one.id, one.bug.partition(" ")[0], str(trial.k), str(trial.runs), plan, seen
+
+
+def _check_rows(result: SelfCheck) -> Iterator[tuple[str, str, str]]:
+    """A row for each check that fired: the bugs that it was meant for, and those that it saw besides."""
+    slugs = sorted({slug for trial in result.mutants for slug in trial.fired})
+    for slug in slugs:
+        fired = [trial.planted for trial in result.mutants if slug in trial.fired]
+        meant = " ".join(one.id for one in fired if slug in one.expect)
+        yield slug, meant, " ".join(one.id for one in fired if slug not in one.expect)
+
+
+def summary(result: SelfCheck) -> str:
+    """The counts in one sentence."""
+    tried = len(result.mutants) - len(result.of(TrialStatus.DEFERRED))
+    words = [f"{len(result.of(TrialStatus.KILLED))} of {tried} planted bugs killed"]
+    words += [
+        f"{len(result.of(f))} {f.value}"
+        for f in (TrialStatus.WRONG_CHECK, TrialStatus.SURVIVED, TrialStatus.BROKEN)
+    ]
+    words += [f"{len(result.of(TrialStatus.DEFERRED))} deferred"]
+    alarms, controls = len(result.of(TrialStatus.FALSE_ALARM)), len(result.controls)
+    return f"{', '.join(words)}; {alarms} false alarms on {controls} controls"
+
+
+def _killed_text(killed: int, result: SelfCheck) -> str:
+    return f"{killed} of {len(result.of(TrialStatus.KILLED))}"
+
+
+def _failure_text(trial: Trial) -> str:
+    fired = "\n".join(f"{slug} under '{plan}'" for slug, plan in trial.fired.items())
+    wanted = f"wanted one of {', '.join(trial.planted.expect)}" if trial.planted.expect else ""
+    return "\n".join(filter(None, [trial.problem, wanted, fired]))
+
+
+def _section(console: Console, title: str, head: Sequence[str], rows: Iterable[Sequence[str]]) -> None:
+    table = Table(box=None, padding=(0, 2, 0, 0), header_style="dim")
+    for name in head:
+        table.add_column(name, overflow="fold", no_wrap=name in {"bug", "k", "runs", "saga", "check"})
+    for row in rows:
+        table.add_row(*map(Text, row))
+    if table.row_count:
+        console.print(Text(title, style="bold"))
+        console.print(table)
+        console.print()
+
+
+def print_comparison(result: Comparison, console: Console) -> None:
+    """A table that fits 80 columns, then what it comes to."""
+    console.print(Text("the same bugs by other means: the first run that shows it", style="bold"))
+    table = Table(box=None, padding=(0, 2, 0, 0), header_style="dim")
+    for name in comparison_header(result):
+        table.add_column(name, no_wrap=True)
+    for row in (*comparison_rows(result), comparison_totals(result)):
+        table.add_row(*map(Text, row))
+    console.print(table)
+    console.print()
+    for line in comparison_summary(result):
+        console.print(Text(line, style="bold"))
+
+
+def comparison_header(result: Comparison) -> list[str]:
+    """The names of the columns."""
+    return ["bug", "explored", "single errors", *(f"{n} examples" for n in result.examples)]
+
+
+def comparison_rows(result: Comparison) -> Iterator[list[str]]:
+    """A row for each bug, and for each control on which something was found."""
+    for row in result.rows:
+        if not row.planted.is_control or not row.is_silent:
+            yield _cells(row)
+
+
+def comparison_totals(result: Comparison) -> list[str]:
+    """How many are killed; by the machine as the least, the median and the most over the seeds."""
+    of = len(result.bugs)
+    spreads = (result.spread(n) for n in result.examples)
+    drawn = (f"{s.least} / {s.median:g} / {s.most} of {of}" for s in spreads)
+    return ["killed", f"{result.explored} of {of}", f"{result.errors} of {of}", *drawn]
+
+
+def comparison_summary(result: Comparison) -> Iterator[str]:
+    """What it comes to, in a sentence for each means."""
+    of, seeds = len(result.bugs), len(result.seeds)
+    yield f"explored over k<=2: killed {result.explored} of {of}"
+    yield f"single errors: killed {result.errors} of {of}"
+    for examples in result.examples:
+        least, middle, most = result.spread(examples)
+        yield (
+            f"plain machine, {examples} examples: killed {least} to {most} of {of} "
+            f"(median {middle:g} over {seeds} seeds)"
+        )
+    alarms = len(result.false_alarms)
+    yield f"{alarms} false alarms on {len(result.controls)} controls; not compared: {_names(result.left_out)}"
+
+
+def _cells(row: Row) -> list[str]:
+    drawn = (_seeds(by_seed) for by_seed in row.machine.values())
+    return [row.planted.id, _run_text(row.explored), _run_text(row.errors), *drawn]
+
+
+def _seeds(by_seed: Sequence[int | None]) -> str:
+    found = [first for first in by_seed if first is not None]
+    return f"{len(found)} of {len(by_seed)}" + (f", run {median_low(found)}" if found else "")
+
+
+def _run_text(first: int | None) -> str:
+    return "-" if first is None else f"run {first}"
+
+
+def _names(ids: Sequence[str]) -> str:
+    return " ".join(ids) or "none"
