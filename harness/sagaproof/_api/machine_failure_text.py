@@ -5,9 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from sagaproof._machine.found import Kind, kind_of
-from sagaproof._machine.program import as_test, test_name
-from sagaproof._machine.trials import Trial, Trials
+from sagaproof._machine.codegen import as_test, test_name
+from sagaproof._machine.trials import Kind, Trial, Trials, kind_of
 from sagaproof._model.event import Answered, Asked, Restarted
 from sagaproof._model.script import Answer, OtherWrite, Script, ToolCall
 from sagaproof._printable import printable

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import asdict, dataclass
 from typing import Any, Final
 
-from sagaproof._machine.found import Kind
 from sagaproof._machine.session import Session
+from sagaproof._machine.trials import Kind
 from sagaproof.saga.redaction import redact_text
 
 __all__ = ["RESULTS", "MachineResult", "VacuousMachine"]

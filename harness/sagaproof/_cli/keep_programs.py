@@ -17,8 +17,8 @@ from sagaproof._api.registry import scenario
 from sagaproof._cli.run_scenarios import replay_scenario
 from sagaproof._cli.run_tests import ALONE, is_test, run_tests
 from sagaproof._input import REPORT_BYTES_MAX, parse_json, read_text
-from sagaproof._machine.program import as_replay, test_name
-from sagaproof._machine.saved_only import saved_only
+from sagaproof._machine.codegen import as_replay, test_name
+from sagaproof._machine.profiles import saved_only
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE, Script
 from sagaproof.errors import UsageError, suggest

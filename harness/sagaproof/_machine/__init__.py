@@ -1,1 +1,1 @@
-"""Plans drawn by Hypothesis: the same world, runs and checks, but nothing is enumerated."""
+"""Generate scripts and fault plans with Hypothesis, and run them with the explorer's runner and checks."""

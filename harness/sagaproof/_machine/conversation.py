@@ -1,6 +1,6 @@
-"""Find the tool calls in a list of calls, or in a conversation of OpenAI, Anthropic or LangChain.
+"""Extract the tool calls from a list of calls, or from an OpenAI, Anthropic or LangChain conversation.
 
-Every entry is a call, is known to hold no call of the agent's own tools, or is refused.
+An entry that is neither a call nor known to contain no call of the agent's own tools is rejected.
 """
 
 from __future__ import annotations

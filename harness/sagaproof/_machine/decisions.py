@@ -1,7 +1,7 @@
-"""What a number decides: one of the rules that are on and possible, and the values that it takes.
+"""Decode a drawn integer into an enabled rule and its arguments.
 
-Hypothesis draws one number for each step. To draw the rule by itself, and then each of its values, takes some
-times as long, and longer than a run does.
+Hypothesis draws one integer per step. Drawing the rule and each argument separately is several times slower,
+and takes longer than a run.
 """
 
 from __future__ import annotations
@@ -9,11 +9,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Final, NamedTuple, TypeVar
 
-from sagaproof._machine.choices import Choices
 from sagaproof._machine.draft import Draft
-from sagaproof._machine.rule import Rule
-from sagaproof._machine.rules import RULES
-from sagaproof._machine.swarm import Rules, swarm
+from sagaproof._machine.rules import RULES, Rule, Rules, swarm
+from sagaproof._machine.vocabulary import Choices
 
 __all__ = ["Decision", "Decisions", "Number"]
 

@@ -1,14 +1,17 @@
-"""How much a machine tries, by the profile of Hypothesis that is loaded."""
+"""Example budgets for each Hypothesis profile, and the switch that runs saved examples only."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from contextvars import ContextVar
 from typing import Any, Final
 
 from hypothesis import HealthCheck, settings
 from hypothesis.errors import InvalidArgument
 
-__all__ = ["PROFILES", "at_leisure", "promoted_at_most", "register", "usual"]
+__all__ = ["PROFILES", "at_leisure", "is_saved_only", "promoted_at_most", "register", "saved_only", "usual"]
+
 
 _ALL: Final = tuple(HealthCheck)
 
@@ -50,3 +53,21 @@ def at_leisure(how: settings) -> settings:
 def promoted_at_most() -> int:
     """How many scripts are promoted under the profile that is loaded."""
     return _PROMOTED.get(settings.get_current_profile_name(), 0)
+
+
+_SAVED: Final = ContextVar("saved_only", default=False)
+
+
+def is_saved_only() -> bool:
+    """Whether nothing new is to be drawn."""
+    return _SAVED.get()
+
+
+@contextmanager
+def saved_only() -> Iterator[None]:
+    """Draw nothing new inside."""
+    token = _SAVED.set(True)
+    try:
+        yield
+    finally:
+        _SAVED.reset(token)

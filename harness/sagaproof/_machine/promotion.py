@@ -1,7 +1,7 @@
-"""Scripts that reached something new, explored with all single faults once the machine has played.
+"""Explore the generated scripts that reached new coverage with every single fault.
 
-What is drawn meets a script under one plan or two. One that came to a kind of step under a kind of fault
-that no script before it had come to is worth them all.
+A generated script meets only one or two plans. One that is the first to reach a kind of step under a kind of
+fault is worth a full single-fault campaign.
 """
 
 from __future__ import annotations
@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from itertools import chain, zip_longest
 from typing import Final
 
-from sagaproof._machine.found import Found
 from sagaproof._machine.session import Session
+from sagaproof._machine.trials import Found
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Injection
 from sagaproof._model.script import Script

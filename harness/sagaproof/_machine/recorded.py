@@ -1,4 +1,4 @@
-"""A recorded run of a real agent as a script, and the scripts around it: prefixes and single deviations."""
+"""Load a recorded agent run as a script, and generate variations of a script."""
 
 from __future__ import annotations
 
@@ -18,12 +18,26 @@ __all__ = ["around", "recorded"]
 
 
 def recorded(source: str | Path | Sequence[Any] | Mapping[str, Any], *, name: str = "recorded") -> Script:
-    """Return the script of a recorded run: a file of JSON or JSON Lines, such a text, or the data itself.
+    """Load the tool calls of a recorded agent run as a `Script`.
 
-    The run is a conversation of OpenAI (Chat Completions or Responses), Anthropic or LangChain, or a list of
-    calls, `{"tool": ..., "args": {...}, "call_id": ...}`, in which an inner list is one turn. An argument
-    `{"$answer": CALL_ID, "field": FIELD}` is what an earlier call was answered. Raises `UsageError` for
-    anything else.
+    The run is either a conversation in the format of OpenAI (Chat Completions or Responses), Anthropic or
+    LangChain, or a list of calls of the form `{"tool": ..., "args": {...}, "call_id": ...}`. In a list of
+    calls, a nested list is one turn of parallel calls. An argument `{"$answer": CALL_ID, "field": FIELD}`
+    stands for a field of the response to an earlier call.
+
+    Args:
+        source: The path of a JSON or JSON Lines file, such text itself, or the parsed data. A string is
+            treated as text if it starts with `[` or `{`, and as a path otherwise.
+        name: The name of the script in findings and replay commands.
+
+    Raises:
+        UsageError: If the run cannot be read, has an unknown format, contains no tool call, or refers to
+            the response of a call that has not been made yet.
+
+    Example:
+        >>> script = recorded([{"tool": "billing.charge", "args": {"amount": 500}, "call_id": "c1"}])
+        >>> [call.tool for call in script.every_call()]
+        ['billing.charge']
     """
     is_file = isinstance(source, Path) or (isinstance(source, str) and not _is_json(source))
     place = str(source) if is_file else name
@@ -69,12 +83,18 @@ def _parse(text: str) -> Any:
 
 
 def around(script: Script) -> Iterator[Script]:
-    """The script, each prefix of it (and given up there), and each single deviation, all by name.
+    """Yield `script`, its prefixes, and every script that differs from it by one deviation.
 
-    A deviation is a call dropped, a call repeated under its own id or under a new one, two neighbours
-    swapped, or a call that is made once more after it failed. What needs the answer of a call that is not
-    there any more is left out, and so is what is the same as one before. None is cut
-    short once more: that would be two deviations, and four times as many scripts.
+    Pass the result to `@explore(scripts=[*around(script)])` to test what a slightly different agent would
+    do. Each variation is named after `script` and the change, such as `recorded, without c1`.
+
+    Each prefix is yielded both as it is and with the agent giving up at its end. The deviations of a turn
+    are: dropping it, repeating it with the same call ids, repeating it with new ids, retrying it if it
+    fails, and swapping it with the next turn.
+
+    Duplicates are skipped, as are variations that need the response of a call that no longer precedes them.
+    The explorer does not cut the variations short again, which would be a second deviation and would
+    quadruple the number of scripts.
     """
     script = replace(by_call_id(script), is_cut=False)
     known: list[Script] = []

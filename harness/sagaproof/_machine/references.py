@@ -1,4 +1,4 @@
-"""References to answers within a script: by the id of the call, so that steps can be put in and left out."""
+"""Refer to earlier responses by call id, so that steps of a script can be inserted and removed."""
 
 from __future__ import annotations
 

@@ -1,24 +1,63 @@
-"""What an agent may do next: the rules of the machine, each of which appends to a draft.
+"""The rules of the state machine. Each appends an action of the agent or the environment to a draft.
 
-Nothing is run while the rules are drawn. The draft is run whole when Hypothesis tears the machine down: once
-without faults, once more for each armed fault to find the point that it meets, so that what fails is a script
-and a plan and fails through `Runner.run` like any plan of the explorer. To step through a living saga instead
-would mean to draw within its virtual time and its event loop, and would make a second way of running. The
-price is that rules know no answers: an argument that is one is written as `Answer(call id, field)`. A run
-takes about as long as one step of Hypothesis.
+The draft runs when Hypothesis tears the machine down: once without faults, and once more per armed fault to
+find its point. A failure is therefore an ordinary script and plan that `Runner.run` reproduces. Stepping
+through a live saga would mean drawing inside its virtual time and event loop, which is a second way of
+running. The cost is that rules cannot see responses: such an argument is written as `Answer(call id, field)`.
+A run takes about as long as one Hypothesis step.
 
-Whatever the draft, one of the rules that every example has is possible: there is always a next step.
+At least one of the rules that every example has is always enabled, so there is always a next step.
 """
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from itertools import product
+from typing import Any, Final, TypeVar
 
 from sagaproof._machine.draft import THE_END, Asking, Draft
-from sagaproof._machine.rule import RULES, rule
 from sagaproof._model.script import AfterRestart, IfFailed
 
-__all__ = ["RULES"]
+__all__ = ["RULES", "Rule", "Rules", "rule", "swarm"]
+
+
+Apply = TypeVar("Apply", bound=Callable[..., None])
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Rule:
+    """`draws` names the choices of the machine that its values come from, in the order of `apply`.
+
+    `can` says whether it is possible as the draft stands; `cuts_short`, whether it often ends a script before
+    much has come about.
+    """
+
+    name: str
+    apply: Callable[..., None]
+    draws: tuple[str, ...]
+    can: Callable[[Draft], object]
+    cuts_short: bool
+
+    def do(self, draft: Draft, values: tuple[Any, ...]) -> None:
+        """Append to a draft, which notes by which rule."""
+        draft.rules.append(self.name)
+        self.apply(draft, *values)
+
+
+RULES: Final[dict[str, Rule]] = {}
+"""All rules by name, in the order in which they are written down: the simplest first."""
+
+
+def rule(*draws: str, can: Callable[[Draft], object], cuts_short: bool = False) -> Callable[[Apply], Apply]:
+    """Make a rule of a function that takes the draft and what is drawn."""
+
+    def made(apply: Apply) -> Apply:
+        RULES[apply.__name__] = Rule(apply.__name__, apply, draws, can, cuts_short)
+        return apply
+
+    return made
+
 
 _WAITS_MAX: Final = 3
 """No more, so that keys live: of what an agent did longer ago than that no undo by key can be sure."""
@@ -84,9 +123,6 @@ def call_what_is_final(draft: Draft, asking: Asking) -> None:
 
 
 # If a call fails ------------------------------------------------------------------------------------
-
-
-# What an agent decides for that case shows only if it comes: most of these rules bring a fault of their own.
 
 
 def _let_last_fail(draft: Draft, failure: tuple[str, int] | None) -> None:
@@ -180,3 +216,22 @@ def arm_the_end(draft: Draft, fault: tuple[str, int], nth: int) -> None:
 def cancel(draft: Draft, fault: tuple[str, int], nth: int) -> None:
     """Cancel the agent during one of the next calls."""
     draft.arm(*fault, nth)
+
+
+Rules = Sequence[Rule]
+"""The rules of an example, simplest first."""
+
+
+def swarm(rules: Rules) -> Sequence[Rules]:
+    """Select the rules of an example. Most examples omit some of the rules that often end a script early.
+
+    Omitting a rule leaves room for others (Groce et al., "Swarm Testing", ISSTA 2012). Rare states need
+    several rules together, so only rules that prevent long scripts are omitted, such as those that send a
+    mail too early or make a call that is rejected.
+    """
+    short = [one for one in rules if one.cuts_short]
+    left_out = [
+        {one for one, is_in in zip(short, chosen, strict=True) if not is_in}
+        for chosen in product((True, False, False), repeat=len(short))
+    ]
+    return [[one for one in rules if one not in out] for out in left_out]

@@ -1,4 +1,4 @@
-"""One machine at work: its runs, what it may draw, and what it has found."""
+"""State shared by all examples of one machine: its runs, its choices and its findings."""
 
 from __future__ import annotations
 
@@ -9,13 +9,11 @@ from typing import TYPE_CHECKING, Final
 
 from hypothesis import event, target
 
-from sagaproof._machine.arms import bound
 from sagaproof._machine.decisions import Decisions
-from sagaproof._machine.draft import Draft
-from sagaproof._machine.found import Found, Kind, kind_of
+from sagaproof._machine.draft import Draft, bound
 from sagaproof._machine.shrinking import shrunk
-from sagaproof._machine.tables import Tables
-from sagaproof._machine.trials import Trial, Trials
+from sagaproof._machine.statistics import Tables
+from sagaproof._machine.trials import Found, Kind, Trial, Trials, kind_of
 from sagaproof._machine.vocabulary import Vocabulary
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan

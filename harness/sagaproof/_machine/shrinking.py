@@ -1,7 +1,7 @@
-"""Making a failing script and plan small: first the plan by subset, then the script, then the faults.
+"""Shrink a failing example: first to a subset of the plan, then the script, then each fault.
 
-A step that is dropped shifts the counts of all that come later, so faults are not kept by their points: they
-are bound again to a point of the same class, in the run of the smaller script.
+Dropping a step shifts the numbers of all later points. Faults are therefore bound again to a point of the
+same class in the run of the smaller script.
 """
 
 from __future__ import annotations

@@ -1,13 +1,18 @@
-"""Running and judging what a machine has drafted: the same run, and the same checks, as the explorer's."""
+"""Run and check a generated script as the explorer would, and turn a violation into an exception.
+
+There is one exception class per check and kind of step. Hypothesis distinguishes failures by class and
+origin, so distinct findings stay distinct.
+"""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Hashable, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cache, cached_property
 from itertools import groupby
-from typing import NamedTuple
+from typing import ClassVar, NamedTuple
 
 from sagaproof._checks.protocol import Verdict
 from sagaproof._model.event import Called, Noted, Sent
@@ -29,7 +34,7 @@ from sagaproof._search.store import ResultStore
 from sagaproof._search.subject import Subject
 from sagaproof.errors import InternalError
 
-__all__ = ["Place", "Trial", "Trials", "classes_by_point"]
+__all__ = ["Found", "Kind", "Place", "Trial", "Trials", "classes_by_point", "kind_of"]
 
 
 class Place(NamedTuple):
@@ -182,3 +187,38 @@ def classes_by_point(history: History) -> dict[Point, PointClass]:
             classes.setdefault(event.point, point_class(event, operation, after_pivot=pivoted))
             pivoted = pivoted or operation.cls is EffectClass.IRREVERSIBLE
     return classes
+
+
+class Kind(NamedTuple):
+    """Which check was violated, and at which operation in which phase (both empty if it names no call)."""
+
+    check: str
+    operation: str
+    phase: str
+
+    def error(self, text: str) -> Found:
+        """An exception of the class for this kind."""
+        return _class(self)(text)
+
+
+class Found(AssertionError):
+    """A finding of a machine; its text is the report."""
+
+    kind: ClassVar[Kind]
+
+
+def kind_of(trial: Trial) -> Kind | None:
+    """The kind of the first finding of a trial, in the order of the checks; None if nothing was violated."""
+    for check, verdict in trial.violated.items():
+        call = trial.history.calls[verdict.calls[0]] if verdict.calls else None
+        if call is None:
+            return Kind(check, "", "")
+        return Kind(check, call.operation.full, call.first.phase.value)
+    return None
+
+
+@cache
+def _class(kind: Kind) -> type[Found]:
+    words = re.split(r"[^a-zA-Z0-9]+", " ".join(kind))
+    name = "".join(word.capitalize() for word in words)
+    return type(name, (Found,), {"__module__": "sagaproof", "kind": kind})

@@ -1,14 +1,15 @@
-"""What an agent can say in a world: its tools, and for each argument the values that are worth a try.
+"""Discover the tools, argument values, faults and concurrent writes that a machine can choose from.
 
-It is found out before anything is drawn, by a run without calls, so that the same choices always mean the
-same: the ids that the world begins with, the values of the scripts that are known, one id that nothing has,
-and amounts at the edges.
+A run without calls collects them before anything is drawn, so that a draw always has the same meaning.
+Argument values are the initial ids of the world, values from known scripts, one unknown id, and boundary
+amounts.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import cycle, islice
 from typing import Any, Final
 
 from sagaproof._machine.draft import UNKNOWN, AnswerOf
@@ -17,11 +18,13 @@ from sagaproof._machine.trials import Trials
 from sagaproof._model.event import Wrote
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
+from sagaproof._model.plan import ALL
 from sagaproof._model.script import Answer, Script, ToolCall, calls_of
 from sagaproof._world.operation import Declared
 from sagaproof.errors import UsageError
 
-__all__ = ["Vocabulary", "Words", "found_out"]
+__all__ = ["Choices", "Vocabulary", "Words", "found_out"]
+
 
 EDGES: Final = (1, 0, -1, 10**9)
 """Amounts at which sagas and services differ in what they take for right."""
@@ -216,3 +219,98 @@ def _unique(values: Iterable[Any]) -> tuple[Any, ...]:
         if not any(value == known and type(value) is type(known) for known in found):
             found.append(value)
     return tuple(found)
+
+
+Asked = tuple[str, Mapping[str, Any]]
+
+_WAITS: Final = (1.0, 60.0, 3600.0, 6 * 3600.0)
+
+_ALWAYS: Final[Mapping[str, Sequence[Any]]] = {
+    "back": range(4),
+    "nth": (0, 0, 0, 1, 1, 2, 3, 5),
+    "anew": (True, True, False),
+    "coin": (False, True),
+    "seconds": _WAITS,
+}
+"""Choices that are the same in every machine."""
+
+
+@dataclass(frozen=True, slots=True)
+class Choices:
+    """Each as often in its list as it is to be chosen. Where there is nothing to choose, the list is empty.
+
+    `turns` of a script that is known, if there is one. `tolerant` is said of several calls in one turn, where
+    these come to the same every time.
+    """
+
+    turns: Sequence[int]
+    usual: Sequence[Asked]
+    call: Sequence[Asked]
+    irreversible: Sequence[Asked]
+    write: Sequence[Asked]
+    fault: Sequence[tuple[str, int]]
+    failure: Sequence[tuple[str, int] | None]
+    crash: Sequence[tuple[str, int]]
+    cancel: Sequence[tuple[str, int]]
+    tolerant: Sequence[bool]
+
+    def lists(self, names: Sequence[str]) -> tuple[Sequence[Any], ...]:
+        """The lists of these choices, as rules name them."""
+        return tuple(_ALWAYS[name] if name in _ALWAYS else getattr(self, name) for name in names)
+
+    @classmethod
+    def of(cls, vocabulary: Vocabulary, trials: Trials) -> Choices:
+        """The choices that a vocabulary and the faults of a campaign leave."""
+        kinds = trials.kinds
+        final = {name: args for name, args in vocabulary.tools.items() if name in vocabulary.irreversible}
+        return cls(
+            range(1, 5) if vocabulary.scripts else (),
+            [next(_calls(name, args)) for name, args in vocabulary.tools.items()],
+            _asked(vocabulary.tools),
+            _asked(final),
+            _asked(vocabulary.writes),
+            _faults(trials),
+            _failures(trials),
+            [kind for kind in kinds if trials.kills(kind[0])],
+            [kind for kind in kinds if trials.cancels(kind[0])],
+            (False, True) if trials.is_orderly else (),
+        )
+
+
+def _faults(trials: Trials) -> Sequence[tuple[str, int]]:
+    """Half of them of the core, a quarter plain ones, and every fault in the last quarter."""
+    size = len(trials.kinds)
+    core, plain = cycle(trials.core_kinds), cycle(trials.plain_kinds)
+    return [*islice(core, 2 * size), *islice(plain, size), *trials.kinds]
+
+
+def _failures(trials: Trials) -> Sequence[tuple[str, int] | None]:
+    """Nothing, or what makes a call fail whatever is tried: faults that last until it is given up."""
+    lasting = [(fault, times) for fault, times in trials.core_kinds if times == ALL]
+    return [None, *(lasting or trials.core_kinds)]
+
+
+def _asked(words: Words) -> Sequence[Asked]:
+    """Whole calls: each tool as likely, and half of its calls as sensible as can be."""
+    calls = [list(_calls(name, args)) for name, args in words.items()]
+    most = max(map(len, calls), default=0)
+    return [found[n % len(found)] for n in range(most) for found in calls if found]
+
+
+def _calls(name: str, args: Mapping[str, Sequence[Any]]) -> Iterator[Asked]:
+    """With the first value of each argument, by turns with each other value of one or two neighbours.
+
+    With several at random hardly any call would go through.
+    """
+    usual = {arg: values[0] for arg, values in args.items()}
+    yield name, usual
+    names = list(args)
+    for i, arg in enumerate(names):
+        for n, value in enumerate(args[arg][1:], start=1):
+            yield name, {**usual, arg: value}
+            yield name, usual
+            follower = names[(i + 1) % len(names)]
+            if follower != arg and len(args[follower]) > 1:
+                others = args[follower]
+                yield name, {**usual, arg: value, follower: others[1 + n % (len(others) - 1)]}
+                yield name, usual

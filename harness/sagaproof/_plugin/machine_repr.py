@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from _pytest._code.code import ReprExceptionInfo
 
-from sagaproof._machine.found import Found
+from sagaproof._machine.trials import Found
 from sagaproof._plugin.failure_repr import as_it_is
 from sagaproof._report.check_docs import explain_command
 from sagaproof.errors import SagaproofError

@@ -112,9 +112,6 @@ def _count_killed(firsts: Iterable[FirstRun]) -> int:
     return sum(first is not None for first in firsts)
 
 
-# Single errors: one fault in a run, and only those that most chaos tools have.
-#
-# The call is not made, and its caller sees an error status, a refused connection or a timeout.
 _ERRORS: Final = frozenset({Learnt.STATUS, Learnt.REFUSED, Learnt.TIMEOUT})
 
 

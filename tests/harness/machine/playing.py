@@ -12,8 +12,8 @@ from hypothesis import HealthCheck, Phase, seed, settings
 from sagaproof import AgentMachine
 from sagaproof._api.machine_results import RESULTS, MachineResult
 from sagaproof._intercept.handle import WorldHandle
-from sagaproof._machine.found import Found
-from sagaproof._machine.rule import Rule
+from sagaproof._machine.rules import Rule
+from sagaproof._machine.trials import Found
 from sagaproof._search.scenario import Scenario
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject

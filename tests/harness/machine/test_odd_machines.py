@@ -13,7 +13,7 @@ from hypothesis import settings
 from pydantic import BaseModel
 
 from sagaproof import AgentMachine, Script, ToolCall, World
-from sagaproof._machine.program import as_test
+from sagaproof._machine.codegen import as_test
 from sagaproof._model.plan import EMPTY
 from sagaproof.errors import UsageError
 

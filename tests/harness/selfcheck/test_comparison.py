@@ -37,7 +37,6 @@ from sagaproof._selfcheck.random_search import (
 )
 from sagaproof._selfcheck.text_output import print_comparison
 from sagaproof._selfcheck.trials import SelfCheck, Trial, TrialStatus
-from sagaproof.errors import UsageError
 
 FIRST, SECOND, THIRD = (Injection(Point("billing.create_customer", n), "503") for n in (1, 2, 3))
 

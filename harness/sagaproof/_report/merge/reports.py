@@ -15,9 +15,6 @@ from sagaproof._report.schema import ConflictPart, GridCellPart, Report, Scenari
 __all__ = ["Layer", "Source", "conflicts_of", "layers_of", "merge", "version_conflict"]
 
 
-# Reports of tests, workers, shards and days as one: a function of the reports, and not of their order.
-#
-# What they do not agree about is told, never dropped.
 def merge(sources: Sequence[Source]) -> Report:
     """One report of all, with the scenarios by name. The gates that others asked about are left out.
 

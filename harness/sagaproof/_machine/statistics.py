@@ -1,4 +1,4 @@
-"""What the examples of a machine did: by rule, and by kind of step."""
+"""Count what the examples of a machine did, by rule and by kind of step."""
 
 from __future__ import annotations
 
