@@ -119,4 +119,4 @@ def test_what_was_left_out_makes_no_cell_look_better_than_it_is() -> None:
     assert bad == {at for at, cell in reduced.items() if cell.state == "violated" or cell.suspect}
     assert {reduced[at].state for at in bad} == {"violated", "pruned"}
     rules = {reduced[at].rule for at in bad if reduced[at].state == "pruned"}
-    assert rules == {"R1", "R5"}, "else this shows little"
+    assert rules == {"R1"}, "else this shows little"

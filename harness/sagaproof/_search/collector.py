@@ -76,15 +76,11 @@ class Collector:
             if bad and (cell.broke is None or _is_smaller(record.plan, cell.broke[1])):
                 cell.broke = (script, record.plan)
 
-    def mark_pruned(
-        self, cells: Iterable[tuple[PointClass, str]], plans: int, stand_in: StandIn | None = None
-    ) -> None:
+    def mark_pruned(self, cells: Iterable[tuple[PointClass, str]], plans: int) -> None:
         """Count pruned plans in these cells."""
         for at in cells:
             cell = self._campaign.cells.setdefault(at, Cell())
             cell.pruned += plans
-            if stand_in is not None and not cell.suspect:
-                cell.stand_in = _smaller(stand_in, cell.stand_in)
 
     def mark_suspect(self, cells: Iterable[tuple[PointClass, str]], plans: int, stand_in: StandIn) -> None:
         """Count pruned plans in these cells whose representative violates a check."""

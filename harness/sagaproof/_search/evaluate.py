@@ -12,8 +12,8 @@ from sagaproof._search.candidates import Candidates, cells_of
 from sagaproof._search.coverage import Coverage
 from sagaproof._search.facts import FactBook
 from sagaproof._search.judge import Judge
-from sagaproof._search.pruning.fingerprints import after_crash, cause, echo, restarts, signature
-from sagaproof._search.pruning.rules import as_evidence, fingerprint_of
+from sagaproof._search.pruning.fingerprints import cause, signature
+from sagaproof._search.pruning.rules import fingerprint_of
 from sagaproof._search.results import CheckError, Job, Record, RunResult
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
@@ -74,8 +74,6 @@ class Evaluator:
             history.twin = history
         record, violated = self.judge.judge(history)
         record.added, record.escalated = job.added, bool(history.cases)
-        if job.added is not None and self._settings.reduce:
-            record.echo = echo(history, job.added)
         record.cells = cells_of(history)
         extensions = self._extend(record, history)
         self.facts.add(history)
@@ -87,7 +85,6 @@ class Evaluator:
             _seems_inert(history),
             self.judge.met(history),
             extensions,
-            as_evidence(history, record, extensions) if job.evidence else None,
         )
 
     def _extend(self, record: Record, history: History) -> int:
@@ -96,7 +93,6 @@ class Evaluator:
             return self.candidates.count(history)
         record.extensions = self.candidates.of(history)
         record.signature, record.whole = fingerprint_of(history, record), signature(history, whole=True)
-        record.crash_state, record.restart = after_crash(history), restarts(history)
         record.dated, record.cause = history.dated, cause(history)
         record.timed = history.timed or history.dated
         return len(record.extensions)

@@ -11,15 +11,12 @@ from sagaproof._checks.protocol import RunName, Verdict
 from sagaproof._model.claim import Claim
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.plan import Injection, Plan
-from sagaproof._model.point import Point, PointClass
+from sagaproof._model.point import PointClass
 
 __all__ = [
-    "EQUIVALENT_FAULTS",
     "NO_EFFECT",
-    "SAME_CRASH_STATE",
     "SAME_TRACE",
     "CheckError",
-    "FaultFingerprints",
     "Gap",
     "GapKind",
     "Job",
@@ -35,9 +32,7 @@ GapKind: TypeAlias = Literal["check", "sometimes", "undo", "taken back", "called
 
 # The pruning rules, described in `pruning.rules`. The values are their keys in reports.
 SAME_TRACE: Final = "R1"
-SAME_CRASH_STATE: Final = "R2"
 NO_EFFECT: Final = "R4"
-EQUIVALENT_FAULTS: Final = "R5"
 
 
 class Gap(NamedTuple):
@@ -63,9 +58,8 @@ class Record:
 
     `parent` and `added` say how the plan was built (None for the empty plan); `cells` is what it covers.
     `stands_for` holds the records that it represents, which are extended only after an audit mismatch.
-    `crash_state` is the state that the last restarted process found after all faults, and `restart` is that
-    restart's number. `dated`: the wall clock may have been read. `timed`: any clock may have been read.
-    `escalated`: the saga escalated. See `pruning.fingerprints` for `signature`, `whole`, `cause` and `echo`.
+    `dated`: the wall clock may have been read. `timed`: any clock may have been read.
+    `escalated`: the saga escalated. See `pruning.fingerprints` for `signature`, `whole` and `cause`.
     """
 
     plan: Plan
@@ -75,16 +69,12 @@ class Record:
     parent: Plan | None = None
     added: Injection | None = None
     extensions: tuple[Injection, ...] = ()
-    unfiltered: tuple[Injection, ...] = ()
     cells: tuple[tuple[PointClass, str], ...] = ()
     signature: Hashable = None
     whole: Hashable = None
     cause: Hashable = None
-    echo: Hashable = None
     escalated: bool = False
     inert: bool = False
-    crash_state: Hashable = None
-    restart: int = 0
     dated: bool = True
     timed: bool = True
     stands_for: tuple[Record, ...] = ()
@@ -95,23 +85,13 @@ class Record:
         """The number of plans that this run represents, including its own."""
         return 1 + sum(self.left.values())
 
-    @property
-    def way(self) -> tuple[Point, ...]:
-        """The points after the last fault in trace order, including those that `until_a_crash` drops."""
-        return tuple(dict.fromkeys(injection.point for injection in self.unfiltered or self.extensions))
-
-    @property
-    def rule(self) -> str:
-        """The rule under which this record may represent others."""
-        return SAME_TRACE if self.crash_state is None else SAME_CRASH_STATE
-
     def weighed(self) -> Mapping[str, int]:
         """Return, by rule, how many pruned plans each extension of this record represents."""
         if not self.stands_for:
             return self.left
         weight = Counter(self.left)
         for record in self.stands_for:
-            weight.update({record.rule: 1})
+            weight.update({SAME_TRACE: 1})
             weight.update(record.left)
         return weight
 
@@ -125,7 +105,6 @@ class Record:
         return replace(
             self,
             extensions=tuple(filter(restarts_saga, self.extensions)),
-            unfiltered=self.extensions,
             stands_for=tuple(record.until_a_crash() for record in self.stands_for),
         )
 
@@ -141,30 +120,17 @@ def restarts_saga(injection: Injection) -> bool:
 
 
 class Job(NamedTuple):
-    """A plan to run. `added` is its newest fault; `evidence` requests its `FaultFingerprints`."""
+    """A plan to run. `added` is its newest fault."""
 
     plan: Plan
     added: Injection | None = None
-    evidence: bool = False
-
-
-class FaultFingerprints(NamedTuple):
-    """The behavior of a fault under one plan, used to find equivalent faults.
-
-    `shows` is for runs that are not extended. `goes_on` is for those that are, where the kind and duration of
-    a refusal may come to matter.
-    """
-
-    shows: Hashable
-    goes_on: Hashable
 
 
 class RunResult(NamedTuple):
     """The evaluation of one run, small enough to send between processes.
 
     `inert`: only the faulted call could distinguish it from the fault-free run. `met`: the stages met of each
-    sometimes property. `extensions`: the number of plans with one more fault. `look`: its fingerprints, if it
-    was run as evidence.
+    sometimes property. `extensions`: the number of plans with one more fault.
     """
 
     record: Record
@@ -172,4 +138,3 @@ class RunResult(NamedTuple):
     inert: bool
     met: tuple[int, ...]
     extensions: int = 0
-    look: FaultFingerprints | None = None

@@ -17,7 +17,6 @@ from sagaproof._search.evaluate import BatchResult, Evaluator
 from sagaproof._search.frontier import Extension, ExtensionGroup, Order, in_turns
 from sagaproof._search.parallel.executor import PlanExecutor
 from sagaproof._search.pruning.accounting import LevelLedger
-from sagaproof._search.pruning.evidence import Evidence
 from sagaproof._search.pruning.rules import is_inert
 from sagaproof._search.results import Job, Record, RunResult
 from sagaproof._search.store import ResultStore
@@ -94,21 +93,20 @@ class Scheduler:
         script: Script,
         groups: list[ExtensionGroup],
         ledger: LevelLedger,
-        evidence: Evidence | None = None,
     ) -> Generator[None, None, None]:
-        """Run plans within the budget, adding their fingerprints to `evidence`.
+        """Run plans within the budget.
 
         If the budget is short, run the most promising plans first and yield to give other scripts a turn.
         """
         if self._is_short and not self.is_exhausted():
             groups = self._in_order(script, groups)
         if self._turn is None:
-            self.run_turn(script, groups, ledger, evidence)
+            self.run_turn(script, groups, ledger)
             return
         for turn in in_turns(groups, self._turn):
             if self.is_exhausted():
                 return
-            self.run_turn(script, turn, ledger, evidence)
+            self.run_turn(script, turn, ledger)
             yield
 
     def run_turn(
@@ -116,28 +114,22 @@ class Scheduler:
         script: Script,
         groups: list[ExtensionGroup],
         ledger: LevelLedger,
-        evidence: Evidence | None = None,
     ) -> None:
         """Run plans in the given order, within the budget."""
         placed = [(self._reserve_numbers(len(siblings.parent.extensions)), siblings) for siblings in groups]
-        if evidence is None and ledger.last:
+        if ledger.last:
             placed = [(place, siblings) for place, siblings in placed if ledger.owns(siblings.parent.plan)]
         count = min(
             sum(len(siblings.numbers) for _, siblings in placed), self._settings.runs_max - self._runs
         )
         if count <= 0:
             return
-        jobs = (
-            Job(extension.plan, extension.injection, evidence is not None)
-            for _, extension in _numbered(placed)
-        )
+        jobs = (Job(extension.plan, extension.injection) for _, extension in _numbered(placed))
         with closing(self._executor.run(script, islice(jobs, count), count)) as coming:
             for result, (place, extension) in zip(
                 self._results(script, coming), _numbered(placed), strict=False
             ):
                 self._record_extension(script, result, extension, ledger, place)
-                if evidence is not None and result.look is not None:
-                    evidence.add(extension, result.look, result.record)
 
     def _reserve_numbers(self, plans: int) -> int:
         """Reserve sequence numbers, also for plans of other shards, and return the first."""

@@ -21,13 +21,12 @@ H = TypeVar("H", bound=Hashable)
 
 
 class Verdicts(NamedTuple):
-    """A run's reported outcome, its verdicts by slug, and the point class and echo of its last fault."""
+    """A run's reported outcome, its verdicts by slug, and the point class of its last fault."""
 
     claim: Claim | None
     violated: frozenset[str]
     held: frozenset[str]
     where: PointClass
-    echo: Hashable
 
 
 class _Children(NamedTuple):
@@ -39,14 +38,13 @@ class ResultStore:
     """The results of one script.
 
     `like` is the store of a script that is identical until a crash. `by_plan` holds the records of extendable
-    plans; `instead` maps a pruned plan to its representative.
+    plans.
     """
 
     def __init__(self, like: ResultStore | None = None) -> None:
         self.like = like
         self.by_plan: dict[Plan, Record] = {}
         self.parents: list[list[Record]] = []
-        self.instead: dict[Plan, Plan] = {}
         self._children: dict[Plan, _Children] = {}
         self._values: dict[Hashable, Any] = {}
         self.learn()
@@ -56,7 +54,6 @@ class ResultStore:
         if self.like is not None:
             lives = {plan: record for plan, record in self.like.by_plan.items() if record.lives}
             self.by_plan = lives | self.by_plan
-            self.instead = self.like.instead | self.instead
 
     def to_extend(self, k: int) -> int:
         """Return the number of k-fault plans that are not yet known to be pruned."""
@@ -80,7 +77,7 @@ class ResultStore:
             self._children[parent.plan] = _Children(parent, [None] * len(parent.extensions))
         where, _ = record.cells[record.plan.index(extension.injection)]
         violated, held = self._shared(record.violated), self._shared(record.held)
-        verdicts = Verdicts(record.claim, violated, held, where, record.echo)
+        verdicts = Verdicts(record.claim, violated, held, where)
         self._children[parent.plan].verdicts[extension.number] = self._shared(verdicts)
 
     def _shared(self, value: H) -> H:
@@ -105,10 +102,6 @@ class ResultStore:
                 cells = (*parent.cells[:at], (found.where, added.fault), *parent.cells[at:])
                 return Record(plan, found.claim, found.violated, found.held, parent.plan, added, cells=cells)
         raise KeyError(plan)
-
-    def run_for(self, plan: Plan) -> Record | None:
-        """Return the record of an extendable plan, or of its representative."""
-        return self.by_plan.get(self.instead.get(plan, plan))
 
     def subset_violates(self, plan: Plan, slug: str) -> bool:
         """Return whether a subset of the plan already violates the same check."""

@@ -23,11 +23,8 @@ from sagaproof._report.build.tally import rows
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.collector import Collector
 from sagaproof._search.explorer import explore
-from sagaproof._search.frontier import Extension
-from sagaproof._search.pruning.evidence import Evidence
-from sagaproof._search.pruning.fingerprints import echo, signature_since
-from sagaproof._search.pruning.rules import RULES, as_evidence
-from sagaproof._search.results import FaultFingerprints, Job, Record
+from sagaproof._search.pruning.rules import RULES
+from sagaproof._search.results import Job, Record
 from sagaproof._search.scheduler import Progress
 from sagaproof._search.settings import Exclusion, Settings
 from sagaproof._search.subject import Subject, runner_of
@@ -66,7 +63,7 @@ def explored(shop: System, bank: System) -> Explored:
 
 @pytest.mark.parametrize(
     ("rule", "families"),
-    [("R1", ("lost answer",)), ("R4", ("slow", "outage")), ("R5", ("outage", "silence"))],
+    [("R1", ("lost answer",)), ("R4", ("slow", "outage"))],
 )
 def test_each_rule_leaves_plans_out_and_the_tally_still_adds_up(
     explored: Explored, rule: str, families: tuple[str, ...]
@@ -120,22 +117,6 @@ def test_a_slow_answer_is_something_to_a_saga_that_may_have_a_deadline(
     assert campaign.levels[2].mismatched == 0
 
 
-def bears_one_rate_limit(world: Any) -> str:
-    statuses = []
-    for item in ("tea", "cups"):
-        try:
-            world.direct.bank.hold(amount=1) if item == "cups" else world.direct.shop.buy(item=item)
-        except (ToolError, OSError) as error:
-            statuses.append(getattr(error, "status", 0))
-    return "refused" if statuses.count(429) > 1 else "completed"
-
-
-def test_a_second_rate_limit_is_not_taken_for_another_error(explored: Explored) -> None:
-    campaign = explored(bears_one_rate_limit, families=("rate limit", "outage"), audit=1.0)
-    assert campaign.levels[2].pruned_by["R5"] > 0
-    assert campaign.levels[2].mismatched == 0
-
-
 def knows_the_day(world: Any) -> str:
     """Only where the bank refuses, it looks at the date."""
     world.direct.shop.buy(item="tea", key="tea")
@@ -154,62 +135,6 @@ def test_a_clock_that_is_set_is_nothing_to_a_saga_that_never_looks_at_it(explore
     dated = explored(knows_the_day, families=families, audit=1.0)
     assert "R4" not in dated.levels[2].pruned_by
     assert dated.levels[2].mismatched == 0
-
-
-def buys_cups_without_tea(world: Any) -> str:
-    """Between the two last notes lies a call, but only where the one before was refused."""
-    note = world.durable(str, name="notes.add")
-    note("begun")
-    with suppress(ToolError):
-        world.direct.bank.hold(amount=1, key="hold")
-    try:
-        world.direct.shop.buy(item="tea", key="tea")
-        tea = True
-    except ToolError:
-        tea = False
-    note("asked for tea")
-    if not tea:
-        world.direct.shop.buy(item="cups", key="cups")
-    note("served")
-    return "completed"
-
-
-def buys_cups(world: Any) -> str:
-    world.direct.shop.buy(item="cups", key="cups")
-    return "completed"
-
-
-def test_two_deaths_leave_the_same_only_where_the_saga_goes_the_same_way_between_them(
-    explored: Explored,
-) -> None:
-    campaign = explored(buys_cups_without_tea, buys_cups, families=("crash", "rejection"), audit=1.0)
-    assert campaign.levels[2].pruned_by["R5"] > 0
-    assert campaign.levels[2].mismatched == 0
-
-
-def serves_what_it_got(world: Any) -> str:
-    """The last note is only made if there is tea: without it, nobody dies of the loss of the one before."""
-    lines: list[str] = []
-    note = world.durable(lines.append, name="notes.add", store=sequence(lines))
-    with suppress(ToolError):
-        world.direct.bank.hold(amount=1, key="hold")
-    note("begun")
-    with suppress(ToolError):
-        world.direct.shop.buy(item="tea", key="tea")
-        note("asked for tea")
-        note("served")
-        return "completed"
-    note("asked for tea")
-    return "completed"
-
-
-def test_the_loss_of_a_record_is_taken_for_a_death_only_where_the_saga_goes_on_alike_after_it(
-    explored: Explored,
-) -> None:
-    families = ("crash", "rejection", "store")
-    campaign = explored(serves_what_it_got, buys_cups, families=families, audit=1.0)
-    assert campaign.levels[2].pruned_by["R5"] > 0
-    assert campaign.levels[2].mismatched == 0
 
 
 def comes_again(world: Any) -> str:
@@ -243,7 +168,7 @@ def test_faults_that_end_by_the_clock_or_with_a_key_tell_others_apart(
 ) -> None:
     quick = Exclusion("shop.*", "timeout", "only the bank takes its time")
     campaign = explored(saga, families=families, audit=1.0, exclude=(quick,))
-    assert campaign.levels[2].pruned_by["R5"] > 0
+    assert campaign.levels[2].pruned_by["R1"] > 0
     assert campaign.levels[2].mismatched == 0
 
 
@@ -283,29 +208,7 @@ def test_what_looked_alike_is_told_apart_where_a_process_dies(
 ) -> None:
     """The next one meets a fault that lasts, and may ask before a late effect lands, or in another order."""
     campaign = explored(tries_for_tea, tries_for_tea, families=families, audit=1.0)
-    assert campaign.levels[2].pruned_by["R5"] > 0
-    assert campaign.levels[2].mismatched == 0
-
-
-@pytest.mark.soak
-def test_a_check_that_is_violated_anyhow_is_no_evidence_that_two_faults_are_alike() -> None:
-    one = scenario("credit-rerun")
-    reads = tuple(Exclusion(writes, "*", "reads do") for writes in ("mail.*", "billing.*", "crm.set_*"))
-    settings = replace(
-        one.settings, faults=2, families=("rejection", "silence", "outage"), audit=1.0, exclude=reads
-    )
-    campaign = explore(subject_of_scenario(one), settings)
-    assert sum(campaign.levels[2].pruned_by.values()) > 0
-    assert campaign.levels[2].mismatched == 0
-
-
-def test_an_agent_that_comes_again_under_a_new_id_has_other_states() -> None:
-    """A call under a new key is taken for the old one only where that was never answered."""
-    (one,) = planted(("A01",))
-    assert one.scenario is not None
-    settings = replace(one.scenario.settings, faults=2, families=("crash", "rejection"), audit=0.3)
-    campaign = explore(subject_of_scenario(one.scenario), settings)
-    assert campaign.levels[2].pruned_by["R2"] > 0
+    assert campaign.levels[2].pruned_by["R1"] > 0
     assert campaign.levels[2].mismatched == 0
 
 
@@ -326,31 +229,6 @@ def test_a_planted_bug_has_the_same_findings_with_and_without(bug: str, families
     )
     assert {str(f.key) for f in reduced.findings} == {str(f.key) for f in full.findings} != set()
     assert reduced.runs < full.runs
-
-
-@pytest.mark.parametrize(
-    ("one", "other"),
-    [
-        (
-            "crm.set_order_status.1@1=meddled,journal.append.1=crash-after",
-            "crm.set_order_status.1@1=meddled,journal.append.2=write-fails",
-        ),
-        (
-            "billing.create_invoice.1@1=meddled,journal.append.4=crash-after",
-            "billing.create_invoice.1=crash-before,billing.create_invoice.1:2@1=meddled",
-        ),
-        (
-            "journal.append.6=crash-after,mail.send.1@1=bounced",
-            "mail.send.1=crash-before,mail.send.1:2@1=bounced",
-        ),
-    ],
-)
-def test_a_new_process_looks_alike_whatever_number_of_calls_the_dead_one_made(one: str, other: str) -> None:
-    found = scenario("order-runtime")
-    with runner_of(subject_of_scenario(found), found.settings) as runner:
-        first, second = (runner.run(OPAQUE, Plan.parse(plan)) for plan in (one, other))
-    assert signature_since(first, 1) == signature_since(second, 1)
-    assert signature_since(first, 1) != signature_since(first, 2)
 
 
 @pytest.mark.slow
@@ -382,20 +260,6 @@ def test_faults_that_checks_tell_apart_are_not_taken_for_each_other(bug: str, fa
     campaign = explore(subject_of_scenario(story), Settings(exclude=others, audit=1.0))
     assert campaign.levels[2].run > 0
     assert [note for note in campaign.notes if "reduction was wrong" in note] == []
-
-
-def test_what_a_caller_was_told_is_evidence_only_where_a_check_is_violated(shop: System) -> None:
-    with runner_of(Subject("toy", CallableDriver(buys_twice), {"shop": shop}, ()), Settings()) as runner:
-        runs = [runner.run(OPAQUE, Plan.parse(f"shop.buy.1={fault}")) for fault in ("422", "timeout")]
-
-    def looks(*violated: str) -> set[object]:
-        records = [
-            Record(run.plan, run.claim, frozenset(violated), frozenset(), added=run.plan[0]) for run in runs
-        ]
-        return {as_evidence(run, record, 0).shows for run, record in zip(runs, records, strict=True)}
-
-    assert len(looks()) == 1
-    assert len(looks("errors-classified")) == 2
 
 
 def asks_twice_without_cups(world: Any) -> str:
@@ -454,40 +318,6 @@ def test_no_plan_is_held_for_each_of_the_largest_runs(shop: System) -> None:
     subject = Subject("toy", CallableDriver(buys_twice), {"shop": shop}, ())
     campaign = explore(subject, Settings(reduce=False, runs_max=2001), on_progress=look)
     assert held[1] - held[0] <= campaign.levels[1].run < 200
-
-
-def test_what_a_saga_does_after_its_end_is_no_echo_for_it_meets_no_fault(shop: System) -> None:
-    def notes_once(world: Any) -> str:
-        with suppress(OSError):
-            world.durable(str, name="notes.add")("done")
-        return "completed"
-
-    plan = Plan.parse("notes.add.1=write-fails")
-    runs = []
-    for recover in (notes_once, lambda _: "completed"):
-        with runner_of(
-            Subject("toy", CallableDriver(notes_once, recover), {"shop": shop}, ()), Settings()
-        ) as runner:
-            runs.append(runner.run(OPAQUE, plan))
-    assert len(runs[0].events) > len(runs[1].events)
-    assert echo(runs[0], plan[0]) == echo(runs[1], plan[0])
-
-
-@pytest.mark.parametrize(
-    ("then", "left"), [("notes.add.2=crash-after", {1: 0}), ("desk.events.1=event-late", {})]
-)
-def test_a_lost_record_is_no_death_before_it_where_an_event_comes_next(
-    then: str, left: dict[int, int]
-) -> None:
-    """Also for a script that only adds crashes, of which none is put on an event."""
-    texts = ("notes.add.1=crash-before", "notes.add.1=lost-record", then)
-    run = Record(Plan(), None, frozenset(), frozenset(), extensions=tuple(Plan.parse(t)[0] for t in texts))
-    parents = [replace(run, plan=Plan.parse(f"shop.buy.{n}=503")).until_a_crash() for n in (1, 2, 3)]
-    evidence = Evidence()
-    for parent, numbers in evidence.wanted(parents):
-        for number in numbers:
-            evidence.add(Extension(parent, number), FaultFingerprints(number < 2, number < 2), run)
-    assert evidence.divide(parents, last=True)[-1][1].left == left
 
 
 def test_a_finding_outlives_a_ctrl_c_right_after_it(

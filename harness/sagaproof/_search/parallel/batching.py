@@ -112,12 +112,12 @@ class BatchExecutor:
             return self._local.prepare(script, pairs)
         answers = self._answers(script, pairs)
 
-        def ask(pair: Pair) -> bool | None:
+        def ask(pair: Pair) -> bool:
             return next(alike for known, alike in answers if known is pair)
 
         return ask
 
-    def _answers(self, script: Script, pairs: Sequence[Pair]) -> Iterator[tuple[Pair, bool | None]]:
+    def _answers(self, script: Script, pairs: Sequence[Pair]) -> Iterator[tuple[Pair, bool]]:
         compared: AuditResult
         for batch, compared in self._in_order("compare", script, iter(pairs), len(pairs)):
             yield from zip(batch, compared.alike, strict=False)

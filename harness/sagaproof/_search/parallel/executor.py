@@ -64,7 +64,7 @@ class LocalExecutor:
 class AuditResult(NamedTuple):
     """The comparison of each pair in a batch, and the errors that checks raised."""
 
-    alike: Sequence[bool | None]
+    alike: Sequence[bool]
     told: Sequence[CheckError]
     error: SagaproofError | None = None
 

@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Sequence
 from typing import NamedTuple, TypeAlias
 
 from sagaproof._model.history import History
-from sagaproof._model.plan import Injection, Plan
+from sagaproof._model.plan import Plan
 from sagaproof._search.campaign import Level
-from sagaproof._search.frontier import Extension
 from sagaproof._search.judge import Judge
-from sagaproof._search.pruning.evidence import Evidence, Partition
-from sagaproof._search.pruning.fingerprints import echo, restarts, signature, signature_since
+from sagaproof._search.pruning.fingerprints import signature
 from sagaproof._search.pruning.rules import PrunedRecord, left_out
 from sagaproof._search.results import Record
 from sagaproof.errors import NotInjected
@@ -23,49 +21,29 @@ __all__ = ["Ask", "Audit", "Pair", "alike"]
 class Pair(NamedTuple):
     """A pruned plan, `found`, and the plan that it should behave like, `expected`.
 
-    `since`: compare from this restart onward. `crashed`: compare from the last restart if both runs crashed.
-    `less`: `expected` lacks a fault that was assumed to have no effect. `added` is the last fault of
-    `expected`, if it represents `found` only when its echo is in `echoes`.
+    `less`: `expected` lacks a fault that was assumed to have no effect.
     """
 
     expected: Plan
     found: Plan
-    since: int | None = None
-    crashed: bool = False
     less: bool = False
-    added: Injection | None = None
-    echoes: frozenset[Hashable] = frozenset()
 
 
-def alike(pair: Pair, run: Callable[[Plan], History], judge: Judge) -> bool | None:
-    """Run both plans and compare traces and verdicts. Return None if `found` is not pruned after all."""
+def alike(pair: Pair, run: Callable[[Plan], History], judge: Judge) -> bool:
+    """Run both plans and compare traces and verdicts."""
     one = run(pair.expected)
-    if pair.added is not None and echo(one, pair.added) not in pair.echoes:
-        return None
     try:
         other = run(pair.found)
     except NotInjected:
         return False
     verdicts = [judge.judge(history)[0].violated for history in (one, other)]
-    return _look_alike(pair, one, other) and verdicts[0] == verdicts[1]
-
-
-def _look_alike(pair: Pair, one: History, other: History) -> bool:
-    if pair.less:
-        return signature(one, faulted_in=other) == signature(other)
-    if pair.since is not None:
-        return signature_since(one, pair.since) == signature_since(other, pair.since)
-    if signature(one) == signature(other):
-        return True
-    both_crashed = one.crash_state is not None and other.crash_state is not None
     return (
-        pair.crashed
-        and both_crashed
-        and signature_since(one, restarts(one)) == signature_since(other, restarts(other))
+        signature(one, faulted_in=other if pair.less else None) == signature(other)
+        and verdicts[0] == verdicts[1]
     )
 
 
-Ask: TypeAlias = Callable[[Pair], bool | None]
+Ask: TypeAlias = Callable[[Pair], bool]
 """Compares a pair of plans; see `alike`."""
 
 
@@ -109,32 +87,6 @@ class Audit(NamedTuple):
         sample = [one for one in record.extensions if self.rng.random() < self.share]
         return [Pair(record.parent.plus(one), record.plan.plus(one), less=True) for one in sample]
 
-    def carried(self, divided: Sequence[tuple[Record, Partition]], evidence: Evidence) -> set[Injection]:
-        """Return the faults that were assumed equivalent to another but behaved differently."""
-        wrong: set[Injection] = set()
-        chosen = [
-            (Extension(parent, number), Extension(parent, instead))
-            for parent, partition in divided
-            for number, instead in partition.left.items()
-            if self.rng.random() < self.share
-        ]
-        pairs = [
-            Pair(
-                run.plan,
-                extension.plan,
-                crashed=True,
-                added=run.injection,
-                echoes=evidence.echoes(run.injection),
-            )
-            for extension, run in chosen
-        ]
-        ask = self.prepare(pairs)
-        for (extension, instead), pair in zip(chosen, pairs, strict=True):
-            if extension.injection not in wrong and not self._agrees(ask, pair):
-                wrong.add(extension.injection)
-                self._report_mismatch(extension.plan, instead.plan, f"switched off for {extension.injection}")
-        return wrong
-
     def _report_mismatch(self, plan: Plan, instead: Plan, what: str) -> None:
         self.note(f"the reduction was wrong for '{plan}' (taken for '{instead}'): {what}")
 
@@ -149,6 +101,5 @@ class Audit(NamedTuple):
 
 
 def _pairs(entry: PrunedRecord) -> list[Pair]:
-    since = None if entry.record.crash_state is None else entry.record.restart
     representative, record = entry.representative.plan, entry.record.plan
-    return [Pair(representative.plus(one), record.plus(other), since) for one, other in entry.audited]
+    return [Pair(representative.plus(one), record.plus(other)) for one, other in entry.audited]

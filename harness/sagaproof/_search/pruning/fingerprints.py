@@ -1,27 +1,22 @@
 """Reduce a history to hashable fingerprints that the pruning rules compare.
 
-The *signature* is the trace without the fault itself. The *echo* is the part of the remaining run that a
-different fault at the same point could have affected. Similar faults differ mostly in their scope (one
-attempt, the call, the operation, the system, the next process), and runs with the same echo give that
-difference the same opportunity to show.
+The *signature* is the trace without the fault itself.
 """
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable, Mapping
-from itertools import dropwhile, pairwise, takewhile
-from typing import Any, Final
+from collections.abc import Hashable, Mapping
+from itertools import pairwise
+from typing import Any
 
 from sagaproof._checks.analysis.failure_account import failed_before
 from sagaproof._checks.analysis.responses import POOR
-from sagaproof._checks.analysis.uncertainty import pivot_calls
 from sagaproof._model.certainty import SILENT_FAULTS, says_not_applied
 from sagaproof._model.event import (
     Answered,
     Applied,
     Broke,
     Called,
-    Died,
     Ended,
     Event,
     Heard,
@@ -40,10 +35,9 @@ from sagaproof._model.fault import Fault, Learnt
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.history import History, mask
 from sagaproof._model.operation import EffectClass, Operation
-from sagaproof._model.plan import Injection
 from sagaproof._model.point import Phase, Point
 
-__all__ = ["after_crash", "cause", "certainty", "echo", "learnt", "restarts", "signature", "signature_since"]
+__all__ = ["cause", "certainty", "learnt", "signature"]
 
 
 _NOBODY: frozenset[str] = frozenset()
@@ -130,17 +124,6 @@ def cause(history: History) -> Hashable:
     return frozenset((told.learnt, told.status) for call in failed if (told := call.last_told) is not None)
 
 
-def after_crash(history: History) -> Hashable:
-    """Return the state that the last restarted process found, or None if it is unknown.
-
-    Includes an irreversible call that a crash interrupted: checks remember it even if it left no trace.
-    """
-    if history.crash_state is None:
-        return None
-    unanswered = any(one.told is None for call in pivot_calls(history) for one in call.arrivals)
-    return (history.crash_state, unanswered)
-
-
 def _refusal(fault: Fault) -> int | None:
     """Return the status with which a fault refuses a call, if any."""
     status = fault.status
@@ -158,50 +141,6 @@ def learnt(history: History) -> tuple[Hashable, ...]:
         for event in history.of(Told)
         if (event.call, event.point) in faulted
     )
-
-
-def signature_since(history: History, restart: int) -> Hashable:
-    """Return the signature from a restart onward, ignoring call numbers."""
-    since = dropwhile(lambda e: not (isinstance(e, Restarted) and e.restart == restart), history.events)
-    return tuple(_unnumbered(event, history) for event in since)
-
-
-def _unnumbered(event: Event, history: History) -> Hashable:
-    """Fingerprint an event without its call number."""
-    look: Hashable
-    match event:
-        case Called():
-            look = (event.point.operation, event.phase, _request_fingerprint(event), event.key, event.fault)
-        case Told():
-            look = (event.point.operation, *_response_fingerprint(event, history))
-        case Applied(effect=effect):
-            look = (effect.full, effect.ref, effect.amount, effect.undoes is None, event.late)
-        case Ended(ending=ending):
-            look = (ending.how, ending.claim)
-        case Landed():
-            look = event.outcome
-        case Meddled():
-            look = event.kind
-        case Paused() | Woke():
-            look = event.restart
-        case _:
-            look = _unnumbered_write(event)
-    return look
-
-
-def _unnumbered_write(event: Event) -> Hashable:
-    """Fingerprint a store write or a sent event without its number."""
-    match event:
-        case Noted():
-            return (event.point.operation, event.kept)
-        case Spoiled():
-            return (event.point.operation, event.harm)
-        case Sent() | Notified():
-            return (event.point.operation, event.type)
-        case Heard():
-            return (event.point.operation, *_message_fingerprint(event)[1:])
-        case _:
-            return _event_fingerprint(event)
 
 
 def _request_fingerprint(called: Called) -> Hashable:
@@ -269,45 +208,3 @@ def _message_fingerprint(event: Sent | Notified | Heard) -> tuple[Hashable, ...]
 
 def _faulted(history: History) -> set[tuple[int, Point]]:
     return {(e.call, e.point) for e in history.events if isinstance(e, Called) and e.fault is not None}
-
-
-_POINTS: Final = frozenset({Called, Noted, Sent})
-_LATE: Final = frozenset({Landed, Meddled})
-
-
-def echo(history: History, added: Injection) -> Hashable:
-    """Return how often the call was retried, whether its operation or system was reused, and any crash.
-
-    Ignores calls with a fault of their own and anything after the saga's end. For a fault that led to a
-    crash, return the path to the crash and the number of late effects instead.
-    """
-    at = added.point
-    events: list[Any] = history.events
-    rest = [*dropwhile(lambda event: type(event) not in _POINTS or event.point != at, events)][1:]
-    dies = Died in history.kinds and any(type(event) is Died for event in rest)
-    if dies and (FAULTS[added.fault].may_kill or history.crash_state is not None):
-        way = _arrivals(rest, until=Died)
-        late = sum(type(event) in _LATE for event in rest)
-        return (tuple(one.point.operation for one in way), late, history.crash_state is None)
-    system = at.operation.partition(".")[0] + "."
-    own = added.fault if FAULTS[added.fault].macro else None
-    later = _arrivals(rest, until=Ended)
-    again = sum(one.point[:2] == at[:2] for one in later)
-    others = {one.point.operation for one in later if one.fault in {None, own} and one.point[:2] != at[:2]}
-    return (
-        again,
-        at.operation in others,
-        any(name.startswith(system) for name in others - {at.operation}),
-        dies,
-    )
-
-
-def _arrivals(events: Iterable[Any], *, until: type) -> list[Called | Noted | Sent]:
-    return [
-        event for event in takewhile(lambda one: type(one) is not until, events) if type(event) in _POINTS
-    ]
-
-
-def restarts(history: History) -> int:
-    """Count the restarts of a run, excluding the final one at rest."""
-    return sum(not event.at_rest for event in history.of(Restarted))

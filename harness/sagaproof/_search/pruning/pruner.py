@@ -14,7 +14,6 @@ from sagaproof._search.frontier import ExtensionGroup
 from sagaproof._search.parallel.executor import PlanExecutor
 from sagaproof._search.pruning.accounting import LevelLedger, VirtualPlan
 from sagaproof._search.pruning.audit import Audit
-from sagaproof._search.pruning.evidence import Evidence
 from sagaproof._search.pruning.rules import group
 from sagaproof._search.results import Record
 from sagaproof._search.scheduler import Scheduler
@@ -48,7 +47,6 @@ class Pruner:
         self._executor = executor
         self._note = note
         self._random = random.Random(settings.seed)  # noqa: S311  # a seeded sample, not a secret
-        self._evidence: dict[str, Evidence] = {}
         self._virtuals: dict[str, list[VirtualPlan]] = {}
 
     def extend(
@@ -83,11 +81,8 @@ class Pruner:
         ledger = new_ledger(parents)
         self._virtuals[script.name] = ledger.count(self._virtuals.get(script.name, ()))
         try:
-            if self._settings.reduce:
-                yield from self._run_pruned(script, ledger, audit)
-            else:
-                groups = [ExtensionGroup(parent, range(len(parent.extensions))) for parent in ledger.parents]
-                yield from self._scheduler.run(script, groups, ledger)
+            groups = [ExtensionGroup(parent, range(len(parent.extensions))) for parent in ledger.parents]
+            yield from self._scheduler.run(script, groups, ledger)
         finally:
             ledger.suspect(script.name)
             ledger.skip_remaining()
@@ -97,22 +92,3 @@ class Pruner:
         return group(
             ledger.records, store.by_plan[EMPTY], restarts=driver.restarts, cancels=driver.asynchronous
         )
-
-    def _run_pruned(self, script: Script, ledger: LevelLedger, audit: Audit) -> Generator[None, None, None]:
-        """Run the plans that show which faults are equivalent, then one fault of each class."""
-        evidence = self._evidence.setdefault(script.name, Evidence())
-        yield from self._scheduler.run(script, evidence.wanted(ledger.parents), ledger, evidence)
-        evidence.forget()
-        divided = evidence.divide(ledger.parents, last=ledger.last)
-        wrong = audit.carried(divided, evidence)
-        if wrong:
-            evidence.differ(wrong)
-            divided = evidence.divide(ledger.parents, last=ledger.last)
-        try:
-            yield from self._scheduler.run(
-                script, [ExtensionGroup(parent, one.run) for parent, one in divided], ledger
-            )
-            self._scheduler.run_turn(script, [ledger.unconfirmed(*one, evidence) for one in divided], ledger)
-        finally:
-            for parent, partition in divided:
-                ledger.carry(parent, partition, evidence, script.name)

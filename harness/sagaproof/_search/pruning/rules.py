@@ -1,19 +1,13 @@
-"""The pruning rules. All four are heuristics: a pruned search can miss a finding.
+"""The pruning rules. Both are heuristics: a pruned search can miss a finding.
 
 `SAME_TRACE`: of the faults at one point whose runs have the same signature, only one is extended. This is
 wrong for a saga that remembers which error it got and acts on that only after a further fault.
 
-`SAME_CRASH_STATE`: of the runs in which a restarted process finds the same state, with no fault pending, only
-one is extended. This is sound for the saga's behavior if the state includes everything that outlives a
-process, but not for verdicts, because a check may depend on events before the crash.
-
 `NO_EFFECT`: a fault that changes nothing observable and has no delayed effect is not extended. This is wrong
 for a saga that measures time in a way that the harness does not detect.
 
-`EQUIVALENT_FAULTS` is described in `evidence`.
-
 Pruned plans are counted through the extensions of their representative. The audit runs a seeded sample of
-them. After a mismatch, the search runs what the rule pruned for that record or injection; the rule stays on
+them. After a mismatch, the search runs what the rule pruned for that record; the rule stays on
 elsewhere.
 """
 
@@ -24,24 +18,20 @@ from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from sagaproof._model.event import Told
 from sagaproof._model.fault import Applied, Fault, Learnt
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.plan import Injection
-from sagaproof._search.pruning.fingerprints import after_crash, certainty, learnt, signature
+from sagaproof._search.pruning.fingerprints import certainty, learnt, signature
 from sagaproof._search.results import (
-    EQUIVALENT_FAULTS,
     NO_EFFECT,
-    SAME_CRASH_STATE,
     SAME_TRACE,
-    FaultFingerprints,
     Record,
 )
 
-__all__ = ["RULES", "PrunedRecord", "as_evidence", "fingerprint_of", "group", "is_inert", "left_out"]
+__all__ = ["RULES", "PrunedRecord", "fingerprint_of", "group", "is_inert", "left_out"]
 
-RULES: Final = dict.fromkeys((SAME_TRACE, SAME_CRASH_STATE, NO_EFFECT, EQUIVALENT_FAULTS), "heuristic")
+RULES: Final = dict.fromkeys((SAME_TRACE, NO_EFFECT), "heuristic")
 """The report key of each rule, and whether the rule is sound or heuristic."""
 
 _NO_WAKE: Final = Fault("", 0, "", Applied.YES, Learnt.ANSWER, "").wake
@@ -124,35 +114,6 @@ def fingerprint_of(history: History, record: Record) -> Fingerprint:
     return Fingerprint(signature(history), record.violated, learnt(history), certainty(history))
 
 
-def as_evidence(history: History, record: Record, extensions: int) -> FaultFingerprints:
-    """Return the fingerprints that two faults must share under one plan to be equivalent under others.
-
-    A fault that applies an effect resembles one that does not only if there was nothing to apply, and a stale
-    response resembles a fresh one only if nothing changed. A check that fails anyway says nothing about this
-    fault, so the caller's response then counts too. A storage error may crash one process and not affect the
-    next.
-    """
-    added = record.added
-    assert added is not None
-    fault = FAULTS[added.fault]
-    if history.crash_state is not None:
-        crashed = (after_crash(history), record.violated, extensions, fault.errno is None)
-        return FaultFingerprints(crashed, crashed)
-    writes = history.operations[added.point.operation].writes
-    look = record.signature if isinstance(record.signature, Fingerprint) else fingerprint_of(history, record)
-    applied = fault.applied if writes else None
-    success = fault.learnt if fault.learnt is Learnt.GARBAGE or _succeeds(history, added) else None
-    told = look.certainty if record.violated else None
-    later = (fault.lands, fault.cancels_next, fault.outlasts_key, fault.stored)
-    shows = (added.point, later, look[:3], extensions, applied, success, told)
-    return FaultFingerprints(shows, (shows, added.times, fault.wake, look.certainty))
-
-
-def _succeeds(history: History, injection: Injection) -> bool:
-    """Return whether the faulted call got a successful response."""
-    return any(event.ok for event in history.of(Told) if event.point == injection.point)
-
-
 def _repeated(made: Sequence[Record], usual: Record) -> frozenset[str]:
     """Return the operations that a fault elsewhere caused to be called again, as when a saga starts over."""
     known = {injection.point for injection in usual.extensions}
@@ -169,8 +130,6 @@ def _kind(record: Record, *, again: bool) -> Hashable:
 
     A fault's duration already shows in the signature, unless the call may be made `again` later.
     """
-    if record.crash_state is not None:
-        return (record.crash_state, record.violated, len(record.extensions))
     added = record.added
     reach = None if added is None else (added.point, added.times if again else None, FAULTS[added.fault].wake)
     return (record.parent, reach, record.signature, len(record.extensions))
