@@ -45,9 +45,9 @@ def _runs(body: Callable[[WorldHandle], None]) -> Iterator[Once]:
 
         def once() -> None:
             history = runner.run(OPAQUE, EMPTY, twin)
-            record, violated = judge.judge(history)
+            violated, passed = judge.judge(history)
             assert len(history.calls) == 8
-            assert record.held, "no check was reached"
+            assert passed, "no check was reached"
             assert not violated, violated
 
         yield once

@@ -16,7 +16,7 @@ from sagaproof._api.registry import planted, scenarios
 from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.explorer import explore
-from sagaproof._search.pruning.rules import RULES
+from sagaproof._search.pruning import RULES
 from sagaproof._search.scenario import Scenario
 from sagaproof._search.settings import Settings
 from sagaproof._selfcheck.trials import settings_of

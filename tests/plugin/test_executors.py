@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import pytest
 
-from sagaproof._search.parallel.address import executor_of
+from sagaproof._search.parallel.executor_pool import executor_of
 from sagaproof.errors import UsageError
 
 EXAMPLES: Final = Path(__file__).parents[2] / "docs" / "examples"

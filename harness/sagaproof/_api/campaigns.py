@@ -20,11 +20,10 @@ from sagaproof._model.plan import Plan
 from sagaproof._model.script import Script
 from sagaproof._printable import printable
 from sagaproof._report.build.scenario import build_scenario
-from sagaproof._search.campaign import Campaign, Level
+from sagaproof._search.campaign import Campaign, Gap
+from sagaproof._search.collector import Collector
 from sagaproof._search.expected import Outcome
-from sagaproof._search.explorer import explore, replay
-from sagaproof._search.results import Gap
-from sagaproof._search.scheduler import Progress
+from sagaproof._search.explorer import Progress, explore, replay
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
 from sagaproof.errors import SagaproofError, UsageError, suggest
@@ -63,11 +62,12 @@ def run(
             plan = _plan(wanted.plan, world)
             require_recovery(plan, restarts=subject.driver.restarts)
             beside = None if wanted.beside is None else _beside(wanted.beside, subject, scripts[0], world)
-            return _counted(replay(subject, settings, plan, scripts[0], world, beside=beside), plan)
+            return replay(subject, settings, plan, scripts[0], world, beside=beside)
         campaign = explore(replace(subject, scripts=scripts), settings, world, on_progress)
     except SagaproofError as error:
         return broken(subject.name, settings, error)
-    campaign.errors.extend(breakages(subject.checks))
+    for text in breakages(subject.checks):
+        Collector(campaign).error(text)
     _refuse_idleness(campaign)
     return campaign
 
@@ -77,14 +77,6 @@ def _beside(text: str, subject: Subject, script: Script, world: WorldHandle) -> 
     plan = _plan(faults, world)
     require_recovery(plan, restarts=subject.driver.restarts)
     return (_script(subject, name) if has_script else script), plan
-
-
-def _counted(campaign: Campaign, plan: Plan) -> Campaign:
-    """Count what the replay of a plan has run: of no size is this all."""
-    if campaign.baseline is not None:
-        sizes = {0, len(plan)}
-        campaign.levels = [Level(k, run=1, bound="lower" if k else "exact") for k in sorted(sizes)]
-    return campaign
 
 
 def broken(name: str, settings: Settings, error: SagaproofError) -> Campaign:
@@ -97,7 +89,7 @@ def _refuse_idleness(campaign: Campaign) -> None:
     wanted, made = campaign.settings.faults, sum(level.run for level in campaign.levels if level.k > 0)
     if wanted and not made and not campaign.errors and not campaign.incomplete:
         text = "no fault was injected: every fault at every call is excluded or does not apply"
-        campaign.miss(Gap("idle", "", text, spoils=True))
+        Collector(campaign).gap(Gap("idle", "", text, spoils=True))
 
 
 def _script(subject: Subject, name: str) -> Script:
@@ -139,6 +131,6 @@ def campaign_of_call(
     except SagaproofError as error:
         return broken(exploration.name, settings, error)
     campaign = run(subject, settings, Wanted(plan), world=world)
-    campaign.notes.extend(exploration.notes)
+    Collector(campaign).note(*exploration.notes)
     world.close()
     return campaign

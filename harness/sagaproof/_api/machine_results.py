@@ -51,7 +51,7 @@ class MachineResult:
     def as_json(self) -> dict[str, Any]:
         """The tables as plain JSON."""
         tables = self.session.tables
-        campaign = self.session.trials.campaign
+        sometimes = self.session.trials.sometimes
         return {
             "name": self.name,
             "examples": tables.examples,
@@ -62,7 +62,7 @@ class MachineResult:
                 gap: self._redacted(note) for gap, note in self.session.trials.runner.gaps().items()
             },
             "steps": {name: asdict(count) for name, count in sorted(tables.steps.items())},
-            "sometimes": {slug: count.count for slug, count in campaign.sometimes.items()},
+            "sometimes": {slug: count.count for slug, count in sometimes.items()},
             "promoted": None if self.session.promotion is None else asdict(self.session.promotion),
             "findings": [
                 {

@@ -11,8 +11,7 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from sagaproof._input import parse_toml, read_text
 from sagaproof._model.faults import FAULTS
-from sagaproof._search.settings import Exclusion, Settings
-from sagaproof._search.shard import Shard
+from sagaproof._search.settings import Exclusion, Settings, Shard
 from sagaproof.errors import UsageError, suggest
 
 __all__ = [

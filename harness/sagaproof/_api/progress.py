@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from sagaproof._sandbox import real_time
-from sagaproof._search.scheduler import Progress
+from sagaproof._search.explorer import Progress
 
 __all__ = ["SLOW_S", "Ticker"]
 

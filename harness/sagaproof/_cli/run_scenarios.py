@@ -11,8 +11,8 @@ from sagaproof._api.registry import scenarios
 from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._cli.output import Output
 from sagaproof._search.campaign import Campaign
+from sagaproof._search.collector import Collector
 from sagaproof._search.expected import Expectation, Outcome, compare, write_expected
-from sagaproof._search.results import Gap
 from sagaproof._search.scenario import Scenario
 from sagaproof._search.settings import Settings
 from sagaproof.errors import SagaproofError, UsageError
@@ -38,13 +38,13 @@ def explore_scenarios(
         campaign, settings = _explored(scenario, options, output)
         rest = [later.name for later in chosen[number:]]
         if "interrupted" in campaign.incomplete and rest:
-            campaign.incomplete.append(f"{', '.join(rest)} came after it and did not run")
+            Collector(campaign).incomplete(f"{', '.join(rest)} came after it and did not run")
         try:
             if accept:
                 _accept(scenario, settings, campaign)
             outcomes.append(Outcome(campaign, _expectation(scenario, settings, campaign)))
         except SagaproofError as error:
-            campaign.errors.append(f"{error.slug}: {error}")
+            Collector(campaign).error(f"{error.slug}: {error}")
             outcomes.append(Outcome(campaign))
         if "interrupted" in campaign.incomplete:
             break
@@ -79,12 +79,12 @@ def _expectation(scenario: Scenario, settings: Settings, campaign: Campaign) -> 
     if scenario.expected is None or campaign.errors:
         return None
     if _space(settings) != _space(scenario.settings):
-        campaign.notes.append("its expected findings are those of its own settings, and were not compared")
+        Collector(campaign).note("its expected findings are those of its own settings, and were not compared")
         return None
     found = compare(campaign.findings, scenario.expected)
     if settings.shard is not None and not _is_cut(campaign):
         # Another shard may have what is missing of this one.
-        campaign.gaps += [Gap("expected", line, line, spoils=True) for line in found.missing]
+        Collector(campaign).expect_in_other_shards(found.missing)
         return Expectation((), found.surplus)
     # What was cut off may hold what is missing.
     return Expectation((), found.surplus) if _is_cut(campaign) else found

@@ -18,6 +18,7 @@ from sagaproof._machine.vocabulary import Vocabulary
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import Script, Turn
+from sagaproof._search.candidates import cells_of
 
 if TYPE_CHECKING:
     from sagaproof._machine.promotion import Promotion
@@ -98,7 +99,7 @@ class Session:
 
     def _steer(self, trial: Trial) -> None:
         """Tell Hypothesis, and whoever watches it, how far this example came."""
-        for cell in trial.record.cells:
+        for cell in cells_of(trial.history):
             event(f"{cell[0]}={cell[1]}")
             if cell not in self._cells:
                 self._cells.add(cell)

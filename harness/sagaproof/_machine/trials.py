@@ -24,13 +24,11 @@ from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.point import Point, PointClass
 from sagaproof._model.script import Script
 from sagaproof._run.runner import Runner
-from sagaproof._search.campaign import Campaign
+from sagaproof._search.campaign import SometimesCount
 from sagaproof._search.candidates import Candidates, point_class
-from sagaproof._search.collector import Collector
-from sagaproof._search.facts import FactBook
-from sagaproof._search.results import Record
+from sagaproof._search.facts import FactAccumulator
+from sagaproof._search.judge import Judge
 from sagaproof._search.settings import DURATIONS, Settings
-from sagaproof._search.store import ResultStore
 from sagaproof._search.subject import Subject
 from sagaproof.errors import InternalError
 
@@ -52,22 +50,21 @@ class Trial:
     script: Script
     plan: Plan
     history: History
-    record: Record
     violated: dict[str, Verdict]
 
 
 class Trials:
-    """All runs of one machine, counted in a campaign like any other."""
+    """All runs of one machine."""
 
     def __init__(self, subject: Subject, settings: Settings, runner: Runner) -> None:
         self.subject = subject
         self.settings = settings
         self.runner = runner
-        self.campaign = Campaign(subject.name, settings, ())
+        self.sometimes: dict[str, SometimesCount] = {}
         self.runs = 0
         self._watched: set[str] = set()
-        self.facts = FactBook()
-        self._collector = Collector(subject.checks, self.campaign, subject.sometimes)
+        self.facts = FactAccumulator()
+        self._judge = Judge(subject.checks, settings, subject.sometimes)
         self.candidates = Candidates(
             settings, restarts=subject.driver.restarts, cancels=subject.driver.asynchronous
         )
@@ -88,15 +85,17 @@ class Trials:
 
     def judged(self, history: History) -> Trial:
         """The run with its verdicts. Raises `InternalError` if a check broke."""
-        record, violated = self._collector.judge.judge(history)
-        if self.campaign.errors:
-            raise InternalError(self.campaign.errors[0])
-        return Trial(history.script, history.plan, history, record, violated)
+        violated = self._judge.judge(history).violations
+        if self._judge.errors:
+            raise InternalError(self._judge.errors[0].text)
+        return Trial(history.script, history.plan, history, violated)
 
     def kept(self, trial: Trial) -> None:
-        """Count a run: its verdicts, the cells of its faults, the states that it reached."""
+        """Count the facts of a run and the states that it reached."""
         self.facts.add(trial.history)
-        self._collector.keep(trial.history, trial.record, trial.violated, ResultStore(), inert=False)
+        self._judge.campaign_checks.observe(trial.history)
+        sometimes = self._judge.sometimes
+        sometimes.count(sometimes.stages(trial.history), (trial.script.name, trial.plan))
 
     def of(self, script: Script, plan: Plan) -> Trial:
         """A script under a plan, run and judged."""
@@ -105,7 +104,7 @@ class Trials:
 
     def conclude(self) -> None:
         """Count which states were reached at all."""
-        self._collector.conclude_sometimes(self.facts.facts())
+        self.sometimes = self._judge.sometimes.conclude(self.facts.facts())
 
     def places(self, history: History) -> list[Place]:
         """The points after the last fault of a run, with what fits there, in the order of the trace."""

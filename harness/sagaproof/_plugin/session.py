@@ -33,6 +33,7 @@ from sagaproof._report.json_file import as_json
 from sagaproof._report.redactor import Redactor
 from sagaproof._report.schema import Report
 from sagaproof._search.campaign import Campaign
+from sagaproof._search.collector import Collector
 from sagaproof._search.expected import Outcome
 from sagaproof._search.settings import Settings
 from sagaproof.errors import NotInjected, SagaproofError, UsageError
@@ -234,7 +235,7 @@ class PytestSession:
         finally:
             self._running = None
             world.close()
-        campaign.notes.extend(exploration.notes)
+        Collector(campaign).note(*exploration.notes)
         return campaign
 
     def _conclude(self, item: pytest.Function, campaign: Campaign) -> None:

@@ -7,10 +7,10 @@ from sagaproof._model.history import History
 from sagaproof._model.stable_values import alike
 from sagaproof.errors import NotDeterministic
 
-__all__ = ["not_green", "raised", "require_same"]
+__all__ = ["describe_exception", "describe_unsuccessful", "require_deterministic"]
 
 
-def require_same(first: History, second: History) -> None:
+def require_deterministic(first: History, second: History) -> None:
     """Raise `NotDeterministic`, naming the first event that differs or the run that was stopped."""
     hung = [one.ending.where for one in (first, second) if one.ending.how == "hung"]
     if len(hung) == 1:
@@ -27,7 +27,7 @@ def require_same(first: History, second: History) -> None:
         raise _differ(f": one goes on with {extra}")
 
 
-def not_green(history: History) -> str:
+def describe_unsuccessful(history: History) -> str:
     """Explain why the fault-free run did not complete, or return an empty string.
 
     This is not a finding, since the saga may be meant to refuse. Usually, though, the setup is incomplete and
@@ -35,13 +35,13 @@ def not_green(history: History) -> str:
     """
     if history.claim is Claim.COMPLETED or history.script.give_up_after is not None:
         return ""
-    said = "did not end" if history.claim is None else f"ended as {history.claim}"
-    failed = _failed(history)
+    outcome = "did not end" if history.claim is None else f"ended as {history.claim}"
+    failed = _first_failure(history)
     why = f": {failed}" if failed else ""
-    return f"without any fault the saga {said}{why}. Is the world set up for it?"
+    return f"without any fault the saga {outcome}{why}. Is the world set up for it?"
 
 
-def raised(history: History) -> str:
+def describe_exception(history: History) -> str:
     """Describe the exception of a fault-free run and its origin, or return an empty string."""
     ending = history.ending
     if ending.how != "raised" or not ending.errors:
@@ -49,20 +49,20 @@ def raised(history: History) -> str:
     newest = ending.errors[0]
     where = f" ({ending.where})" if ending.where else ""
     text = next(iter(newest.text.splitlines()), "")
-    failed = _failed(history)
+    failed = _first_failure(history)
     why = f", after {failed}" if failed else ""
     return f"without any fault the test raised {newest.type}: {text}{where}{why}. Mend that first"
 
 
-def _failed(history: History) -> str:
+def _first_failure(history: History) -> str:
     """Describe the first failed call, or return an empty string."""
     failed = next((a.told for c in history.calls for a in c.arrivals if a.told and not a.told.ok), None)
     if failed is None:
         return ""
-    return f"{failed.point} was told {failed.status or failed.learnt}{_words(failed.body)}"
+    return f"{failed.point} was told {failed.status or failed.learnt}{_error_message(failed.body)}"
 
 
-def _words(body: object) -> str:
+def _error_message(body: object) -> str:
     error = body.get("error") if isinstance(body, dict) else None
     message = error.get("message") if isinstance(error, dict) else None
     return f", {message}" if message else ""

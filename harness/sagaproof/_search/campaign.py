@@ -1,10 +1,13 @@
-"""The result of a campaign: run counts per level, findings, coverage cells and gaps."""
+"""The result of a campaign: run counts per level, findings, coverage cells and gaps.
+
+These classes hold data. Only `Collector` writes to them.
+"""
 
 from __future__ import annotations
 
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import NamedTuple
+from typing import Literal, NamedTuple, TypeAlias
 
 from sagaproof._checks.protocol import Facts, RunName, State
 from sagaproof._coverage.results import CodeFound
@@ -12,12 +15,11 @@ from sagaproof._model.finding import Finding
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
 from sagaproof._model.point import PointClass
-from sagaproof._search.results import Gap
 from sagaproof._search.settings import Settings
-from sagaproof._search.sometimes import SometimesCount
-from sagaproof.errors import SagaproofError
 
-__all__ = ["Campaign", "Cell", "CheckCount", "Level", "StandIn", "Status"]
+__all__ = ["Campaign", "Cell", "CheckCount", "Gap", "Level", "SometimesCount", "StandIn", "Status"]
+
+GapKind: TypeAlias = Literal["check", "sometimes", "undo", "taken back", "called", "when", "idle", "expected"]
 
 
 class Status(StrEnum):
@@ -41,7 +43,7 @@ class Level:
 
     `bound` is "exact" if every plan was generated, "by_rule" if the extensions of pruned plans were counted
     through their representatives, and "lower" if this level was not attempted or an earlier one was not
-    finished. `pruned_by` has a count for each key of `pruning.rules.RULES`.
+    finished. `pruned_by` has a count for each key of `pruning.RULES`.
     """
 
     k: int
@@ -57,17 +59,6 @@ class Level:
     def pruned(self) -> int:
         """The number of plans that another plan represents."""
         return sum(self.pruned_by.values())
-
-    def prune(self, rule: str, plans: int) -> None:
-        """Count plans that a rule pruned."""
-        if plans:
-            self.pruned_by[rule] = self.pruned_by.get(rule, 0) + plans
-            self.bound = "by_rule" if self.bound == "exact" else self.bound
-
-    def skip(self, plans: int) -> None:
-        """Count plans that did not fit the budget. The total becomes a lower bound."""
-        self.skipped += plans
-        self.bound = "lower"
 
     @property
     def reachable(self) -> int:
@@ -93,14 +84,45 @@ class CheckCount:
     applies: bool = True
     over_runs: State | None = None
 
-    def add(self, state: State) -> None:
-        """Count one verdict."""
-        if state is State.VIOLATED:
-            self.violated += 1
-        elif state is State.HELD:
-            self.held += 1
-        else:
-            self.not_reached += 1
+
+@dataclass(slots=True)
+class SometimesCount:
+    """How often a sometimes property was reached.
+
+    `best` is the most `stages` that any run met; `run` is the first such run and `number` its position in the
+    campaign. `applies`: the saga can reach it. `too_few`: it needs more faults than were allowed.
+    """
+
+    stages: tuple[str, ...]
+    count: int = 0
+    best: int = 0
+    run: RunName | None = None
+    number: int = 0
+    applies: bool = True
+    too_few: bool = False
+
+    @property
+    def state(self) -> Literal["reached", "not reached", "too few faults", "not applicable"]:
+        """Whether it was reached, or else why not."""
+        if self.count:
+            return "reached"
+        if not self.applies:
+            return "not applicable"
+        return "too few faults" if self.too_few else "not reached"
+
+    @property
+    def is_missed(self) -> bool:
+        """Whether the campaign should have reached it but did not."""
+        return self.state == "not reached"
+
+
+class Gap(NamedTuple):
+    """Something that a campaign never reached. If it `spoils`, the campaign is incomplete."""
+
+    kind: GapKind
+    about: str
+    text: str
+    spoils: bool
 
 
 class StandIn(NamedTuple):
@@ -164,26 +186,6 @@ class Campaign:
     def runs(self) -> int:
         """The number of runs, excluding audits."""
         return sum(level.run for level in self.levels)
-
-    def fail(self, text: str, run: RunName | None = None) -> None:
-        """Record a harness error, and its run if it has one."""
-        self.errors.append(text)
-        if run is not None:
-            self.errors_of[text] = run
-
-    def raised(self, error: SagaproofError) -> None:
-        """Record an exception that ended a run or the campaign."""
-        run = None if error.run is None else (error.run[0], Plan.parse(error.run[1]))
-        self.fail(f"{error.slug}: {error}", run)
-
-    def miss(self, gap: Gap) -> None:
-        """Record a gap. It does not make a shard incomplete, since another shard may fill it."""
-        if self.settings.shard is not None:
-            self.gaps.append(gap)
-        if not gap.spoils:
-            self.notes.append(gap.text)
-        elif self.settings.shard is None:
-            self.incomplete.append(gap.text)
 
     @property
     def status(self) -> Status:

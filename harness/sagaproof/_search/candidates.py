@@ -14,7 +14,7 @@ from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.plan import ALL, Injection, Plan
 from sagaproof._model.point import Phase, PointClass
-from sagaproof._search.results import Gap
+from sagaproof._search.campaign import Gap
 from sagaproof._search.settings import DURATIONS, Settings
 
 __all__ = ["Candidates", "cells_of", "classes_of", "point_class"]
@@ -29,7 +29,7 @@ _LOOP_MIN = 50
 class _Option(NamedTuple):
     fault: str
     times: int
-    asks: bool = False
+    conditional: bool = False
 
 
 class Candidates:
@@ -48,7 +48,7 @@ class Candidates:
         self._restarts = restarts
         self._kinds = settings.kinds()
         self._durations = tuple(DURATIONS[name] for name in settings.durations)
-        self.met: set[str] = set()
+        self.matched: set[str] = set()
         self._options: dict[tuple[str, Phase], tuple[_Option, ...]] = {}
         self.excluded: dict[tuple[str, str], str] = {}
 
@@ -56,19 +56,21 @@ class Candidates:
         """Return the injections that extend the history's plan, in trace order."""
         return tuple(
             Injection(called.point, option.fault, option.times)
-            for called, options in self._places(history)
+            for called, options in self._options_by_point(history)
             for option in options
-            if not option.asks or self._suits(option, called)
+            if not option.conditional or self._applies(option, called)
         )
 
     def count(self, history: History) -> int:
         """Count the extensions without building them."""
         return sum(
-            len(options) - sum(not self._suits(option, called) for option in options if option.asks)
-            for called, options in self._places(history)
+            len(options) - sum(not self._applies(option, called) for option in options if option.conditional)
+            for called, options in self._options_by_point(history)
         )
 
-    def _places(self, history: History) -> Iterator[tuple[Called | Noted | Sent, tuple[_Option, ...]]]:
+    def _options_by_point(
+        self, history: History
+    ) -> Iterator[tuple[Called | Noted | Sent, tuple[_Option, ...]]]:
         points = _points(history)
         for called in self._first_rounds(points) if history.ending.how == "hung" else points:
             operation = history.operations[called.point.operation]
@@ -102,7 +104,7 @@ class Candidates:
                 for fault in self._kinds
                 if applicable(fault, operation, phase)
                 for times in self._times(fault)
-                if self._wanted(operation, phase, fault, times)
+                if self._is_enabled(operation, phase, fault, times)
             )
         return known
 
@@ -112,7 +114,7 @@ class Candidates:
             return
         missing = [f.name for f in self._kinds if f.harm is not None and not applicable(f, operation, phase)]
         if missing:
-            reason = "world.durable was not told how: pass store="
+            reason = "world.durable was not response how: pass store="
             self.excluded[operation.full, ", ".join(missing)] = reason
 
     def _depends_on_call(self, operation: Operation, fault: Fault) -> bool:
@@ -120,7 +122,7 @@ class Candidates:
             return True
         return any(c.covers(operation.full, fault.name) for c in self._settings.when)
 
-    def _suits(self, option: _Option, called: Called | Noted | Sent) -> bool:
+    def _applies(self, option: _Option, called: Called | Noted | Sent) -> bool:
         """Return whether a fault applies to this call; for example, losing a key requires a key."""
         if not isinstance(called, Called):
             return True
@@ -133,12 +135,12 @@ class Candidates:
             if condition.covers(operation, option.fault):
                 if not condition.holds(called):
                     return False
-                self.met.add(condition.cell)
+                self.matched.add(condition.cell)
         return True
 
-    def join(self, met: Iterable[str], excluded: Mapping[tuple[str, str], str]) -> None:
+    def merge(self, matched: Iterable[str], excluded: Mapping[tuple[str, str], str]) -> None:
         """Merge a worker's matched conditions and exclusions."""
-        self.met.update(met)
+        self.matched.update(matched)
         for at, reason in excluded.items():
             self.excluded.setdefault(at, reason)
 
@@ -148,13 +150,13 @@ class Candidates:
         return [
             Gap("when", cell, f"when={cell!r} held for no call: its faults were not tried", spoils=False)
             for cell in cells
-            if cell not in self.met
+            if cell not in self.matched
         ]
 
     def _times(self, fault: Fault) -> tuple[int, ...]:
         return self._durations if fault.spans else (1,)
 
-    def _wanted(self, operation: Operation, phase: Phase, fault: Fault, times: int) -> bool:
+    def _is_enabled(self, operation: Operation, phase: Phase, fault: Fault, times: int) -> bool:
         if not self._restarts and _needs_restart(fault):
             name = "crash-*" if fault.learnt is Learnt.DEATH else fault.family
             self.excluded["*", name] = "nothing says what a new process does: pass recover="
@@ -183,7 +185,8 @@ def _repeats_applied_key(history: History, called: Called | Noted | Sent) -> boo
 def _returns_responses(history: History, called: Called | Noted | Sent, operation: Operation) -> bool:
     """Return whether a wrapped function may pass on an API response with an error or a 202 in its body."""
     return RAISES not in operation.traits and any(
-        told.point == called.point and told.ok and isinstance(told.body, Mapping) for told in history.of(Told)
+        response.point == called.point and response.ok and isinstance(response.body, Mapping)
+        for response in history.of(Told)
     )
 
 

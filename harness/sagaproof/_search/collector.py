@@ -1,143 +1,229 @@
-"""Collect run results into a campaign: counts, coverage cells and findings."""
+"""Write results into a `Campaign`: counts, coverage cells, findings, notes and errors."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache
+from typing import Final
 
 from sagaproof._checks.campaign_check import Check
-from sagaproof._checks.protocol import Facts, RunCheck, State, Verdict
+from sagaproof._checks.protocol import Facts, RunCheck, RunName, State, Verdict
+from sagaproof._coverage.results import CodeFound
 from sagaproof._model.finding import Finding, FindingKey
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
-from sagaproof._model.point import PointClass
 from sagaproof._model.script import Script
-from sagaproof._search.campaign import Campaign, Cell, CheckCount, StandIn
-from sagaproof._search.campaign_checks import finding_over_runs
-from sagaproof._search.candidates import cells_of
-from sagaproof._search.judge import Judge
-from sagaproof._search.results import Record, RunResult
-from sagaproof._search.store import ResultStore
-from sagaproof._sometimes.protocol import Sometimes
+from sagaproof._search.campaign import Campaign, Cell, CheckCount, Gap, Level, SometimesCount, StandIn
+from sagaproof._search.results import Cells, ResultStore, RunResult
+from sagaproof.errors import SagaproofError
 
 __all__ = ["Collector", "plan_size"]
 
+_BOUNDS: Final = ("exact", "by_rule", "lower")
+"""The values of `Level.bound`, from most to least precise."""
+
 
 class Collector:
-    """Records results in a `Campaign`. Lives in the main process only; workers have just a `Judge`."""
+    """The only writer of a `Campaign`. It lives in the main process.
 
-    def __init__(
-        self, checks: Sequence[Check], campaign: Campaign, sometimes: Sequence[Sometimes] = ()
-    ) -> None:
-        self.judge = Judge(checks, campaign.settings, sometimes, campaign.fail)
-        self._campaign = campaign
-        self._over_runs = frozenset(check.slug for check in checks if not isinstance(check, RunCheck))
+    To add a note, an error or a gap to a finished campaign, wrap it in a new collector.
+    """
+
+    def __init__(self, campaign: Campaign) -> None:
+        self.campaign = campaign
+        self._run_checks: list[tuple[str, CheckCount]] = []
         self._findings: dict[FindingKey, Finding] = {}
-        self._counts = campaign.checks = {check.slug: CheckCount() for check in checks}
 
-    def keep(
-        self,
-        history: History,
-        record: Record,
-        violated: dict[str, Verdict],
-        store: ResultStore,
-        *,
-        inert: bool,
-    ) -> None:
-        """Record a run that was judged outside the search."""
-        self.judge.compare(history)
-        record.cells = cells_of(history)
-        self.count(RunResult(record, violated, inert, self.judge.met(history)), history.script, store)
+    def begin(self, checks: Sequence[Check]) -> None:
+        """Create the counters of the levels and the checks."""
+        campaign, faults = self.campaign, self.campaign.settings.faults
+        campaign.levels = [*map(Level, range(faults + 1)), Level(faults + 1, bound="lower", attempted=False)]
+        campaign.checks = {check.slug: CheckCount() for check in checks}
+        over_runs = {check.slug for check in checks if not isinstance(check, RunCheck)}
+        self._run_checks = [(slug, count) for slug, count in campaign.checks.items() if slug not in over_runs]
 
-    def count(self, result: RunResult, script: Script, store: ResultStore, *, number: int = 0) -> None:
-        """Count the `number`-th run, and keep the findings that no subset of its plan shows."""
-        record = result.record
-        self.judge.sometimes.count(result.met, (script.name, record.plan), number)
-        for slug, count in self._counts.items():
-            if slug in record.violated:
+    # Messages -------------------------------------------------------------------------------------------
+
+    def note(self, *texts: str) -> None:
+        """Add notes, which do not affect the status."""
+        self.campaign.notes.extend(texts)
+
+    def incomplete(self, reason: str) -> None:
+        """Mark the campaign as incomplete."""
+        self.campaign.incomplete.append(reason)
+
+    def unchecked(self, *names: str) -> None:
+        """Name gaps that do not fail a test."""
+        self.campaign.unchecked.extend(names)
+
+    def gap(self, gap: Gap) -> None:
+        """Record a gap. It does not make a shard incomplete, since another shard may fill it."""
+        is_shard = self.campaign.settings.shard is not None
+        if is_shard:
+            self.campaign.gaps.append(gap)
+        if not gap.spoils:
+            self.note(gap.text)
+        elif not is_shard:
+            self.incomplete(gap.text)
+
+    def error(self, text: str, run: RunName | None = None) -> None:
+        """Record a harness error, and its run if it has one."""
+        self.campaign.errors.append(text)
+        if run is not None:
+            self.campaign.errors_of[text] = run
+
+    def exception(self, error: SagaproofError) -> None:
+        """Record an exception that ended a run or the campaign."""
+        run = None if error.run is None else (error.run[0], Plan.parse(error.run[1]))
+        self.error(f"{error.slug}: {error}", run)
+
+    # Runs and findings ----------------------------------------------------------------------------------
+
+    def set_baseline(self, history: History) -> None:
+        """Keep the first fault-free run."""
+        if self.campaign.baseline is None:
+            self.campaign.baseline = history
+
+    def record(self, result: RunResult, store: ResultStore) -> None:
+        """Count a run's verdicts and cells, and keep the findings that no subset of its plan shows."""
+        for slug, count in self._run_checks:
+            if slug in result.violations:
                 count.violated += 1
-            elif slug in record.held:
+            elif slug in result.passed:
                 count.held += 1
-            elif slug not in self._over_runs:
+            else:
                 count.not_reached += 1
-        self._mark_cells(record, script.name, bad=bool(result.violated), inert=result.inert)
-        for slug, verdict in result.violated.items():
-            if not store.subset_violates(record.plan, slug):
-                self._note(slug, result.record, script, verdict)
-
-    def _mark_cells(self, record: Record, script: str, *, bad: bool, inert: bool) -> None:
-        for at in record.cells:
-            cell = self._campaign.cells.setdefault(at, Cell())
+        run, failed = (store.script.name, result.plan), bool(result.violations)
+        for at in result.cells:
+            cell = self.campaign.cells.setdefault(at, Cell())
             cell.runs += 1
-            cell.violated += bad
-            cell.inert += inert
-            if cell.ran is None or _is_smaller(record.plan, cell.ran[1]):
-                cell.ran = (script, record.plan)
-            if bad and (cell.broke is None or _is_smaller(record.plan, cell.broke[1])):
-                cell.broke = (script, record.plan)
+            cell.violated += failed
+            cell.inert += result.inert
+            if cell.ran is None or _is_smaller(result.plan, cell.ran[1]):
+                cell.ran = run
+            if failed and (cell.broke is None or _is_smaller(result.plan, cell.broke[1])):
+                cell.broke = run
+        for slug, verdict in result.violations.items():
+            if not store.subset_violates(result.plan, slug):
+                self._add_finding(slug, result, store.script, verdict)
 
-    def mark_pruned(self, cells: Iterable[tuple[PointClass, str]], plans: int) -> None:
-        """Count pruned plans in these cells."""
-        for at in cells:
-            cell = self._campaign.cells.setdefault(at, Cell())
-            cell.pruned += plans
-
-    def mark_suspect(self, cells: Iterable[tuple[PointClass, str]], plans: int, stand_in: StandIn) -> None:
-        """Count pruned plans in these cells whose representative violates a check."""
-        for at in cells:
-            cell = self._campaign.cells[at]
-            cell.stand_in = _smaller(stand_in, cell.stand_in if cell.suspect else None)
-            cell.suspect += plans
-
-    def _note(self, slug: str, record: Record, script: Script, verdict: Verdict) -> None:
-        key = FindingKey(slug, tuple(where for where, _ in record.cells), record.claim)
+    def _add_finding(self, slug: str, result: RunResult, script: Script, verdict: Verdict) -> None:
+        """Add a finding, or count another plan for a known one and keep the smaller."""
+        key = FindingKey(slug, tuple(where for where, _ in result.cells), result.claim)
         known = self._findings.get(key)
         if known is not None:
             known.plans += 1
-            if plan_size(record.plan) >= plan_size(known.plan):
+            if plan_size(result.plan) >= plan_size(known.plan):
                 return
+        plans = 1 if known is None else known.plans
         self._findings[key] = Finding(
-            key,
-            record.plan,
-            script,
-            verdict.claim,
-            verdict.because,
-            verdict.calls,
-            plans=1 if known is None else known.plans,
+            key, result.plan, script, verdict.claim, verdict.because, verdict.calls, plans=plans
         )
 
-    def conclude(self, stores: Mapping[str, ResultStore], scripts: Mapping[str, Script]) -> None:
-        """Record the verdicts and findings of the campaign checks."""
-        for check, verdict in self.judge.folds.conclude():
-            self._counts[check.slug].add(verdict.state)
-            self._counts[check.slug].over_runs = verdict.state
-            if verdict.state is not State.VIOLATED:
-                continue
-            try:
-                finding = finding_over_runs(check.slug, verdict, stores, scripts)
-            except (LookupError, TypeError, ValueError) as error:
-                self.judge.note_broken(check, "at the end: it names a run that was not made", error)
-            else:
-                self._findings.setdefault(finding.key, finding)
-
-    def conclude_sometimes(self, facts: Facts) -> None:
-        """Record the sometimes counts. A missed required property makes the campaign incomplete."""
-        self._campaign.sometimes = self.judge.sometimes.conclude(facts)
-        for gap in (*self.judge.sometimes.missed(), *self.judge.sometimes.idle()):
-            self._campaign.miss(gap)
-
-    def replay_note(self) -> str:
-        """Return the note that a replay skips campaign checks, or an empty string if there are none."""
-        slugs = [check.slug for check in self.judge.folds.checks]
-        return f"runs are not compared in a replay: not judged by {', '.join(slugs)}" if slugs else ""
+    def record_campaign_check(self, slug: str, verdict: Verdict, stores: Mapping[str, ResultStore]) -> None:
+        """Count the verdict of a campaign check. Raise `LookupError` if it names a run that was not made."""
+        count = self.campaign.checks[slug]
+        count.over_runs = verdict.state
+        count.held += verdict.state is State.HELD
+        count.violated += verdict.state is State.VIOLATED
+        count.not_reached += verdict.state not in {State.HELD, State.VIOLATED}
+        if verdict.state is not State.VIOLATED:
+            return
+        if verdict.run is None:
+            raise LookupError("violated() was given no run=")
+        name, plan = verdict.run
+        run = stores[name].lookup(plan)
+        key = FindingKey(slug, tuple(where for where, _ in run.cells), run.claim)
+        finding = Finding(
+            key, plan, stores[name].script, verdict.claim, verdict.because, verdict.calls, over_runs=True
+        )
+        if verdict.beside is not None:
+            name, finding.twin = verdict.beside
+            finding.twin_script = stores[name].script
+        self._findings.setdefault(key, finding)
 
     def findings(self) -> list[Finding]:
-        """Return the distinct findings so far, smallest plan first."""
+        """Return the distinct findings so far, not yet confirmed, smallest plan first."""
         return sorted(self._findings.values(), key=lambda f: (plan_size(f.plan), f.check, str(f.key)))
 
+    # Plan counts: reachable = run + pruned + skipped, however the campaign ends -------------------------
 
-def _smaller(one: StandIn, known: StandIn | None) -> StandIn:
-    return one if known is None or _is_smaller(one.plan, known.plan) else known
+    def count_run(self, result: RunResult) -> None:
+        """Count a run in its level."""
+        levels, k = self.campaign.levels, len(result.plan)
+        levels[k].run += 1
+        if k == self.campaign.settings.faults:
+            levels[-1].skipped += result.extension_count
+
+    def count_replay(self, plan: Plan, history: History | None) -> None:
+        """Replace the levels with those of a replay, which is no complete search of any level."""
+        self.campaign.replayed = history
+        if self.campaign.baseline is not None:
+            sizes = sorted({0, len(plan)})
+            self.campaign.levels = [Level(k, run=1, bound="lower" if k else "exact") for k in sizes]
+
+    def count_audit(self, k: int, *, agrees: bool) -> None:
+        """Count an audited plan with k faults."""
+        self.campaign.levels[k].audited += 1
+        self.campaign.levels[k].mismatched += not agrees
+
+    def count_pruned(self, k: int, rule: str, plans: int) -> None:
+        """Count plans with k faults that a rule pruned."""
+        if plans:
+            pruned_by = self.campaign.levels[k].pruned_by
+            pruned_by[rule] = pruned_by.get(rule, 0) + plans
+            self._weaken_bounds(k, "by_rule")
+
+    def count_pruned_in_cells(self, cells: Cells, plans: int) -> None:
+        """Count pruned plans in their coverage cells."""
+        for at in cells:
+            self.campaign.cells.setdefault(at, Cell()).pruned += plans
+
+    def count_suspect(self, cells: Cells, plans: int, example: StandIn) -> None:
+        """Count pruned plans in these cells whose representative violates a check."""
+        for at in cells:
+            cell = self.campaign.cells[at]
+            cell.suspect += plans
+            if cell.stand_in is None or _is_smaller(example.plan, cell.stand_in.plan):
+                cell.stand_in = example
+
+    def count_skipped(self, k: int, plans: int) -> None:
+        """Count plans with k faults that were neither run nor pruned."""
+        if plans:
+            self.campaign.levels[k].skipped += plans
+            self.mark_unfinished(k)
+
+    def mark_unfinished(self, k: int) -> None:
+        """Mark the counts of plans with k or more faults as lower bounds."""
+        self._weaken_bounds(k, "lower")
+
+    def _weaken_bounds(self, k: int, bound: str) -> None:
+        for level in self.campaign.levels[k:]:
+            level.bound = max(level.bound, bound, key=_BOUNDS.index)
+
+    # Final results --------------------------------------------------------------------------------------
+
+    def set_findings(self, findings: Iterable[Finding]) -> None:
+        """Set the confirmed findings."""
+        self.campaign.findings = list(findings)
+
+    def set_applies(self, slug: str, *, applies: bool) -> None:
+        """Record whether a check applies to the saga."""
+        self.campaign.checks[slug].applies = applies
+
+    def set_statistics(
+        self, facts: Facts, excluded: dict[tuple[str, str], str], sometimes: dict[str, SometimesCount]
+    ) -> None:
+        """Set the statistics over all runs."""
+        self.campaign.facts, self.campaign.excluded, self.campaign.sometimes = facts, excluded, sometimes
+
+    def set_measurements(self, seconds: float, code: CodeFound | None) -> None:
+        """Set the real time taken and the coverage of compensation code."""
+        self.campaign.seconds, self.campaign.code = seconds, code
+
+    def expect_in_other_shards(self, findings: Iterable[str]) -> None:
+        """Record expected findings that this shard lacks. Merging reports them if no shard has them."""
+        self.campaign.gaps += [Gap("expected", line, line, spoils=True) for line in findings]
 
 
 def _is_smaller(plan: Plan, known: Plan) -> bool:

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from functools import partial
+from collections.abc import Mapping
 from typing import Final
 
 from sagaproof._checks.campaign_check import Check
@@ -13,111 +12,74 @@ from sagaproof._model.finding import Finding
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import Script
-from sagaproof._run.runner import Runner
 from sagaproof._sandbox.active_run import SECONDS_MAX
-from sagaproof._search.campaign import Campaign
+from sagaproof._search.campaign import Gap
 from sagaproof._search.collector import Collector
 from sagaproof._search.evaluate import Evaluator
-from sagaproof._search.results import Gap
-from sagaproof._search.store import ResultStore
-from sagaproof._search.subject import Subject
+from sagaproof._search.parallel.executor import Worker
+from sagaproof._search.results import ResultStore
 from sagaproof.errors import NotInjected, SagaproofError
 
-__all__ = ["Conclusion", "reproduces"]
-
+__all__ = ["Conclusion"]
 
 _AFTER_ALL_RUNS_S: Final = 2 * SECONDS_MAX
 
 
-def reproduces(
-    finding: Finding, replay: Callable[[float], History], shows: Callable[[History], bool], campaign: Campaign
-) -> bool:
-    """Return whether a replay `shows` the finding. If not, report it in the campaign as flaky.
-
-    `replay` takes the number of seconds by which to advance the wall clock.
-    """
-    where = f"{finding.check} under {finding.plan or 'no fault'}"
-    where += "" if finding.script.opaque else f" in script {finding.script.name!r}"
-    try:
-        history = replay(0.0)
-        is_shown = shows(history)
-    except NotInjected:
-        is_shown = False
-    if not is_shown:
-        text = (
-            f"flaky: {where} did not reproduce. Look for a race between threads, a real timeout, or state "
-            f"that outlives a run. It was: {finding.says}"
-        )
-        # Other plans showed it too, and only the smallest is kept: it may well be a bug.
-        (campaign.incomplete if finding.plans > 1 else campaign.notes).append(text)
-    elif history.killed and not shows(replay(_AFTER_ALL_RUNS_S)):
-        # A fork inherits what earlier runs remembered of a clock that has since been set back.
-        campaign.notes.append(
-            f"flaky: {where} does not reproduce with a later wall clock. Something remembers the time of an "
-            "earlier run, such as a generator of time-ordered ids"
-        )
-    else:
-        return True
-    campaign.unchecked.append("flaky findings")
-    return False
-
-
 class Conclusion:
-    """Finishes a campaign. `stores` and `baselines` (the fault-free runs) are keyed by script name."""
+    """Finishes a campaign. `worker` reruns plans in this process, and `stores` is keyed by script name."""
 
-    def __init__(  # noqa: PLR0917  # the collaborators of one campaign
-        self,
-        subject: Subject,
-        collector: Collector,
-        evaluator: Evaluator,
-        campaign: Campaign,
-        runner: Runner,
-        stores: Mapping[str, ResultStore],
-        baselines: Mapping[str, History],
+    def __init__(
+        self, worker: Worker, evaluator: Evaluator, collector: Collector, stores: Mapping[str, ResultStore]
     ) -> None:
-        self._subject = subject
+        self._worker = worker
+        self._subject = worker.subject
         self._evaluator = evaluator
+        self._judge = evaluator.judge
         self._collector = collector
-        self._judge = collector.judge
-        self._campaign = campaign
-        self._runner = runner
+        self._campaign = collector.campaign
         self._stores = stores
-        self._baselines = baselines
         self._histories: dict[RunName, History] = {}
 
     def conclude(self) -> None:
         """Record the results that depend on all runs."""
-        campaign, evaluator = self._campaign, self._evaluator
-        campaign.facts = facts = evaluator.facts.facts()
-        campaign.excluded = evaluator.candidates.excluded
-        self._collector.conclude(
-            self._stores, {script.name: script for script in self._subject.all_scripts()}
-        )
-        campaign.findings = list(filter(self._reproduces, self._collector.findings()))
-        self._attach_all_histories()
+        collector, evaluator = self._collector, self._evaluator
+        facts = evaluator.facts.facts()
+        self.conclude_campaign_checks()
+        self._publish(list(filter(self._reproduces, collector.findings())))
         for gap in evaluator.candidates.gaps():
-            campaign.miss(gap)
-        campaign.notes += [f"advice: {said}" for said in advice_for(self._baselines.values())]
-        self._note_unreached(facts)
-        self._collector.conclude_sometimes(facts)
-        self._note_skipped()
+            collector.gap(gap)
+        collector.note(*(f"advice: {text}" for text in advice_for(self._worker.baselines.values())))
+        self._report_unreached(facts)
+        collector.set_statistics(facts, evaluator.candidates.excluded, self._judge.sometimes.conclude(facts))
+        for gap in self._judge.sometimes.gaps():
+            collector.gap(gap)
+        self._report_untested()
 
-    def conclude_replay(self, plan: Plan, *, compared: bool = False) -> None:
+    def conclude_replay(self, plan: Plan, *, compared: bool) -> None:
         """Record the findings of a single replayed plan, without checking completeness."""
-        self._campaign.findings = self._collector.findings()
-        if plan and not compared and not self._campaign.findings:
-            self._campaign.notes += filter(None, [self._collector.replay_note()])
-        self._attach_all_histories()
+        findings = self._collector.findings()
+        slugs = ", ".join(check.slug for check in self._judge.campaign_checks.checks)
+        if plan and slugs and not compared and not findings:
+            self._collector.note(f"runs are not compared in a replay: not judged by {slugs}")
+        self._publish(findings)
+
+    def conclude_campaign_checks(self) -> None:
+        """Record the verdicts and findings of the checks that compare runs."""
+        for check, verdict in self._judge.campaign_checks.conclude():
+            try:
+                self._collector.record_campaign_check(check.slug, verdict, self._stores)
+            except (LookupError, TypeError, ValueError) as error:
+                self._judge.check_raised(check, "at the end: it names a run that was not made", error)
 
     # Gaps -----------------------------------------------------------------------------------------------
 
-    def _note_unreached(self, facts: Facts) -> None:
+    def _report_unreached(self, facts: Facts) -> None:
         for check in self._subject.checks:
             count = self._campaign.checks[check.slug]
             reached = bool(count.held or count.violated)
-            count.applies = self._judge.applies(check, facts) or reached
+            self._collector.set_applies(check.slug, applies=self._judge.applies(check, facts) or reached)
             if count.applies and not reached and not self._campaign.errors:
-                self._campaign.miss(self._unreached(check))
+                self._collector.gap(self._unreached(check))
 
     def _unreached(self, check: Check) -> Gap:
         """Return the gap for an unreached check. It is only a note if too few faults were allowed."""
@@ -129,62 +91,84 @@ class Conclusion:
         why = "applies and was never reached" if enough else f"is only reached with {faults} or more"
         return Gap("check", check.slug, f"check {check.slug} {why}", spoils=enough and not is_existing_test)
 
-    def _note_skipped(self) -> None:
+    def _report_untested(self) -> None:
+        """Report skipped plans or, after a complete search, the compensations that never ran."""
         campaign = self._campaign
         skipped = sum(level.skipped for level in campaign.levels if level.attempted)
         if skipped:
             why = "it ended before them" if campaign.errors else "the budget was used up"
-            campaign.incomplete.append(f"{skipped} plans were skipped: {why}")
+            self._collector.incomplete(f"{skipped} plans were skipped: {why}")
         elif campaign.settings.faults and not campaign.errors:
-            self._note_untested()
+            for gap in self._evaluator.coverage.gaps(getattr(self._subject.driver, "tools", ())):
+                self._collector.gap(gap)
 
-    def _note_untested(self) -> None:
-        """Report compensations that never ran: declared ones as gaps, others as notes."""
-        for gap in self._evaluator.coverage.gaps(getattr(self._subject.driver, "tools", ())):
-            self._campaign.miss(gap)
-
-    # Histories ------------------------------------------------------------------------------------------
+    # Findings -------------------------------------------------------------------------------------------
 
     def _reproduces(self, finding: Finding) -> bool:
-        """Replay a finding. Keep it if the replay ends in a harness error."""
-
-        def replay(ahead_s: float) -> History:
-            if not ahead_s:
-                return self._history(finding.script, finding.plan)
-            with self._runner.clock_ahead(ahead_s):
-                return self._runner.run(finding.script, finding.plan, self._baselines[finding.script.name])
-
+        """Replay a finding and report it as flaky if it does not recur. Keep it after a harness error."""
+        where = f"{finding.check} under {finding.plan or 'no fault'}"
+        where += "" if finding.script.opaque else f" in script {finding.script.name!r}"
         try:
-            return reproduces(finding, replay, partial(self._shows, finding), self._campaign)
+            history = self._replay(finding)
+            if history is None:
+                # If other plans showed it too, it may well be a bug: only the smallest plan is kept.
+                report = self._collector.incomplete if finding.plans > 1 else self._collector.note
+                report(
+                    f"flaky: {where} did not reproduce. Look for a race between threads, a real timeout, or "
+                    f"state that outlives a run. It was: {finding.says}"
+                )
+            elif history.killed and not self._shows(finding, self._replay_later(finding)):
+                # A fork inherits what earlier runs remembered of a clock that has since been set back.
+                self._collector.note(
+                    f"flaky: {where} does not reproduce with a later wall clock. Something remembers the "
+                    "time of an earlier run, such as a generator of time-ordered ids"
+                )
+            else:
+                return True
         except SagaproofError:
             return True
+        self._collector.unchecked("flaky findings")
+        return False
+
+    def _replay(self, finding: Finding) -> History | None:
+        """Return the history of a finding's plan, or None if it no longer shows the finding."""
+        try:
+            history = self._history(finding.script, finding.plan)
+        except NotInjected:
+            return None
+        return history if self._shows(finding, history) else None
+
+    def _replay_later(self, finding: Finding) -> History:
+        with self._worker.runner.clock_ahead(_AFTER_ALL_RUNS_S):
+            return self._worker.history(finding.script.name, finding.plan)
 
     def _shows(self, finding: Finding, history: History) -> bool:
         """Return whether a replay violates the check or, for a campaign check, ends as before."""
-        record, _ = self._judge.judge(history)
+        violated = frozenset(self._judge.judge(history).violations)
         if not finding.over_runs:
-            return finding.check in record.violated
-        first = self._stores[finding.script.name].record_of(finding.plan)
-        return (record.claim, record.violated) == (first.claim, first.violated)
+            return finding.check in violated
+        first = self._stores[finding.script.name].lookup(finding.plan)
+        return (history.claim, violated) == (first.claim, first.violated)
 
-    def _attach_all_histories(self) -> None:
-        """Attach histories to the findings. After a harness error, a finding keeps only its text."""
-        for finding in self._campaign.findings:
+    def _publish(self, findings: list[Finding]) -> None:
+        """Attach the histories of each finding's plan and of the nearest passing plan, and record them.
+
+        After a harness error, a finding keeps only its text.
+        """
+        for finding in findings:
             try:
-                self._attach_histories(finding)
+                finding.history = self._history(finding.script, finding.plan)
+                if finding.twin is None:
+                    store = self._stores[finding.script.name]
+                    finding.twin = store.nearest_passing(finding.plan, finding.check)
+                if finding.twin is not None:
+                    finding.twin_history = self._history(finding.twin_script or finding.script, finding.twin)
             except SagaproofError as error:
-                self._campaign.raised(error)
-
-    def _attach_histories(self, finding: Finding) -> None:
-        """Rerun a finding's smallest plan and the nearest passing plan to get their histories."""
-        finding.history = self._history(finding.script, finding.plan)
-        if finding.twin is None:
-            finding.twin = self._stores[finding.script.name].nearest_held(finding.plan, finding.check)
-        if finding.twin is not None:
-            finding.twin_history = self._history(finding.twin_script or finding.script, finding.twin)
+                self._collector.exception(error)
+        self._collector.set_findings(findings)
 
     def _history(self, script: Script, plan: Plan) -> History:
         """Run a plan once and cache its history, which several findings may share."""
         if (script.name, plan) not in self._histories:
-            self._histories[script.name, plan] = self._runner.run(script, plan, self._baselines[script.name])
+            self._histories[script.name, plan] = self._worker.history(script.name, plan)
         return self._histories[script.name, plan]

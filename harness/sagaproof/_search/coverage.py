@@ -12,7 +12,7 @@ from sagaproof._checks.analysis.agent_steps import steps_of
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.point import Phase
-from sagaproof._search.results import Gap
+from sagaproof._search.campaign import Gap
 
 __all__ = ["UNDO_NEVER_RUN", "Coverage", "never_called", "never_taken_back"]
 
@@ -28,10 +28,10 @@ class Coverage:
 
     def __init__(self) -> None:
         self._undos: dict[str, tuple[str, ...]] = {}
-        self._taken_back: set[str] = set()
-        self._asked: set[str] = set()
-        self._wanted: set[str] = set()
-        self._undone: set[str] = set()
+        self._compensated: set[str] = set()
+        self._tools_called: set[str] = set()
+        self._tools_undoable: set[str] = set()
+        self._tools_undone: set[str] = set()
 
     def add(self, history: History) -> None:
         """Add one run."""
@@ -41,32 +41,32 @@ class Coverage:
             if full not in self._undos:
                 self._undos[full] = _undos_of(full, history.operations)
         undone = {c.undoes.call for c in history.calls if c.undoes is not None and c.undoes.call is not None}
-        self._taken_back.update(history.calls[index].operation.full for index in undone)
+        self._compensated.update(history.calls[index].operation.full for index in undone)
         if history.script.opaque:
             return
         for step in steps_of(history):
             made = {call.index for call in step.calls}
-            self._asked.add(step.tool)
-            self._wanted.update((step.tool,) if made & undoable else ())
-            self._undone.update((step.tool,) if made & undone else ())
+            self._tools_called.add(step.tool)
+            self._tools_undoable.update((step.tool,) if made & undoable else ())
+            self._tools_undone.update((step.tool,) if made & undone else ())
 
-    def join(self, later: Coverage) -> None:
+    def merge(self, later: Coverage) -> None:
         """Merge the coverage of a later batch."""
         for full, undos in later._undos.items():
             self._undos.setdefault(full, undos)
-        self._taken_back |= later._taken_back
-        self._asked |= later._asked
-        self._wanted |= later._wanted
-        self._undone |= later._undone
+        self._compensated |= later._compensated
+        self._tools_called |= later._tools_called
+        self._tools_undoable |= later._tools_undoable
+        self._tools_undone |= later._tools_undone
 
     def gaps(self, tools: Iterable[Any]) -> Iterator[Gap]:
         """Return what was not exercised. Each of a fed saga's `tools` has a `name` and maybe an `undo`."""
         for name, undo in self._never_run(tools):
             text = f"{UNDO_NEVER_RUN}: no run made {undo}, the undo of {name}"
             yield Gap("undo", name, text, spoils=True)
-        taken_back = self._never_compensated()
-        if taken_back:
-            yield Gap("taken back", ", ".join(taken_back), never_taken_back(taken_back), spoils=False)
+        uncompensated = self._never_compensated()
+        if uncompensated:
+            yield Gap("taken back", ", ".join(uncompensated), never_taken_back(uncompensated), spoils=False)
         called = self._never_called(tools)
         if called:
             yield Gap("called", ", ".join(called), never_called(called), spoils=False)
@@ -74,12 +74,12 @@ class Coverage:
     def _never_run(self, tools: Iterable[Any]) -> list[tuple[str, str]]:
         """Report each declared compensation that was needed but never ran."""
         own = ((full, undos) for full, undos in self._undos.items() if full.startswith(_TOOLS) and undos)
-        left = {full: " or ".join(undos) for full, undos in own if full not in self._taken_back}
+        left = {full: " or ".join(undos) for full, undos in own if full not in self._compensated}
         for tool in tools:
             undo = getattr(tool, "undo", None)
             name = str(tool.name)
-            used = name in self._wanted and not getattr(tool, "forward_only", False)
-            if undo is not None and used and name not in self._undone:
+            used = name in self._tools_undoable and not getattr(tool, "forward_only", False)
+            if undo is not None and used and name not in self._tools_undone:
                 left[name] = str(getattr(undo, "__name__", "it"))
         return list(left.items())
 
@@ -88,12 +88,14 @@ class Coverage:
         return [
             f"{full} (by {' or '.join(name.partition('.')[2] for name in undos)})"
             for full, undos in self._undos.items()
-            if not full.startswith(_TOOLS) and undos and full not in self._taken_back
+            if not full.startswith(_TOOLS) and undos and full not in self._compensated
         ]
 
     def _never_called(self, tools: Iterable[Any]) -> list[str]:
         """Report the declared tools that no script calls."""
-        return [name for name in dict.fromkeys(str(tool.name) for tool in tools) if name not in self._asked]
+        return [
+            name for name in dict.fromkeys(str(tool.name) for tool in tools) if name not in self._tools_called
+        ]
 
 
 def never_taken_back(names: Iterable[str]) -> str:

@@ -2,134 +2,115 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 
 from sagaproof._checks.campaign_check import Fold
+from sagaproof._checks.protocol import RunName
 from sagaproof._model.history import History
-from sagaproof._run.environment import Notes
 from sagaproof._search.candidates import Candidates, cells_of
 from sagaproof._search.coverage import Coverage
-from sagaproof._search.facts import FactBook
-from sagaproof._search.judge import Judge
-from sagaproof._search.pruning.fingerprints import cause, signature
-from sagaproof._search.pruning.rules import fingerprint_of
-from sagaproof._search.results import CheckError, Job, Record, RunResult
+from sagaproof._search.facts import FactAccumulator
+from sagaproof._search.fingerprints import fingerprint_of, signature
+from sagaproof._search.judge import CheckError, Judge
+from sagaproof._search.results import RunResult
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
-from sagaproof.errors import SagaproofError
 
-__all__ = ["BatchResult", "Evaluator", "PartialResult"]
+__all__ = ["Evaluator", "Statistics"]
 
 
-class PartialResult(NamedTuple):
-    """The statistics of one batch, for merging into the campaign's evaluator.
+class Statistics(NamedTuple):
+    """The state that a worker's evaluator accumulated over one batch.
 
-    `folds` are the mergeable campaign checks; the others are fed the `histories`. `going` names those that
-    have not raised. `met` and `excluded` come from `Candidates`, `told` holds check errors, and `said` holds
-    the data for the runner's notes.
+    `folds` are the mergeable campaign checks; the others are fed the `histories`. `active` names those that
+    have not raised. `matched` and `excluded` come from `Candidates`.
     """
 
-    facts: FactBook
+    facts: FactAccumulator
     coverage: Coverage
     folds: Mapping[str, Fold]
-    going: frozenset[str]
+    active: frozenset[str]
     histories: Sequence[History]
-    met: frozenset[str]
+    matched: frozenset[str]
     excluded: Mapping[tuple[str, str], str]
-    told: Sequence[CheckError]
-    said: Notes
-
-
-class BatchResult(NamedTuple):
-    """The results of a batch, up to the `error` that ended it, if any.
-
-    `partial_result` is None if the campaign's own evaluator saw the runs.
-    """
-
-    results: Sequence[RunResult]
-    partial_result: PartialResult | None = None
-    error: SagaproofError | None = None
+    errors: Sequence[CheckError]
 
 
 class Evaluator:
-    """Evaluates the runs of a campaign or of one batch. Pass a batch's `export` to the campaign's `join`."""
+    """Evaluates the runs of a campaign or a batch. Pass a batch's `export` to the campaign's `merge`."""
 
-    def __init__(self, subject: Subject, settings: Settings, judge: Judge | None = None) -> None:
+    def __init__(
+        self,
+        subject: Subject,
+        settings: Settings,
+        on_error: Callable[[str, RunName | None], None] | None = None,
+    ) -> None:
         self._settings = settings
-        if judge is None:
-            judge = Judge(subject.checks, settings, subject.sometimes)
-        self.judge = judge
-        self.facts = FactBook()
+        self.judge = Judge(subject.checks, settings, subject.sometimes, on_error)
+        self.facts = FactAccumulator()
         self.coverage = Coverage()
         self.candidates = Candidates(
             settings, restarts=subject.driver.restarts, cancels=subject.driver.asynchronous
         )
-        self._unjoined = judge.folds.export()[1]
+        self._needs_histories = bool(self.judge.campaign_checks.export()[1])
         self._histories: list[History] = []
 
-    def evaluate(self, history: History, job: Job) -> RunResult:
+    def evaluate(self, history: History) -> RunResult:
         """Extract everything that the search needs from a history, so that it can be discarded."""
         if not history.plan:
             history.twin = history
-        record, violated = self.judge.judge(history)
-        record.added, record.escalated = job.added, bool(history.cases)
-        record.cells = cells_of(history)
-        extensions = self._extend(record, history)
+        violations, passed = self.judge.judge(history)
+        is_last = len(history.plan) >= self._settings.faults
+        extensions = () if is_last else self.candidates.of(history)
         self.facts.add(history)
         self.coverage.add(history)
-        self.judge.compare(history)
+        self.judge.campaign_checks.observe(history)
         return RunResult(
-            record,
-            violated,
-            _seems_inert(history),
-            self.judge.met(history),
+            history.plan,
+            history.claim,
+            violations,
+            passed,
+            cells_of(history),
+            self.judge.sometimes.stages(history),
+            _is_inert(history),
+            self.candidates.count(history) if is_last else len(extensions),
             extensions,
+            fingerprint_of(history) if self._settings.reduce and not is_last else None,
         )
 
-    def _extend(self, record: Record, history: History) -> int:
-        """Count the plan's extensions. Unless this is the last level, store them and the fingerprints."""
-        if len(record.plan) >= self._settings.faults:
-            return self.candidates.count(history)
-        record.extensions = self.candidates.of(history)
-        record.signature, record.whole = fingerprint_of(history, record), signature(history, whole=True)
-        record.dated, record.cause = history.dated, cause(history)
-        record.timed = history.timed or history.dated
-        return len(record.extensions)
-
-    def keep(self, history: History) -> None:
+    def retain(self, history: History) -> None:
         """Retain a history for export if a campaign check needs whole histories."""
-        if self._unjoined:
+        if self._needs_histories:
             self._histories.append(history.bare())
 
-    def export(self, said: Notes) -> PartialResult:
-        """Return the accumulated statistics, with the runner's notes (`said`)."""
-        folds, unjoined = self.judge.folds.export()
-        return PartialResult(
+    def export(self) -> Statistics:
+        """Return the accumulated statistics."""
+        folds, unmergeable = self.judge.campaign_checks.export()
+        return Statistics(
             self.facts,
             self.coverage,
             folds,
-            unjoined | folds.keys(),
+            unmergeable | folds.keys(),
             self._histories,
-            frozenset(self.candidates.met),
+            frozenset(self.candidates.matched),
             self.candidates.excluded,
             self.judge.errors,
-            said,
         )
 
-    def join(self, later: PartialResult, twin: History) -> None:
-        """Merge the statistics of the next batch, whose fault-free run is `twin`."""
-        self.facts.join(later.facts)
-        self.coverage.join(later.coverage)
-        self.candidates.join(later.met, later.excluded)
-        for check_error in later.told:
-            self.judge.note_error(*check_error)
-        for history in later.histories:
-            history.twin = twin
-        self.judge.folds.join(later.folds, later.histories, later.going)
+    def merge(self, batch: Statistics, baseline: History) -> None:
+        """Merge the statistics of the next batch, whose fault-free run is `baseline`."""
+        self.facts.merge(batch.facts)
+        self.coverage.merge(batch.coverage)
+        self.candidates.merge(batch.matched, batch.excluded)
+        for error in batch.errors:
+            self.judge.add_error(*error)
+        for history in batch.histories:
+            history.twin = baseline
+        self.judge.campaign_checks.merge(batch.folds, batch.histories, batch.active)
 
 
-def _seems_inert(history: History) -> bool:
+def _is_inert(history: History) -> bool:
     """Return whether only the faulted call could distinguish this run from the fault-free one."""
     twin = history.twin
     return (

@@ -1,18 +1,18 @@
 """Explore a saga breadth-first: all plans with no fault, then one, two and so on, within a budget.
 
-For each level, the `Pruner` selects extensions, the `Scheduler` passes them as jobs to a `PlanExecutor`, the
-`Evaluator` turns each history into a `RunResult`, and the `Collector` records it.
+At each level, the `Pruner` selects the results to extend and the `Frontier` yields their extensions as jobs.
+A `PlanExecutor` runs them, the `Evaluator` turns each history into a `RunResult`, and the `Collector` writes
+that into the `Campaign`.
 """
 
 from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Callable, Generator
-from contextlib import ExitStack, closing
-from functools import cache, partial
-from itertools import takewhile
-from typing import Final
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from itertools import islice
+from typing import Final, NamedTuple
 
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.history import History
@@ -20,27 +20,38 @@ from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import Script
 from sagaproof._run.runner import Runner
 from sagaproof._sandbox.nondeterminism import NondeterminismDetector
-from sagaproof._search.baseline import not_green, raised, require_same
-from sagaproof._search.campaign import Campaign, Level
+from sagaproof._search.baseline import describe_exception, describe_unsuccessful, require_deterministic
+from sagaproof._search.campaign import Campaign
 from sagaproof._search.collector import Collector
 from sagaproof._search.conclusion import Conclusion
 from sagaproof._search.evaluate import Evaluator
-from sagaproof._search.parallel.executor import executor_for
-from sagaproof._search.pruning.pruner import Pruner
-from sagaproof._search.results import Job, Record
-from sagaproof._search.scheduler import Progress, Scheduler
+from sagaproof._search.frontier import Frontier, Job, Turn
+from sagaproof._search.parallel.executor import Worker, executor_for
+from sagaproof._search.pruning import Pruner
+from sagaproof._search.results import ResultStore, RunResult
 from sagaproof._search.settings import Settings
-from sagaproof._search.store import ResultStore
 from sagaproof._search.subject import Subject, code_of, runner_of
 from sagaproof.errors import SagaproofError
 
-__all__ = ["Explorer", "explore", "replay"]
+__all__ = ["Explorer", "Progress", "explore", "replay"]
 
-_DONE: Final = object()
+_PROGRESS_RUNS: Final = 50
+
+
+class Progress(NamedTuple):
+    """The current level, runs made, known runs left at this level, and findings so far."""
+
+    k: int
+    runs: int
+    left: int
+    findings: int
 
 
 class Explorer:
-    """Explores one subject with a runner that is already set up. An instance is used once."""
+    """Explores one subject with a runner that is already set up. An instance is used once.
+
+    The search stops at the first violation of a check named in `enough`.
+    """
 
     def __init__(
         self,
@@ -51,182 +62,192 @@ class Explorer:
         on_progress: Callable[[Progress], None] | None = None,
         enough: frozenset[str] = frozenset(),
     ) -> None:
-        self._subject = subject
+        self._scripts = tuple(subject.all_scripts())
         self._settings = settings
         self._runner = runner
-        self.campaign = Campaign(subject.name, settings, tuple(s.name for s in subject.all_scripts()))
-        beyond = Level(settings.faults + 1, bound="lower", attempted=False)
-        self.campaign.levels = [*(Level(k) for k in range(settings.faults + 1)), beyond]
-        self._collector = Collector(subject.checks, self.campaign, subject.sometimes)
-        self._evaluator = Evaluator(subject, settings, self._collector.judge)
+        self._on_progress = on_progress
+        self._enough = enough
+        self._has_enough = False
+        self._deadline = float("inf")
+        self._runs = 0
         self._k = 0
         self._stores: dict[str, ResultStore] = {}
         self._baselines: dict[str, History] = {}
-        self._executor = executor_for(
-            subject, settings, runner, self._evaluator, self._baselines, self.campaign.notes
-        )
-        self._scheduler = Scheduler(
-            self.campaign,
-            self._collector,
-            self._evaluator,
-            runner,
-            self._executor,
-            self._baselines,
-            on_progress,
-            enough,
-        )
-        self._pruner = Pruner(
-            subject, settings, self._collector, self._scheduler, self._executor, self.campaign.notes.append
-        )
+        self._collector = Collector(Campaign(subject.name, settings, tuple(s.name for s in self._scripts)))
+        self._collector.begin(subject.checks)
+        self._evaluator = Evaluator(subject, settings, self._collector.error)
+        self._frontier = Frontier(settings, self._baselines, lambda: self._evaluator.facts.facts().undos)
+        self._pruner = Pruner(subject, self._collector, self._stores)
+        worker = Worker(subject, settings, runner, self._baselines)
+        self._executor = executor_for(worker, self._evaluator, self._collector.note)
+        self._conclusion = Conclusion(worker, self._evaluator, self._collector, self._stores)
 
     def explore(self) -> Campaign:
         """Run the campaign. After an interrupt or an error, return the results so far."""
-        began = time.perf_counter()
-        self._scheduler.begin(began)
+        collector, began = self._collector, time.perf_counter()
+        if self._settings.seconds_max is not None:
+            self._deadline = began + self._settings.seconds_max
         try:
-            for script in self._subject.all_scripts():
+            for script in self._scripts:
                 self._open(script)
-            for k in range(1, self._settings.faults + 1):
-                self._k = k
-                self._explore_all_scripts(k)
+            while self._k < self._settings.faults:
+                self._k += 1
+                self._queue_level()
+                self._k = self._frontier.lowest_level(self._k)
+                for turn in self._frontier.turns(self._k, self._settings.runs_max - self._runs):
+                    if self._should_stop():
+                        break
+                    self._run(turn)
         except KeyboardInterrupt:
-            self.campaign.incomplete.append("interrupted")
-            self._mark_lower_bounds()
+            collector.incomplete("interrupted")
+            collector.mark_unfinished(self._k)
         except SagaproofError as error:
-            self.campaign.raised(error)
-            self._mark_lower_bounds()
+            collector.exception(error)
+            collector.mark_unfinished(self._k)
         finally:
             self._executor.close()
-        self._end().conclude()
-        self.campaign.notes += self._runner.notes()
-        self.campaign.unchecked += self._runner.gaps().keys()
-        self.campaign.seconds = time.perf_counter() - began
-        return self.campaign
+        self._pruner.report()
+        for k, plans in self._frontier.remaining.items():
+            collector.count_skipped(k, plans)
+        self._conclusion.conclude()
+        collector.note(*self._runner.notes())
+        collector.unchecked(*self._runner.gaps())
+        collector.set_measurements(time.perf_counter() - began, code_of(self._runner))
+        return collector.campaign
 
-    def replay(self, script: Script, plan: Plan, beside: tuple[Script, Plan] | None = None) -> Campaign:
-        """Run one plan and report its violations. With a second run, `beside`, also apply campaign checks."""
-        try:
-            store = self._stores[script.name] = ResultStore()
-            self._fault_free(script, store)
-            other = None if beside is None else self._compared(*beside)
-            with self._runner.show_output():
-                history = self._runner.run(script, plan, self._baselines[script.name])
-            if plan:
-                self._scheduler.take(
-                    self._evaluator.evaluate(history, Job(plan)), script, store, Level(len(plan))
-                )
-            self.campaign.replayed = history
-            if beside is not None and other is not None:
-                self._stores.setdefault(beside[0].name, ResultStore()).add(other)
-                self._collector.conclude(self._stores, {one.name: one for one in (script, beside[0])})
-        except SagaproofError as error:
-            self.campaign.errors.append(f"{error.slug}: {error}")
-        self._end().conclude_replay(plan, compared=beside is not None)
-        self.campaign.notes += self._runner.gaps().values()
-        self.campaign.unchecked += self._runner.gaps().keys()
-        return self.campaign
-
-    def _compared(self, script: Script, plan: Plan) -> Record:
-        """Run a plan for the campaign checks only, without reporting its own violations."""
-        if script.name not in self._baselines:
-            baseline = self._baselines[script.name] = self._runner.run(script, EMPTY)
-            record = self._evaluator.evaluate(baseline, Job(EMPTY)).record
-        else:
-            record = self._stores[script.name].by_plan[EMPTY]
-        if not plan:
-            return record
-        return self._evaluator.evaluate(
-            self._runner.run(script, plan, self._baselines[script.name]), Job(plan)
-        ).record
-
-    def _end(self) -> Conclusion:
-        return Conclusion(
-            self._subject,
-            self._collector,
-            self._evaluator,
-            self.campaign,
-            self._runner,
-            self._stores,
-            self._baselines,
+    def _should_stop(self) -> bool:
+        """Return whether to skip all remaining plans."""
+        return (
+            self._has_enough or self._runs >= self._settings.runs_max or time.perf_counter() > self._deadline
         )
 
-    def _explore_all_scripts(self, k: int) -> None:
-        """Run the k-fault plans of every script, interleaving the scripts if the budget is short."""
-        scripts = [*self._subject.all_scripts()]
-        self._scheduler.limit(len(scripts), sum(self._stores[script.name].to_extend(k) for script in scripts))
-        with ExitStack() as stack:
-            going = deque(stack.enter_context(closing(self._explore_level(script, k))) for script in scripts)
-            while going:
-                if next(going[0], _DONE) is not _DONE:
-                    going.append(going[0])
-                going.popleft()
+    def _queue_level(self) -> None:
+        """Choose which results of the previous level to extend, and add them to the frontier."""
+        for store in self._stores.values():
+            store.inherit()
+        results = {script: store.take_new(self._k - 1) for script, store in self._stores.items()}
+        for script, result in self._pruner.select(results):
+            self._frontier.add(script, result)
+        for script, result in self._pruner.audit(self._executor.compare, self._should_stop):
+            self._frontier.add(script, result)
 
-    # One script -----------------------------------------------------------------------------------------
+    def _run(self, turn: Turn) -> None:
+        """Run the jobs of a turn, checking the budget between batches."""
+        count = min(turn.size, self._settings.runs_max - self._runs)
+        if not count:
+            return
+        submitted: deque[Job] = deque()
+
+        def plans() -> Iterator[Plan]:
+            for job in islice(turn.jobs, count):
+                submitted.append(job)
+                yield job.plan
+
+        with closing(self._executor.run(turn.script, plans(), count)) as batches:
+            while not self._should_stop() and (batch := next(batches, None)) is not None:
+                for result in batch.results:
+                    self._finish(submitted.popleft(), result, self._stores[turn.script])
+                if batch.statistics is not None:
+                    self._evaluator.merge(batch.statistics, self._baselines[turn.script])
+                if batch.notes is not None:
+                    self._runner.merge_notes(batch.notes)
+                if batch.error is not None:
+                    raise batch.error
+
+    def _finish(self, job: Job, result: RunResult, store: ResultStore) -> None:
+        """Store and record the result of a job."""
+        if self._on_progress is not None and self._runs % _PROGRESS_RUNS == 0:
+            left, findings = self._frontier.remaining[self._k], len(self._collector.findings())
+            self._on_progress(Progress(self._k, self._runs, left, findings))
+        # Store it first, so that a finding has its run even after Ctrl-C.
+        store.add_child(job.parent, job.position, result)
+        if self._k < self._settings.faults:
+            store.add(result, job.parent.plan)
+        self._frontier.done(job)
+        self._record(result, store, job.number, owned=job.owned)
+
+    def _record(self, result: RunResult, store: ResultStore, number: int, *, owned: bool) -> None:
+        """Charge a run to the budget, and count it unless another shard does."""
+        self._runs += 1
+        self._has_enough = self._has_enough or not self._enough.isdisjoint(result.violations)
+        if owned:
+            self._collector.count_run(result)
+            self._evaluator.judge.sometimes.count(result.stages, (store.script.name, result.plan), number)
+            self._collector.record(result, store)
+
+    # Fault-free runs ------------------------------------------------------------------------------------
 
     def _open(self, script: Script) -> None:
-        """Make a script's fault-free run, or reuse that of a script that is identical until a crash."""
-        first = self._first_like(script)
-        like = self._stores.get(first)
-        store = self._stores[script.name] = ResultStore(like)
-        if like is None:
-            store.parents = [[self._fault_free(script, store)]]
-        else:
-            self._baselines[script.name] = self._baselines[first]
-            store.parents = [[]]
+        """Make a script's fault-free run, or reuse that of an earlier one that is identical until a crash."""
+        stores = self._stores.values()
+        base = next((store for store in stores if store.script.until_a_crash == script.until_a_crash), None)
+        store = self._stores[script.name] = ResultStore(script, base)
+        if base is not None:
+            self._baselines[script.name] = self._baselines[base.script.name]
+            return
+        result = self._evaluator.evaluate(self._run_fault_free(script))
+        store.add(result)
+        self._record(
+            result, store, self._frontier.reserve_numbers(1), owned=self._settings.owns(script.name, EMPTY)
+        )
 
-    def _first_like(self, script: Script) -> str:
-        """Return the first earlier script that is identical until a crash, or an empty string."""
-        before = takewhile(lambda other: other.name != script.name, self._subject.all_scripts())
-        return next((s.name for s in before if s.until_a_crash == script.until_a_crash), "")
-
-    def _fault_free(self, script: Script, store: ResultStore) -> Record:
+    def _run_fault_free(self, script: Script) -> History:
         """Run the empty plan twice. A difference is a setup error, not a finding."""
-        with NondeterminismDetector() as unsteady:
+        with NondeterminismDetector() as detector:
             first = self._runner.run(script, EMPTY)
         with self._runner.watching_bypasses():
             history = self._runner.run(script, EMPTY)
-        require_same(first, history)
-        self.campaign.notes += [said for said in unsteady.notes() if said not in self.campaign.notes]
-        if raised(history):
-            self.campaign.incomplete.append(raised(history))
+        require_deterministic(first, history)
+        collector = self._collector
+        collector.note(*(text for text in detector.notes() if text not in collector.campaign.notes))
+        if problem := describe_exception(history):
+            collector.incomplete(problem)
         elif not history.calls:
-            self.campaign.incomplete.append(
+            collector.incomplete(
                 f"script {script.name!r} made no call that any tap saw: nothing was tested. "
                 "Point the clients of the saga at the hosts of the world, or wrap its tools with world.tool"
             )
-        elif not_green(history):
-            self.campaign.notes.append(not_green(history))
-        if self.campaign.baseline is None:
-            self.campaign.baseline = history
+        elif problem := describe_unsuccessful(history):
+            collector.note(problem)
+        collector.set_baseline(history)
         self._baselines[script.name] = history
-        result, counts = self._evaluator.evaluate(history, Job(EMPTY)), self._owner(script)(EMPTY)
-        return self._scheduler.take(result, script, store, self.campaign.levels[0], counts=counts)
+        return history
 
-    def _explore_level(self, script: Script, k: int) -> Generator[None, None, None]:
-        """Run a script's k-fault plans, except those that another script already covers."""
-        store = self._stores[script.name]
-        parents = store.parents[k - 1]
-        if store.like is not None:
-            store.learn()
-            parents = [*parents, *(p.until_a_crash() for p in store.like.parents[k - 1] if p.lives)]
-        level = self.campaign.levels[k]
-        if self.campaign.levels[k - 1].bound != "exact" and level.bound != "lower":
-            level.bound = self.campaign.levels[k - 1].bound
-        store.parents.append(
-            (yield from self._pruner.extend(script, parents, store, level, self._owner(script)))
-        )
+    # Replay ---------------------------------------------------------------------------------------------
 
-    def _owner(self, script: Script) -> Callable[[Plan], bool]:
-        """Return a predicate that tells whether this shard counts the extensions of a plan."""
-        shard = self._settings.shard
-        return cache(partial(shard.owns, script.name)) if shard is not None else lambda _: True
+    def replay(self, script: Script, plan: Plan, beside: tuple[Script, Plan] | None = None) -> Campaign:
+        """Run one plan and report its violations. With a second run, `beside`, also apply campaign checks."""
+        collector, history = self._collector, None
+        try:
+            self._open(script)
+            other = None if beside is None else self._run_for_comparison(*beside)
+            with self._runner.show_output():
+                history = self._runner.run(script, plan, self._baselines[script.name])
+            if plan:
+                result = self._evaluator.evaluate(history)
+                self._stores[script.name].add(result)
+                collector.record(result, self._stores[script.name])
+            if beside is not None and other is not None:
+                self._stores.setdefault(beside[0].name, ResultStore(beside[0])).add(other)
+                self._conclusion.conclude_campaign_checks()
+        except SagaproofError as error:
+            collector.error(f"{error.slug}: {error}")
+        collector.count_replay(plan, history)
+        self._conclusion.conclude_replay(plan, compared=beside is not None)
+        collector.note(*self._runner.gaps().values())
+        collector.unchecked(*self._runner.gaps())
+        return collector.campaign
 
-    def _mark_lower_bounds(self) -> None:
-        """Mark the counts of unfinished levels as lower bounds."""
-        scripts = sum(1 for _ in self._subject.all_scripts())
-        first = self._k if len(self._stores) == scripts else 0
-        for level in self.campaign.levels[first:]:
-            level.bound = "lower"
+    def _run_for_comparison(self, script: Script, plan: Plan) -> RunResult:
+        """Run a plan for the campaign checks only, without reporting its own violations."""
+        if script.name in self._baselines:
+            result = self._stores[script.name].by_plan[EMPTY]
+        else:
+            self._baselines[script.name] = self._runner.run(script, EMPTY)
+            result = self._evaluator.evaluate(self._baselines[script.name])
+        if plan:
+            result = self._evaluator.evaluate(self._runner.run(script, plan, self._baselines[script.name]))
+        return result
 
 
 def explore(
@@ -242,9 +263,7 @@ def explore(
     Stop at the first violation of a check named in `enough`, and count the remaining plans as skipped.
     """
     with runner_of(subject, settings, world) as runner:
-        campaign = Explorer(subject, settings, runner, on_progress=on_progress, enough=enough).explore()
-        campaign.code = code_of(runner)
-        return campaign
+        return Explorer(subject, settings, runner, on_progress=on_progress, enough=enough).explore()
 
 
 def replay(

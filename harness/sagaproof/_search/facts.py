@@ -11,10 +11,10 @@ from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
 
-__all__ = ["FactBook"]
+__all__ = ["FactAccumulator"]
 
 
-class FactBook:
+class FactAccumulator:
     """Accumulates `Facts` over the histories of a campaign."""
 
     def __init__(self) -> None:
@@ -55,7 +55,7 @@ class FactBook:
             by_key = any(undo.ok and "by_key" in undo.first.args for undo in undos)
             self._undone_by_key = self._undone_by_key or by_key
 
-    def join(self, later: FactBook) -> None:
+    def merge(self, later: FactAccumulator) -> None:
         """Merge a worker's facts."""
         for name, more in vars(later).items():
             known = getattr(self, name)
@@ -89,7 +89,7 @@ def _writes_past_pivot(history: History) -> bool:
     return pivot is not None and any(call.started > pivot.started for call in forward)
 
 
-def _is_undone_in_time(call: Call) -> bool:
+def _is_compensable(call: Call) -> bool:
     return call.operation.writes and call.operation.cls is not EffectClass.IRREVERSIBLE
 
 
@@ -98,7 +98,7 @@ def _in_order(history: History) -> Iterator[tuple[str, str]]:
 
     Irreversible steps are omitted: they can be fenced but never compensated.
     """
-    steps = [c for c in history.calls if c.phase is Phase.FORWARD and _is_undone_in_time(c) and c.ok]
+    steps = [c for c in history.calls if c.phase is Phase.FORWARD and _is_compensable(c) and c.ok]
     for one, other in combinations(steps, 2):
         if one.answered < other.started and one.operation is not other.operation:
             yield one.operation.full, other.operation.full

@@ -2,21 +2,35 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from typing import Final, NamedTuple
 
 from sagaproof._checks.analysis.storage_damage import is_excused
-from sagaproof._checks.campaign_check import Check
+from sagaproof._checks.campaign_check import CampaignCheck, Check, Fold, JoinedFold
 from sagaproof._checks.protocol import NOT_REACHED, Facts, RunCheck, RunName, State, Verdict, verdict_of
 from sagaproof._model.history import History
-from sagaproof._search.campaign_checks import Folds
-from sagaproof._search.results import CheckError, Record
 from sagaproof._search.settings import Settings
-from sagaproof._search.sometimes import Reached
+from sagaproof._search.sometimes import SometimesTracker
 from sagaproof._sometimes.protocol import Sometimes
 
-__all__ = ["Judge"]
+__all__ = ["CampaignChecks", "CheckError", "Judge", "Verdicts"]
 
-_ERRORS_MAX = 1000  # bounds the number of distinct errors recorded
+_ERRORS_MAX: Final = 1000  # bounds the number of distinct errors recorded
+
+
+class CheckError(NamedTuple):
+    """An exception from a check or sometimes property in `run`. A `once` key is reported only once."""
+
+    text: str
+    once: str = ""
+    run: RunName | None = None
+
+
+class Verdicts(NamedTuple):
+    """The violations of a run by slug, in the order of the checks, and the slugs of the checks it passed."""
+
+    violations: dict[str, Verdict]
+    passed: frozenset[str]
 
 
 class Judge:
@@ -31,16 +45,15 @@ class Judge:
     ) -> None:
         self._checks = tuple(check for check in checks if isinstance(check, RunCheck))
         self._on_error = on_error
-        self._broken: set[str] = set()
-        self._sets: dict[frozenset[str], frozenset[str]] = {}
+        self._interned: dict[frozenset[str], frozenset[str]] = {}
         self.errors: list[CheckError] = []
-        self.folds = Folds(checks, self._note_fold)
-        self.sometimes = Reached(sometimes, settings, self.note_error)
+        self.campaign_checks = CampaignChecks(checks, self._campaign_check_raised)
+        self.sometimes = SometimesTracker(sometimes, settings, self.add_error)
 
-    def judge(self, history: History) -> tuple[Record, dict[str, Verdict]]:
-        """Return the record of a run and its violations."""
-        violated: dict[str, Verdict] = {}
-        held: list[str] = []
+    def judge(self, history: History) -> Verdicts:
+        """Apply the run checks to a history."""
+        violations: dict[str, Verdict] = {}
+        passed: list[str] = []
         for check in self._checks:
             try:
                 verdict = check.judge(history)
@@ -48,53 +61,100 @@ class Judge:
                     continue
                 state = verdict_of(verdict).state
             except Exception as error:  # noqa: BLE001  # a broken check must not lose the findings
-                self.note_broken(
-                    check, f"under plan '{history.plan}'", error, (history.script.name, history.plan)
-                )
+                run = (history.script.name, history.plan)
+                self.check_raised(check, f"under plan '{history.plan}'", error, run=run)
                 continue
             if state is State.HELD:
-                held.append(check.slug)
+                passed.append(check.slug)
             elif state is State.VIOLATED and not is_excused(history, check.slug, verdict):
-                violated[check.slug] = verdict
-        return Record(history.plan, history.claim, self._same(violated), self._same(held)), violated
-
-    def _same(self, slugs: Iterable[str]) -> frozenset[str]:
-        """Intern a set of slugs, since most runs share one of a few."""
-        made = frozenset(slugs)
-        return self._sets.setdefault(made, made)
+                violations[check.slug] = verdict
+        slugs = frozenset(passed)  # most runs share one of a few such sets
+        return Verdicts(violations, self._interned.setdefault(slugs, slugs))
 
     def applies(self, check: Check, facts: Facts) -> bool:
         """Return whether a check applies. One that raises does not."""
         try:
             return check.applies(facts)
         except Exception as error:  # noqa: BLE001  # as above
-            self.note_broken(check, "when asked whether it applies", error)
+            self.check_raised(check, "when asked whether it applies", error)
             return False
 
-    def note_broken(self, check: Check, when: str, error: Exception, run: RunName | None = None) -> None:
-        self.note_error(_broken(check, when, error), run=run)
+    def check_raised(
+        self, check: Check, when: str, error: Exception, *, once: str = "", run: RunName | None = None
+    ) -> None:
+        """Record an exception from a check."""
+        self.add_error(f"check {check.slug} broke {when}: {type(error).__name__}: {error}", once, run)
 
-    def _note_fold(self, check: Check, when: str, error: Exception) -> None:
-        self.note_error(_broken(check, when, error), f"over runs {check.slug}")
+    def _campaign_check_raised(self, check: Check, when: str, error: Exception) -> None:
+        self.check_raised(check, when, error, once=f"over runs {check.slug}")
 
-    def note_error(self, text: str, once: str = "", run: RunName | None = None) -> None:
+    def add_error(self, text: str, once: str = "", run: RunName | None = None) -> None:
         """Record a check error, unless its text or its `once` key was already recorded."""
-        if once and once in self._broken:
+        if len(self.errors) >= _ERRORS_MAX:
             return
-        self._broken.update((once,) if once else ())
-        if len(self.errors) < _ERRORS_MAX and all(text != error.text for error in self.errors):
+        if not any(text == error.text or (once and once == error.once) for error in self.errors):
             self.errors.append(CheckError(text, once, run))
             if self._on_error is not None:
                 self._on_error(text, run)
 
-    def compare(self, history: History) -> None:
-        """Feed a history to the campaign checks."""
-        self.folds.observe(history)
 
-    def met(self, history: History) -> tuple[int, ...]:
-        """Return how many stages of each sometimes property a run met."""
-        return self.sometimes.met(history)
+class CampaignChecks:
+    """The state of each campaign check.
 
+    A check that raises is dropped, because it has missed a run. `on_error` receives the check, the occasion
+    and the exception.
+    """
 
-def _broken(check: Check, when: str, error: Exception) -> str:
-    return f"check {check.slug} broke {when}: {type(error).__name__}: {error}"
+    def __init__(self, checks: Iterable[Check], on_error: Callable[[Check, str, Exception], None]) -> None:
+        self._on_error = on_error
+        self._active: dict[str, tuple[CampaignCheck, Fold]] = {}
+        for check in checks:
+            if isinstance(check, CampaignCheck):
+                try:
+                    self._active[check.slug] = (check, check.begin())
+                except Exception as error:  # noqa: BLE001  # a broken check must not lose the findings
+                    on_error(check, "at its beginning", error)
+
+    @property
+    def checks(self) -> tuple[CampaignCheck, ...]:
+        """The checks that are still active."""
+        return tuple(check for check, _ in self._active.values())
+
+    def observe(self, history: History) -> None:
+        """Feed one run to every check."""
+        self._observe(history, tuple(self._active))
+
+    def _observe(self, history: History, slugs: Iterable[str]) -> None:
+        for slug in slugs:
+            check, fold = self._active[slug]
+            try:
+                fold.observe(history)
+            except Exception as error:  # noqa: BLE001  # as above
+                del self._active[slug]
+                self._on_error(check, f"over plan '{history.plan}'", error)
+
+    def export(self) -> tuple[dict[str, Fold], frozenset[str]]:
+        """Return the mergeable folds by slug, and the slugs of the others."""
+        joinable = {slug: fold for slug, (_, fold) in self._active.items() if isinstance(fold, JoinedFold)}
+        return dict(joinable), frozenset(self._active.keys() - joinable.keys())
+
+    def merge(self, later: Mapping[str, Fold], histories: Iterable[History], active: Container[str]) -> None:
+        """Merge a later batch: its folds, histories for unmergeable ones, and the slugs still `active`."""
+        for slug in [slug for slug in self._active if slug not in active]:
+            del self._active[slug]
+        for slug, fold in later.items():
+            known = self._active[slug][1] if slug in self._active else None
+            if isinstance(known, JoinedFold):
+                known.join(fold)
+        for history in histories:
+            self._observe(history, [slug for slug in self._active if slug not in later])
+
+    def conclude(self) -> Iterator[tuple[CampaignCheck, Verdict]]:
+        """Return the verdict of each check."""
+        for check, fold in self._active.values():
+            try:
+                verdict = verdict_of(fold.conclude())
+            except Exception as error:  # noqa: BLE001  # as above
+                self._on_error(check, "at the end", error)
+            else:
+                yield check, verdict

@@ -1,112 +1,196 @@
-"""The values that pass through the search: jobs, run results, records, check errors and gaps."""
+"""The result of one run, and the compact store of all results of a script.
+
+Most runs have the maximum number of faults and are never extended. The store keeps no `RunResult` for them,
+only a slot under their parent that points to one of a few shared summaries.
+"""
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Hashable, Mapping
-from dataclasses import dataclass, field, replace
-from typing import Final, Literal, NamedTuple, TypeAlias
+from collections.abc import Hashable, Iterator, Mapping, Sequence
+from typing import Any, NamedTuple, TypeAlias, TypeVar
 
-from sagaproof._checks.protocol import RunName, Verdict
+from sagaproof._checks.protocol import Verdict
 from sagaproof._model.claim import Claim
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.plan import Injection, Plan
 from sagaproof._model.point import PointClass
+from sagaproof._model.script import Script
+from sagaproof._search.fingerprints import Fingerprint
 
-__all__ = [
-    "NO_EFFECT",
-    "SAME_TRACE",
-    "CheckError",
-    "Gap",
-    "GapKind",
-    "Job",
-    "Record",
-    "RunResult",
-    "is_crash",
-    "restarts_saga",
-]
+__all__ = ["Cells", "ResultStore", "RunResult", "is_crash", "is_single_process"]
+
+H = TypeVar("H", bound=Hashable)
+
+Cells: TypeAlias = tuple[tuple[PointClass, str], ...]
+"""The point class and fault name of each injection of a plan."""
 
 
-GapKind: TypeAlias = Literal["check", "sometimes", "undo", "taken back", "called", "when", "idle", "expected"]
+class RunResult(NamedTuple):
+    """The evaluation of one run. It outlives the history and is small enough to send between processes.
 
-
-# The pruning rules, described in `pruning.rules`. The values are their keys in reports.
-SAME_TRACE: Final = "R1"
-NO_EFFECT: Final = "R4"
-
-
-class Gap(NamedTuple):
-    """Something that a campaign never reached. If it `spoils`, the campaign is incomplete."""
-
-    kind: GapKind
-    about: str
-    text: str
-    spoils: bool
-
-
-class CheckError(NamedTuple):
-    """An exception from a check or sometimes property in `run`. A `once` key is reported only once."""
-
-    text: str
-    once: str = ""
-    run: RunName | None = None
-
-
-@dataclass(slots=True)
-class Record:
-    """The summary of a run that outlives its history: its plan, verdicts by slug and possible extensions.
-
-    `parent` and `added` say how the plan was built (None for the empty plan); `cells` is what it covers.
-    `stands_for` holds the records that it represents, which are extended only after an audit mismatch.
-    `dated`: the wall clock may have been read. `timed`: any clock may have been read.
-    `escalated`: the saga escalated. See `pruning.fingerprints` for `signature`, `whole` and `cause`.
+    Attributes:
+        plan: The injected faults.
+        claim: The outcome that the saga reported.
+        violations: The verdicts of the violated checks, by slug.
+        passed: The slugs of the checks that passed.
+        cells: The coverage cells of the plan.
+        stages: The number of stages reached of each sometimes property.
+        inert: Whether only the faulted call could distinguish the run from the fault-free one.
+        extension_count: The number of faults that can be added to the plan.
+        extensions: Those faults in trace order. Empty at the last level.
+        fingerprint: The input of the pruning rules. None at the last level, or if pruning is off.
     """
 
     plan: Plan
     claim: Claim | None
-    violated: frozenset[str]
-    held: frozenset[str]
-    parent: Plan | None = None
-    added: Injection | None = None
+    violations: Mapping[str, Verdict]
+    passed: frozenset[str]
+    cells: Cells
+    stages: tuple[int, ...]
+    inert: bool
+    extension_count: int
     extensions: tuple[Injection, ...] = ()
-    cells: tuple[tuple[PointClass, str], ...] = ()
-    signature: Hashable = None
-    whole: Hashable = None
-    cause: Hashable = None
-    escalated: bool = False
-    inert: bool = False
-    dated: bool = True
-    timed: bool = True
-    stands_for: tuple[Record, ...] = ()
-    left: Mapping[str, int] = field(default_factory=dict)
+    fingerprint: Fingerprint | None = None
 
-    @property
-    def share(self) -> int:
-        """The number of plans that this run represents, including its own."""
-        return 1 + sum(self.left.values())
 
-    def weighed(self) -> Mapping[str, int]:
-        """Return, by rule, how many pruned plans each extension of this record represents."""
-        if not self.stands_for:
-            return self.left
-        weight = Counter(self.left)
-        for record in self.stands_for:
-            weight.update({SAME_TRACE: 1})
-            weight.update(record.left)
-        return weight
+class _Summary(NamedTuple):
+    """The outcome of a run, and the point class of its last fault."""
 
-    @property
-    def lives(self) -> bool:
-        """Whether the saga ran in a single process."""
-        return not any(map(restarts_saga, self.plan))
+    claim: Claim | None
+    violated: frozenset[str]
+    passed: frozenset[str]
+    where: PointClass
 
-    def until_a_crash(self) -> Record:
-        """Return a copy with only crash and pause extensions, for a script identical until a restart."""
-        return replace(
-            self,
-            extensions=tuple(filter(restarts_saga, self.extensions)),
-            stands_for=tuple(record.until_a_crash() for record in self.stands_for),
-        )
+
+class _Children(NamedTuple):
+    parent: RunResult
+    summaries: list[_Summary | None]
+
+
+class StoredRun(NamedTuple):
+    """The part of a result that is available for every run."""
+
+    claim: Claim | None
+    violated: frozenset[str]
+    cells: Cells
+    parent: Plan | None
+
+
+class ResultStore:
+    """The results of one script.
+
+    `base` is the store of an earlier script that is identical until a restart. Its single-process results are
+    inherited, not run again. `by_plan` holds the results of extendable plans, and `parents` their parents.
+    """
+
+    def __init__(self, script: Script, base: ResultStore | None = None) -> None:
+        self.script = script
+        self.base = base
+        self.by_plan: dict[Plan, RunResult] = {}
+        self.parents: dict[Plan, Plan] = {}
+        self._new: dict[int, list[RunResult]] = {}
+        self._children: dict[Plan, _Children] = {}
+        self._interned: dict[Hashable, Any] = {}
+        self.inherit()
+
+    def inherit(self) -> None:
+        """Copy the single-process results that `base` has so far."""
+        if self.base is not None:
+            shared = {plan: result for plan, result in self.base.by_plan.items() if is_single_process(plan)}
+            self.by_plan = shared | self.by_plan
+            self.parents = self.base.parents | self.parents
+
+    def restrict(self, result: RunResult) -> RunResult:
+        """Return a result without the extensions that `base` covers."""
+        if self.base is None or not is_single_process(result.plan):
+            return result
+        return result._replace(extensions=tuple(filter(_restarts, result.extensions)))
+
+    def add(self, result: RunResult, parent: Plan | None = None) -> None:
+        """Store the result of an extendable plan, interning the parts that it shares with others."""
+        extensions = self._interned.get(result.extensions)
+        if extensions is None:
+            extensions = self._intern(tuple(map(self._intern, result.extensions)))
+        if (fingerprint := result.fingerprint) is not None:
+            trace, full_trace = self._intern(fingerprint.trace), self._intern(fingerprint.full_trace)
+            fingerprint = fingerprint._replace(trace=trace, full_trace=full_trace)
+        result = self.by_plan[result.plan] = result._replace(extensions=extensions, fingerprint=fingerprint)
+        self._new.setdefault(len(result.plan), []).append(result)
+        if parent is not None:
+            self.parents[result.plan] = parent
+
+    def take_new(self, faults: int) -> list[RunResult]:
+        """Return the results with this many faults that were added since the last call."""
+        return self._new.pop(faults, [])
+
+    def add_child(self, parent: RunResult, position: int, result: RunResult) -> None:
+        """Store the outcome of the extension of `parent` at `position`."""
+        if parent.plan not in self._children:
+            self._children[parent.plan] = _Children(parent, [None] * len(parent.extensions))
+        where, _ = result.cells[result.plan.index(parent.extensions[position])]
+        summary = _Summary(result.claim, frozenset(result.violations), result.passed, where)
+        self._children[parent.plan].summaries[position] = self._intern(summary)
+
+    def _intern(self, value: H) -> H:
+        known: H = self._interned.setdefault(value, value)
+        return known
+
+    def failing_children(self, parent: Plan) -> Sequence[int]:
+        """Return the positions of a plan's extensions that violated a check."""
+        known = self._children.get(parent)
+        return [at for at, child in enumerate(known.summaries) if child and child.violated] if known else ()
+
+    def lookup(self, plan: Plan) -> StoredRun:
+        """Return the outcome of a plan. Raise `KeyError` if it was not run."""
+        if plan in self.by_plan:
+            result = self.by_plan[plan]
+            return StoredRun(result.claim, frozenset(result.violations), result.cells, self.parents.get(plan))
+        for at, added in enumerate(plan):
+            known = self._children.get(Plan(plan[:at] + plan[at + 1 :]))
+            if known is None or added not in known.parent.extensions:
+                continue
+            parent, found = known.parent, known.summaries[known.parent.extensions.index(added)]
+            if found is not None:
+                cells = (*parent.cells[:at], (found.where, added.fault), *parent.cells[at:])
+                return StoredRun(found.claim, found.violated, cells, parent.plan)
+        raise KeyError(plan)
+
+    def subset_violates(self, plan: Plan, slug: str) -> bool:
+        """Return whether a subset of the plan already violates the same check."""
+        results = (self.by_plan.get(part) for part in plan.proper_subsets())
+        return any(result is not None and slug in result.violations for result in results)
+
+    def nearest_passing(self, plan: Plan, slug: str) -> Plan | None:
+        """Return the most similar plan that passed the check, with more faults only as a last resort.
+
+        Ties go to the smaller plan, then to one with the same parent.
+        """
+        faults, points = set(plan), {injection.point for injection in plan}
+        parent = self.lookup(plan).parent
+
+        def rank(candidate: tuple[Plan, Plan | None]) -> tuple[int, ...]:
+            other, extends = candidate
+            distance = (len(faults.symmetric_difference(other)), len(points ^ {one.point for one in other}))
+            return (len(other) > len(plan), *distance, len(other), extends != parent)
+
+        near = [(other, self.parents.get(other)) for other, run in self.by_plan.items() if slug in run.passed]
+        best = min(near, key=rank, default=None)
+        if best is None or rank(best)[:2] > (False, 1):  # else it has one fault less: nothing is nearer
+            most = len(plan) if best is not None and len(best[0]) <= len(plan) else None
+            child = min(self._passing_children(slug, most), key=rank, default=None)
+            best = min(filter(None, (best, child)), key=rank, default=None)
+        return None if best is None else best[0]
+
+    def _passing_children(self, slug: str, faults_max: int | None) -> Iterator[tuple[Plan, Plan]]:
+        """Yield each plan that passed a check, with its parent."""
+        if self.base is not None:
+            shared = self.base._passing_children(slug, faults_max)  # noqa: SLF001  # another ResultStore
+            yield from (child for child in shared if is_single_process(child[0]))
+        for plan, (parent, summaries) in self._children.items():
+            if faults_max is None or len(plan) < faults_max:
+                for added, found in zip(parent.extensions, summaries, strict=True):
+                    if found is not None and slug in found.passed:
+                        yield plan.plus(added), plan
 
 
 def is_crash(injection: Injection) -> bool:
@@ -114,27 +198,10 @@ def is_crash(injection: Injection) -> bool:
     return FAULTS[injection.fault].may_kill
 
 
-def restarts_saga(injection: Injection) -> bool:
-    """Return whether a fault may make another process take over the saga."""
+def is_single_process(plan: Plan) -> bool:
+    """Return whether no fault of a plan can make another process take over the saga."""
+    return not any(map(_restarts, plan))
+
+
+def _restarts(injection: Injection) -> bool:
     return is_crash(injection) or FAULTS[injection.fault].pauses
-
-
-class Job(NamedTuple):
-    """A plan to run. `added` is its newest fault."""
-
-    plan: Plan
-    added: Injection | None = None
-
-
-class RunResult(NamedTuple):
-    """The evaluation of one run, small enough to send between processes.
-
-    `inert`: only the faulted call could distinguish it from the fault-free run. `met`: the stages met of each
-    sometimes property. `extensions`: the number of plans with one more fault.
-    """
-
-    record: Record
-    violated: Mapping[str, Verdict]
-    inert: bool
-    met: tuple[int, ...]
-    extensions: int = 0

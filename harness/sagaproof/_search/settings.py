@@ -2,21 +2,84 @@
 
 from __future__ import annotations
 
+import hashlib
+import re
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
+from typing import Final, NamedTuple
+from urllib.parse import urlsplit
 
 from _sagaproof_options import CampaignOptions
 from sagaproof._model.event import Called
 from sagaproof._model.fault import Fault
 from sagaproof._model.faults import FAULTS
-from sagaproof._model.plan import ALL
+from sagaproof._model.plan import ALL, Plan
 from sagaproof._run.runner import Limits
-from sagaproof._search.parallel.address import is_factory, scheduler_of
-from sagaproof._search.shard import Shard
 from sagaproof.errors import UsageError, suggest
 
-__all__ = ["CRASHES", "DURATIONS", "Exclusion", "Settings"]
+__all__ = ["CRASHES", "DURATIONS", "Exclusion", "Settings", "Shard", "is_factory", "scheduler_of"]
+
+
+_SHARD: Final = re.compile(r"(\d+)/(\d+)")
+
+
+class Shard(NamedTuple):
+    """Shard `number` (from 1) out of `of`: the part of a campaign that one machine counts.
+
+    Every shard runs all levels but the last, because pruning depends on them. At the last level it runs the
+    plans whose parent it owns. Each plan is counted by exactly one shard, so the counts add up.
+    """
+
+    number: int
+    of: int
+
+    def __str__(self) -> str:
+        return f"{self.number}/{self.of}"
+
+    @classmethod
+    def parse(cls, text: str) -> Shard:
+        """Parse a string such as `3/10`. Raise `UsageError` if it is malformed."""
+        match = _SHARD.fullmatch(text.strip())
+        if not match or not 1 <= int(match[1]) <= int(match[2]):
+            raise UsageError(
+                f"{text!r} is no shard", advice="Write NUMBER/OF, from 1 on: 3/10 is the third of ten."
+            )
+        return cls(int(match[1]), int(match[2]))
+
+    def owns(self, script: str, parent: Plan) -> bool:
+        """Return whether this shard counts the extensions of `parent`. All machines agree on the answer."""
+        digest = hashlib.sha256(f"{script}\0{parent}".encode()).digest()
+        return int.from_bytes(digest[:8]) % self.of == self.number - 1
+
+
+_SCHEME: Final = "dask"
+_ADVICE: Final = f"Write {_SCHEME}://HOST:PORT."
+_FACTORY: Final = re.compile(r"[\w.]+:(?!\d)[\w.]+")
+
+
+def is_factory(name: str) -> bool:
+    """Return whether a string has the form `MODULE:FUNCTION`."""
+    return _FACTORY.fullmatch(name) is not None
+
+
+def scheduler_of(url: str) -> str:
+    """Return the `HOST:PORT` of `dask://HOST:PORT`. Raise `UsageError` if it is malformed."""
+    scheme, _, _ = url.partition("://")
+    if scheme != _SCHEME:
+        known = f"{url!r} names an executor that is not known" if "://" in url else f"{url!r} is no executor"
+        raise UsageError(
+            known, advice=f"{_ADVICE} Any other goes by MODULE:FUNCTION; --saga-workers=N needs no cluster."
+        )
+    parts = urlsplit(url)
+    try:
+        port = parts.port
+    except ValueError:
+        port = None
+    if not parts.hostname or not port or f"{_SCHEME}://{parts.netloc}" != url.rstrip("/"):
+        raise UsageError(f"{url!r} names no scheduler of Dask", advice=_ADVICE)
+    return parts.netloc
+
 
 DURATIONS = {"once": 1, "twice": 2, "all": ALL}
 
@@ -96,7 +159,7 @@ class Settings(CampaignOptions):
             raise UsageError(f"faults={self.faults} is negative", advice="Use 0, 1, 2 or 3.")
         if self.statuses not in {"representative", "all"}:
             raise UsageError(f"statuses={self.statuses!r}", advice="Use 'representative' or 'all'.")
-        self._refuse_to_measure_apart()
+        self._validate_coverage()
         if self.workers < 1:
             raise UsageError(
                 f"workers={self.workers}", advice="Use 1 (no others), or how many you have cores."
@@ -113,7 +176,7 @@ class Settings(CampaignOptions):
             if name.removeprefix("+") not in known:
                 raise UsageError(f"there is no fault family {name!r}", advice=suggest(name, known))
 
-    def _refuse_to_measure_apart(self) -> None:
+    def _validate_coverage(self) -> None:
         if self.coverage and (self.workers > 1 or self.executor):
             raise UsageError(
                 "coverage is not measured in workers", advice="Use --saga-coverage without them."
@@ -121,15 +184,19 @@ class Settings(CampaignOptions):
         if self.coverage and self.shard is not None:
             raise UsageError("coverage is not measured in shards", advice="Use --saga-coverage without one.")
 
+    def owns(self, script: str, parent: Plan) -> bool:
+        """Return whether this campaign counts the extensions of `parent`. Only a shard may not."""
+        return self.shard is None or self.shard.owns(script, parent)
+
     def kinds(self) -> tuple[Fault, ...]:
         """Return the kinds of fault that this campaign injects, simplest first."""
         return tuple(
             fault
             for fault in FAULTS.values()
-            if (self.statuses == "all" or fault.representative is None) and self._asks_for(fault)
+            if (self.statuses == "all" or fault.representative is None) and self._selects(fault)
         )
 
-    def _asks_for(self, fault: Fault) -> bool:
+    def _selects(self, fault: Fault) -> bool:
         """Return whether `families` selects the fault."""
         if f"+{fault.family}" in self.families:
             return True

@@ -19,9 +19,8 @@ from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.script import Script
 from sagaproof._run.runner import Runner
-from sagaproof._search.campaign import Campaign
 from sagaproof._search.candidates import Candidates
-from sagaproof._search.collector import Collector
+from sagaproof._search.judge import Judge
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject, runner_of
 from sagaproof.errors import InternalError
@@ -45,8 +44,7 @@ class OutcomeCache:
 
     def __init__(self, subject: Subject, settings: Settings, runner: Runner) -> None:
         self.scripts: Sequence[Script] = tuple(subject.all_scripts())
-        self._campaign = Campaign(subject.name, settings, ())
-        self._judge = Collector(subject.checks, self._campaign).judge
+        self._judge = Judge(subject.checks, settings)
         self._candidates = Candidates(
             settings, restarts=subject.driver.restarts, cancels=subject.driver.asynchronous
         )
@@ -69,13 +67,13 @@ class OutcomeCache:
         return self._run(script, plan, twin) if plan else twin
 
     def _outcome(self, history: History) -> Outcome:
-        record, _ = self._judge.judge(history)
-        if self._campaign.errors:
-            raise InternalError(self._campaign.errors[0])
+        violated = frozenset(self._judge.judge(history).violations)
+        if self._judge.errors:
+            raise InternalError(self._judge.errors[0].text)
         room = len(history.plan) < FAULTS_MAX
         later = self._candidates.of(history) if room else ()
         by_point = groupby(later, key=lambda injection: injection.point)
-        return Outcome(record.violated, tuple(tuple(fitting) for _, fitting in by_point))
+        return Outcome(violated, tuple(tuple(fitting) for _, fitting in by_point))
 
 
 Coin = Callable[[], bool]

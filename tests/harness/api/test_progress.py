@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from sagaproof._api.progress import Ticker
-from sagaproof._search.scheduler import Progress
+from sagaproof._search.explorer import Progress
 
 
 class Watch:

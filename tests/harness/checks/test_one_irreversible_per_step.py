@@ -16,7 +16,7 @@ from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import Script, ToolCall
 from sagaproof._run.runner import Runner
-from sagaproof._search.facts import FactBook
+from sagaproof._search.facts import FactAccumulator
 
 Run = Callable[..., History]
 Systems = Callable[[], dict[str, Any]]
@@ -115,7 +115,7 @@ def test_without_an_irreversible_effect_it_is_not_reached(fed: Callable[..., His
 
 def test_it_applies_to_fed_sagas_with_a_pivot_only(fed: Callable[..., History], run: Run) -> None:
     def applies(history: History) -> bool:
-        book = FactBook()
+        book = FactAccumulator()
         book.add(history)
         return CHECK.applies(book.facts())
 

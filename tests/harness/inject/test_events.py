@@ -27,7 +27,7 @@ from sagaproof._report.formatting import PathShortener
 from sagaproof._report.timeline.rows import timeline
 from sagaproof._run.runner import Runner
 from sagaproof._search.explorer import explore
-from sagaproof._search.pruning.fingerprints import signature
+from sagaproof._search.fingerprints import signature
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
 from sagaproof.errors import NotInjected, UsageError

@@ -11,7 +11,7 @@ import pytest
 
 from sagaproof._api import progress
 from sagaproof._plugin.progress import ticking
-from sagaproof._search.scheduler import Progress
+from sagaproof._search.explorer import Progress
 
 
 class Terminal:

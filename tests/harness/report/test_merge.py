@@ -21,8 +21,7 @@ from sagaproof._report.text.markdown import as_markdown
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.expected import Outcome
 from sagaproof._search.explorer import explore
-from sagaproof._search.settings import Settings
-from sagaproof._search.shard import Shard
+from sagaproof._search.settings import Settings, Shard
 from sagaproof._search.subject import Subject
 
 Explored = Callable[..., Campaign]

@@ -7,8 +7,7 @@ import json
 import pytest
 
 from sagaproof._cli.main import main
-from sagaproof._search.parallel.address import scheduler_of
-from sagaproof._search.settings import Settings
+from sagaproof._search.settings import Settings, scheduler_of
 from sagaproof.errors import UsageError
 
 NOT_KNOWN = "'http://x' names an executor that is not known"

@@ -18,7 +18,7 @@ from sagaproof._model.event import Ended
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY
 from sagaproof._model.script import OPAQUE, Answer, Script, ToolCall
-from sagaproof._search.baseline import require_same
+from sagaproof._search.baseline import require_deterministic
 from sagaproof._search.explorer import explore
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
@@ -54,8 +54,8 @@ def test_a_run_that_was_stopped_is_not_called_a_difference_of_the_saga() -> None
     hung = run(Ending("hung", None, where="hung for 10 s of real time at shop.py:3"))
 
     with pytest.raises(NotDeterministic, match="one was stopped: hung for 10 s of real time at shop"):
-        require_same(hung, ended)
-    require_same(hung, hung)
+        require_deterministic(hung, ended)
+    require_deterministic(hung, hung)
 
 
 def test_a_saga_that_completes_gets_no_such_note() -> None:

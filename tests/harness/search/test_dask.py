@@ -21,8 +21,7 @@ from sagaproof._report.build.scenario import build
 from sagaproof._report.json_file import as_json
 from sagaproof._search.campaign import Campaign, Status
 from sagaproof._search.expected import Outcome
-from sagaproof._search.explorer import explore
-from sagaproof._search.scheduler import Progress
+from sagaproof._search.explorer import Progress, explore
 from sagaproof._search.settings import Settings
 
 distributed: Any = pytest.importorskip("distributed")

@@ -29,8 +29,7 @@ from sagaproof._model.script import OPAQUE, Script
 from sagaproof._report.build.tally import rows
 from sagaproof._run.runner import Runner
 from sagaproof._search.campaign import Campaign, Status
-from sagaproof._search.explorer import Explorer, explore, replay
-from sagaproof._search.scheduler import Progress
+from sagaproof._search.explorer import Explorer, Progress, explore, replay
 from sagaproof._search.settings import Exclusion, Settings
 from sagaproof._search.subject import Subject
 from sagaproof._world.system import System
@@ -418,7 +417,7 @@ def test_a_budget_that_ends_early_leaves_no_size_complete(subject: Callable[...,
 
 
 def test_scripts_that_take_turns_are_each_counted_by_themselves(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("sagaproof._search.scheduler._TURN", 5)
+    monkeypatch.setattr("sagaproof._search.frontier._TURN_SIZE", 5)
     one = scenarios()["credit-runtime"]
     settings = replace(one.settings, faults=1, families=("outage",), seconds_max=1e6)
     campaign = explore(subject_of_scenario(one), settings)
@@ -479,7 +478,7 @@ class PairsOf(CampaignCheck):
 def test_a_short_budget_is_shared_by_the_scripts(
     subject: Callable[..., Subject], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("sagaproof._search.scheduler._TURN", 5)
+    monkeypatch.setattr("sagaproof._search.frontier._TURN_SIZE", 5)
     check = PairsOf()
     names = ("one", "two")
     scripts = tuple(Script(name, opaque=True, is_cut=name == "one") for name in names)

@@ -13,7 +13,7 @@ from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE
 from sagaproof._run.runner import Runner
-from sagaproof._search.pruning.fingerprints import signature
+from sagaproof._search.fingerprints import signature
 
 FAILED = (ToolError, OSError)
 FaultFingerprints = Callable[[Callable[[Any], object], str], Hashable]

@@ -22,10 +22,10 @@ from sagaproof._model.script import OPAQUE
 from sagaproof._report.build.tally import rows
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.collector import Collector
-from sagaproof._search.explorer import explore
-from sagaproof._search.pruning.rules import RULES
-from sagaproof._search.results import Job, Record
-from sagaproof._search.scheduler import Progress
+from sagaproof._search.explorer import Progress, explore
+from sagaproof._search.frontier import Job
+from sagaproof._search.pruning import RULES
+from sagaproof._search.results import RunResult
 from sagaproof._search.settings import Exclusion, Settings
 from sagaproof._search.subject import Subject, runner_of
 from sagaproof._world.system import System
@@ -313,7 +313,7 @@ def test_no_plan_is_held_for_each_of_the_largest_runs(shop: System) -> None:
     def look(progress: Progress) -> None:
         if progress.runs in {50, 2000}:
             gc.collect()
-            held.append(sum(type(one) in {Record, Job} for one in gc.get_objects()))
+            held.append(sum(type(one) in {RunResult, Job} for one in gc.get_objects()))
 
     subject = Subject("toy", CallableDriver(buys_twice), {"shop": shop}, ())
     campaign = explore(subject, Settings(reduce=False, runs_max=2001), on_progress=look)
@@ -323,14 +323,14 @@ def test_no_plan_is_held_for_each_of_the_largest_runs(shop: System) -> None:
 def test_a_finding_outlives_a_ctrl_c_right_after_it(
     shop: System, bank: System, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    count = Collector.count
+    record = Collector.record
 
-    def interrupted(collector: Collector, *args: Any, number: int) -> None:
-        count(collector, *args, number=number)
+    def interrupted(collector: Collector, *args: Any) -> None:
+        record(collector, *args)
         if collector.findings():
             raise KeyboardInterrupt
 
-    monkeypatch.setattr(Collector, "count", interrupted)
+    monkeypatch.setattr(Collector, "record", interrupted)
     subject = Subject(
         "toy", CallableDriver(asks_twice_without_cups), {"shop": shop, "bank": bank}, (UserAssertion(),)
     )

@@ -5,8 +5,7 @@ from __future__ import annotations
 import pytest
 
 from sagaproof._model.plan import EMPTY, Plan
-from sagaproof._search.settings import Settings
-from sagaproof._search.shard import Shard
+from sagaproof._search.settings import Settings, Shard
 from sagaproof.errors import UsageError
 
 PLANS = [EMPTY, *(Plan.parse(f"mail.send.{n}=503") for n in range(1, 200))]

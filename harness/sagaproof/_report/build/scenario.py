@@ -36,11 +36,10 @@ from sagaproof._report.schema import (
 )
 from sagaproof._report.timeline.faults import fault_parts
 from sagaproof._report.timeline.rows import timeline
-from sagaproof._search.campaign import Campaign, CheckCount
+from sagaproof._search.campaign import Campaign, CheckCount, SometimesCount
 from sagaproof._search.expected import Outcome
-from sagaproof._search.pruning.rules import RULES
+from sagaproof._search.pruning import RULES
 from sagaproof._search.settings import Settings
-from sagaproof._search.sometimes import SometimesCount
 
 __all__ = [
     "REVISION_NAMES",

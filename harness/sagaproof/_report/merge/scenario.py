@@ -22,9 +22,9 @@ from sagaproof._report.merge.counts import (
 )
 from sagaproof._report.merge.grid import finalize_cell, merge_grids, sum_cells, worst_cell
 from sagaproof._report.schema import ExclusionPart, GapPart, ScenarioPart, ShardPart, SometimesPart, TallyPart
-from sagaproof._search.campaign import Status
+from sagaproof._search.campaign import SometimesCount, Status
 from sagaproof._search.coverage import never_called, never_taken_back
-from sagaproof._search.sometimes import SometimesCount, never_reached
+from sagaproof._search.sometimes import never_reached
 
 __all__ = [
     "_merged_notes",

@@ -12,11 +12,9 @@ from math import ceil
 from typing import Any, Final, Protocol, TypeAlias
 
 from sagaproof._intercept.leaks import unguarded
-from sagaproof._model.script import Script
-from sagaproof._search.evaluate import BatchResult
-from sagaproof._search.parallel.executor import AuditResult, LocalExecutor
-from sagaproof._search.pruning.audit import Ask, Pair
-from sagaproof._search.results import Job
+from sagaproof._model.plan import Plan
+from sagaproof._search.parallel.executor import BatchResult, LocalExecutor
+from sagaproof._search.pruning import Pair
 from sagaproof.errors import WorkerDied
 
 __all__ = ["Batch", "BatchExecutor", "BatchLost", "Pool"]
@@ -25,7 +23,7 @@ _BATCH_RUNS: Final = 100
 _BATCH_S: Final = 0.03
 """A batch is worth sending once it has this many runs or takes this many seconds."""
 
-_LARGER: Final = 10
+_GROWTH: Final = 10
 """The maximum batch size as a multiple of the minimum. The time budget is checked between batches."""
 
 _BATCHES: Final = 3
@@ -33,7 +31,7 @@ _BATCHES: Final = 3
 
 _AHEAD: Final = 2
 
-Batch: TypeAlias = "Sequence[Job] | Sequence[Pair]"
+Batch: TypeAlias = "Sequence[Plan] | Sequence[Pair]"
 
 
 class BatchLost(Exception):
@@ -78,7 +76,7 @@ class BatchExecutor:
         self._local = local
         self._note = note
         self._pool: Pool | None = None
-        self._large = 0
+        self._min_size = 0
         self._remote = remote
         self._opened = ExitStack()
 
@@ -93,47 +91,36 @@ class BatchExecutor:
             self._opened.enter_context(unguarded())
         return self._opened.enter_context(closing(self._open_pool()))
 
-    def run(self, script: Script, jobs: Iterator[Job], count: int) -> Generator[BatchResult, None, None]:
+    def run(self, script: str, plans: Iterator[Plan], count: int) -> Generator[BatchResult, None, None]:
         """Run plans, timing the first one locally to choose a batch size."""
-        if self._local is not None and not self._large:
+        if self._local is not None and not self._min_size:
             began = time.perf_counter()
-            yield from self._local.run(script, islice(jobs, 1), 1)
-            self._large = min(_BATCH_RUNS, ceil(_BATCH_S / max(time.perf_counter() - began, 1e-6)))
+            yield from self._local.run(script, islice(plans, 1), 1)
+            self._min_size = min(_BATCH_RUNS, ceil(_BATCH_S / max(time.perf_counter() - began, 1e-6)))
             count -= 1
-        if self._local is not None and count < 2 * self._large:
-            yield from self._local.run(script, jobs, count)
+        if self._local is not None and count < 2 * self._min_size:
+            yield from self._local.run(script, plans, count)
             return
-        for _, returned in self._in_order("run", script, jobs, count):
-            yield returned
+        yield from self._in_order("run", script, plans, count)
 
-    def prepare(self, script: Script, pairs: Sequence[Pair]) -> Ask:
-        """Start comparing the pairs when the first result is requested."""
-        if self._local is not None and len(pairs) < max(1, self._large):
-            return self._local.prepare(script, pairs)
-        answers = self._answers(script, pairs)
-
-        def ask(pair: Pair) -> bool:
-            return next(alike for known, alike in answers if known is pair)
-
-        return ask
-
-    def _answers(self, script: Script, pairs: Sequence[Pair]) -> Iterator[tuple[Pair, bool]]:
-        compared: AuditResult
-        for batch, compared in self._in_order("compare", script, iter(pairs), len(pairs)):
-            yield from zip(batch, compared.alike, strict=False)
+    def compare(self, script: str, pairs: Sequence[Pair]) -> Generator[bool, None, None]:
+        """Compare pairs, locally if they are too few for a batch."""
+        if self._local is not None and len(pairs) < max(1, self._min_size):
+            yield from self._local.compare(script, pairs)
+            return
+        for compared in self._in_order("compare", script, iter(pairs), len(pairs)):
+            yield from compared.alike
             if compared.error is not None:
                 raise compared.error
 
-    def _in_order(
-        self, work: str, script: Script, items: Iterator[Any], count: int
-    ) -> Iterator[tuple[Any, Any]]:
-        """Yield each batch with its result, keeping a few batches in flight."""
+    def _in_order(self, work: str, script: str, items: Iterator[Any], count: int) -> Iterator[Any]:
+        """Yield the result of each batch, keeping a few batches in flight."""
         if self._pool is None:
             self._pool = self._open()
-        coming = self._split(items, count, self._pool.workers)
+        batches = self._split(items, count, self._pool.workers)
         ahead: deque[tuple[Batch, Future[Any]]] = deque()
         while True:
-            for batch in islice(coming, self._pool.workers * _AHEAD - len(ahead)):
+            for batch in islice(batches, self._pool.workers * _AHEAD - len(ahead)):
                 ahead.append((batch, self._submit(work, script, batch)))
             if not ahead:
                 return
@@ -146,30 +133,30 @@ class BatchExecutor:
             except BatchLost as lost:
                 raise _died(str(lost), script, batch) from lost
             ahead.popleft()
-            yield batch, done
+            yield done
 
     def _split(self, items: Iterator[Any], left: int, workers: int) -> Iterator[Batch]:
         """Yield shrinking batches so that all workers finish at about the same time.
 
         This is guided self-scheduling (Polychronopoulos and Kuck, 1987).
         """
-        most = self._large * _LARGER or _BATCH_RUNS
+        most = self._min_size * _GROWTH or _BATCH_RUNS
         while left > 0:
-            size = min(most, max(self._large, ceil(left / (workers * _BATCHES))))
+            size = min(most, max(self._min_size, ceil(left / (workers * _BATCHES))))
             yield [*islice(items, size)]
             left -= size
 
-    def _submit(self, work: str, script: Script, batch: Batch) -> Future[Any]:
+    def _submit(self, work: str, script: str, batch: Batch) -> Future[Any]:
         assert self._pool is not None
         try:
-            return self._pool.submit(work, script.name, batch)
+            return self._pool.submit(work, script, batch)
         except BrokenExecutor as error:
             failed: Future[Any] = Future()
             failed.set_exception(error)
             return failed
 
     def _rerun_lost(
-        self, work: str, script: Script, ahead: deque[tuple[Batch, Future[Any]]], error: BrokenExecutor
+        self, work: str, script: str, ahead: deque[tuple[Batch, Future[Any]]], error: BrokenExecutor
     ) -> Iterator[tuple[Batch, Future[Any]]]:
         """Rerun lost batches one at a time, to identify any that kills its worker."""
         assert self._pool is not None
@@ -193,7 +180,7 @@ class BatchExecutor:
             return None
         return None
 
-    def _killed(self, work: str, script: Script, batch: Batch, error: BrokenExecutor) -> WorkerDied:
+    def _killed(self, work: str, script: str, batch: Batch, error: BrokenExecutor) -> WorkerDied:
         """Build the error for a batch that killed two workers, naming the plan that kills a third, if any."""
         assert self._pool is not None
         died = self._pool.renew(error)
@@ -205,11 +192,11 @@ class BatchExecutor:
         return _died(died, script, batch)
 
 
-def _died(how: str, script: Script, batch: Batch) -> WorkerDied:
-    plans = [f"'{one.found if isinstance(one, Pair) else one.plan}'" for one in batch]
+def _died(how: str, script: str, batch: Batch) -> WorkerDied:
+    plans = [f"'{one.plan if isinstance(one, Pair) else one}'" for one in batch]
     return WorkerDied(
         f"{how} over the same runs as one before it",
-        where=f"script {script.name}, plan {', '.join(plans)}",
+        where=f"script {script}, plan {', '.join(plans)}",
         advice="Something ends the whole process there (os._exit, a signal, want of memory): "
         "replay that plan by itself to see it.",
     )

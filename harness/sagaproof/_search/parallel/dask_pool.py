@@ -7,9 +7,9 @@ from concurrent.futures import TimeoutError as FutureTimeout
 from contextlib import suppress
 from typing import Any, Final
 
-from sagaproof._search.parallel.address import scheduler_of
 from sagaproof._search.parallel.batching import BatchLost
 from sagaproof._search.parallel.executor_pool import ExecutorPool, close_worker_processes
+from sagaproof._search.settings import scheduler_of
 from sagaproof.errors import UsageError
 
 try:
@@ -22,7 +22,7 @@ except ImportError as error:
 
 __all__ = ["DaskPool"]
 
-_PATIENCE_S: Final = 10
+_TIMEOUT_S: Final = 10
 
 
 class DaskPool(ExecutorPool):
@@ -43,7 +43,7 @@ class DaskPool(ExecutorPool):
         """Wait for a result for as long as the cluster has workers."""
         while True:
             try:
-                return future.result(timeout=_PATIENCE_S)
+                return future.result(timeout=_TIMEOUT_S)
             except KilledWorker as error:
                 raise BatchLost("several workers of the cluster died, the last one") from error
             except CancelledError as error:
@@ -68,7 +68,7 @@ def _client(url: str) -> Any:
     scheduler = scheduler_of(url)
     try:
         return Client(  # type: ignore[no-untyped-call]
-            f"tcp://{scheduler}", timeout=_PATIENCE_S, set_as_default=False
+            f"tcp://{scheduler}", timeout=_TIMEOUT_S, set_as_default=False
         )
     except (OSError, TimeoutError, ValueError) as error:
         raise UsageError(

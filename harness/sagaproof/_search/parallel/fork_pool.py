@@ -29,19 +29,19 @@ class ForkPool:
             )
         self.workers = workers
         self._worker = worker
-        self._executor = self._begin()
+        self._executor = self._new_executor()
         self._processes: list[Any] = []
 
-    def _begin(self) -> ProcessPoolExecutor:
+    def _new_executor(self) -> ProcessPoolExecutor:
         fork = multiprocessing.get_context("fork")
-        return ProcessPoolExecutor(self.workers, fork, initializer=_begin, initargs=(self._worker,))
+        return ProcessPoolExecutor(self.workers, fork, initializer=_initialize, initargs=(self._worker,))
 
     def submit(self, work: str, script: str, batch: Batch) -> Future[Any]:
         """Queue a batch for the next free worker."""
         with warnings.catch_warnings():
             warnings.simplefilter("ignore", DeprecationWarning)  # the threads of this process are left behind
-            future = self._executor.submit(_do, work, script, batch)
-        self._processes = [*self._of_executor().values()] or self._processes
+            future = self._executor.submit(_run_batch, work, script, batch)
+        self._processes = [*self._live_processes().values()] or self._processes
         return future
 
     def result(self, future: Future[Any]) -> Any:
@@ -52,26 +52,26 @@ class ForkPool:
         """Fork new workers and describe how the old ones died."""
         self._executor.shutdown(wait=True, cancel_futures=True)
         codes = [process.exitcode for process in self._processes]
-        self._executor = self._begin()
-        told = [
-            f"worker {number} of {self.workers} {_how(code)}"
+        self._executor = self._new_executor()
+        deaths = [
+            f"worker {number} of {self.workers} {_describe_exit(code)}"
             for number, code in enumerate(codes, start=1)
             if code and code != _TERMINATED
         ]
-        return " and ".join(told) or "a worker died"
+        return " and ".join(deaths) or "a worker died"
 
     def close(self) -> None:
         """Stop the workers, killing busy ones."""
-        for process in self._of_executor().values():
+        for process in self._live_processes().values():
             process.kill()
         self._executor.shutdown(wait=True, cancel_futures=True)
 
-    def _of_executor(self) -> dict[int, Any]:
+    def _live_processes(self) -> dict[int, Any]:
         """Return the executor's private list of processes, which is empty once it is broken."""
         return getattr(self._executor, "_processes", None) or {}
 
 
-def _how(code: int) -> str:
+def _describe_exit(code: int) -> str:
     if code > 0:
         return f"ended with exit code {code}"
     try:
@@ -83,7 +83,7 @@ def _how(code: int) -> str:
 _local: list[Worker] = []
 
 
-def _begin(worker: Worker) -> None:
+def _initialize(worker: Worker) -> None:
     """Initialize a worker, leaving Ctrl-C to the parent."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     gc.freeze()  # collecting inherited objects would copy all their pages
@@ -91,5 +91,5 @@ def _begin(worker: Worker) -> None:
     worker.runner.begin_in_fork()
 
 
-def _do(work: str, script: str, batch: Batch) -> Any:
+def _run_batch(work: str, script: str, batch: Batch) -> Any:
     return getattr(_local[0], work)(script, batch)

@@ -1,13 +1,10 @@
-"""Reduce a history to hashable fingerprints that the pruning rules compare.
-
-The *signature* is the trace without the fault itself.
-"""
+"""Reduce a history to hashable values that the pruning rules compare."""
 
 from __future__ import annotations
 
 from collections.abc import Hashable, Mapping
 from itertools import pairwise
-from typing import Any
+from typing import Any, NamedTuple
 
 from sagaproof._checks.analysis.failure_account import failed_before
 from sagaproof._checks.analysis.responses import POOR
@@ -37,19 +34,51 @@ from sagaproof._model.history import History, mask
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.point import Phase, Point
 
-__all__ = ["cause", "certainty", "learnt", "signature"]
+__all__ = ["Fingerprint", "fingerprint_of", "signature"]
 
 
-_NOBODY: frozenset[str] = frozenset()
+_NO_FIELDS: frozenset[str] = frozenset()
 _SCALARS = frozenset({str, int, bool, type(None)})
 
 
-def signature(history: History, *, faulted_in: History | None = None, whole: bool = False) -> Hashable:
+class Fingerprint(NamedTuple):
+    """The observable behavior of a run.
+
+    Attributes:
+        trace: The signature, plus those properties of the faults that a saga is expected to remember.
+        full_trace: The signature with the responses to faulted calls.
+        cause: The responses that triggered compensation.
+        escalated: Whether the saga escalated.
+        reads_date: Whether the saga may have read the wall clock.
+        reads_time: Whether the saga may have read any clock.
+    """
+
+    trace: Hashable
+    full_trace: Hashable
+    cause: Hashable
+    escalated: bool
+    reads_date: bool
+    reads_time: bool
+
+
+def fingerprint_of(history: History) -> Fingerprint:
+    """Return the fingerprint of a run."""
+    return Fingerprint(
+        (signature(history), _successful_responses(history), _certainties(history)),
+        signature(history, full=True),
+        _cause(history),
+        bool(history.cases),
+        history.dated,
+        history.timed or history.dated,
+    )
+
+
+def signature(history: History, *, faulted_in: History | None = None, full: bool = False) -> Hashable:
     """Return the calls, unfaulted responses, effects and ending of a run as one hashable value.
 
     Omits the kind of fault, the response to the faulted call, the classes and messages of errors (also in
     escalations) and all times. `faulted_in` also omits the responses at another history's faulted points, so
-    that the two can be compared. `whole` keeps the faulted responses, so that runs with equal signatures
+    that the two can be compared. `full` keeps the faulted responses, so that runs with equal signatures
     differ only in timing.
     """
     seen: list[Hashable] = []
@@ -57,40 +86,40 @@ def signature(history: History, *, faulted_in: History | None = None, whole: boo
     for event in history.events:
         if isinstance(event, Called):
             seen.append((event.call, event.point, event.phase, _request_fingerprint(event), event.key))
-            if event.fault is not None and not whole:
+            if event.fault is not None and not full:
                 faulted.add((event.call, event.point))
         elif isinstance(event, Told):
             if (event.call, event.point) not in faulted:
                 seen.append((event.call, *_response_fingerprint(event, history)))
         else:
-            look = _event_fingerprint(event)
-            if look is not None:
-                seen.append(look)
-    return (tuple(seen), _pace(history))
+            part = _event_fingerprint(event)
+            if part is not None:
+                seen.append(part)
+    return (tuple(seen), _overlap_durations(history))
 
 
-def _pace(history: History) -> Hashable:
+def _overlap_durations(history: History) -> Hashable:
     """Return the duration of each process with overlapping calls, where waits decide the order."""
-    paces: list[float] = []
-    under_way, began, overlap = 0, 0.0, False
+    durations: list[float] = []
+    in_flight, began, overlap = 0, 0.0, False
     for event in history.events:
         if isinstance(event, Called):
-            under_way += 1
-            overlap = overlap or under_way > 1
+            in_flight += 1
+            overlap = overlap or in_flight > 1
         elif isinstance(event, Told):
-            under_way -= 1
+            in_flight -= 1
         elif isinstance(event, Restarted):
             if event.at_rest:
                 break
             if overlap:
-                paces.append(round(event.at - began, 1))
-            under_way, began, overlap = 0, event.at, False  # a crashed process gets no response
+                durations.append(round(event.at - began, 1))
+            in_flight, began, overlap = 0, event.at, False  # a crashed process gets no response
     if overlap:
-        paces.append(round(history.events[min(history.ended_at, len(history.events) - 1)].at - began, 1))
-    return tuple(paces)
+        durations.append(round(history.events[min(history.ended_at, len(history.events) - 1)].at - began, 1))
+    return tuple(durations)
 
 
-def certainty(history: History) -> Hashable:
+def _certainties(history: History) -> Hashable:
     """Return what the faults leave the caller unsure of, which may change its behavior much later.
 
     This covers whether a write was applied, how it was refused (retry after a 429, once after a 401, never
@@ -118,10 +147,12 @@ def _certainty(fault: Fault, operation: Operation) -> Hashable:
     return (applied, _refusal(fault), in_doubt)
 
 
-def cause(history: History) -> Hashable:
+def _cause(history: History) -> Hashable:
     """Return the responses that triggered compensation. Checks search escalations for their text."""
     failed = failed_before(history, history.unwind_began) if history.undo_calls else ()
-    return frozenset((told.learnt, told.status) for call in failed if (told := call.last_told) is not None)
+    return frozenset(
+        (response.learnt, response.status) for call in failed if (response := call.last_told) is not None
+    )
 
 
 def _refusal(fault: Fault) -> int | None:
@@ -130,7 +161,7 @@ def _refusal(fault: Fault) -> int | None:
     return status if fault.learnt is Learnt.STATUS and status is not None and status < 500 else None
 
 
-def learnt(history: History) -> tuple[Hashable, ...]:
+def _successful_responses(history: History) -> tuple[Hashable, ...]:
     """Return the successful responses to faulted calls, with None for the failed ones.
 
     The saga may use them much later, for example as the reference for a compensation.
@@ -144,14 +175,14 @@ def learnt(history: History) -> tuple[Hashable, ...]:
 
 
 def _request_fingerprint(called: Called) -> Hashable:
-    return None if called.phase is Phase.ESCALATE else mask(called.args, _NOBODY)
+    return None if called.phase is Phase.ESCALATE else mask(called.args, _NO_FIELDS)
 
 
-def _response_fingerprint(told: Told, history: History) -> tuple[Hashable, ...]:
+def _response_fingerprint(response: Told, history: History) -> tuple[Hashable, ...]:
     """Fingerprint a response. For an escalation, only the status counts."""
-    if history.operations[told.point.operation].escalates:
-        return (told.learnt, told.status)
-    return (told.learnt, told.status, _without_timestamps(told.body, history.moments))
+    if history.operations[response.point.operation].escalates:
+        return (response.learnt, response.status)
+    return (response.learnt, response.status, _without_timestamps(response.body, history.moments))
 
 
 def _without_timestamps(value: Any, moments: frozenset[str]) -> Hashable:
@@ -167,35 +198,35 @@ def _without_timestamps(value: Any, moments: frozenset[str]) -> Hashable:
     return (
         tuple(_without_timestamps(one, moments) for one in value)
         if isinstance(value, list)
-        else mask(value, _NOBODY)
+        else mask(value, _NO_FIELDS)
     )
 
 
 def _event_fingerprint(event: Event) -> Hashable:
     """Fingerprint an event other than a call or response, or return None if it is irrelevant."""
-    look: Hashable = None
+    part: Hashable = None
     match event:
         case Applied(effect=effect):
-            look = (effect.call, effect.ref, effect.amount, effect.undoes, event.late, event.again)
+            part = (effect.call, effect.ref, effect.amount, effect.undoes, event.late, event.again)
         case Landed():
-            look = (event.call, event.outcome)
+            part = (event.call, event.outcome)
         case Meddled():
-            look = (event.call, event.kind)
+            part = (event.call, event.kind)
         case Noted() | Spoiled():
-            look = (event.point, event.kept if isinstance(event, Noted) else event.harm)
+            part = (event.point, event.kept if isinstance(event, Noted) else event.harm)
         case Sent() | Notified() | Heard():
-            look = _message_fingerprint(event)
+            part = _message_fingerprint(event)
         case Restarted() | Paused() | Woke():
-            look = event[1:]
+            part = event[1:]
         case Answered():
-            look = (event.step, event.outcome)
+            part = (event.step, event.outcome)
         case Broke():
-            look = (event.system, event.invariant)
+            part = (event.system, event.invariant)
         case Ended(ending=ending):
-            look = (ending.how, ending.claim, tuple(link.call for link in ending.errors))
+            part = (ending.how, ending.claim, tuple(link.call for link in ending.errors))
         case _:
             pass
-    return look
+    return part
 
 
 def _message_fingerprint(event: Sent | Notified | Heard) -> tuple[Hashable, ...]:
