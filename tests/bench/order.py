@@ -1,8 +1,8 @@
-"""How soon a campaign that is short of time finds each planted bug: `python -m tests.bench.order [ID ...]`.
+"""Measure how early a short budget finds each planted bug: `python -m tests.bench.order [ID ...]`.
 
-Each is explored as by default, every fault alone and in pairs, but as if time were short. A line has the
-number of the first run that showed what was meant, and whether that was in the first fifth of all: a campaign
-ends as soon as that is certain.
+Each bug is explored with single faults and pairs, in the order used when time is short. A row has the number
+of the first run that violates the expected check, and whether it was in the first fifth of all runs. A
+campaign ends as soon as that is certain.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _NO_END_S: Final = 1e6
 
 @dataclass(slots=True)
 class Found:
-    """How many runs were made, and the first that showed what was meant; 0 if none did."""
+    """The number of runs, and the first that violated an expected check (0 if none did)."""
 
     runs: int = 0
     at: int = 0
@@ -57,7 +57,7 @@ class _Counter:
 
 
 class _First:
-    """A check in another's place, which notes the first run in which that was violated."""
+    """Wraps a check and records the first run that violates it."""
 
     def __init__(self, check: RunCheck, found: Found) -> None:
         self.slug = check.slug
@@ -74,7 +74,7 @@ class _First:
 
 
 def found(bug: Planted) -> Found:
-    """How soon one bug is found; one that is told as an error of the harness is as soon as that comes."""
+    """Measure one bug. One that is reported as a harness error counts as found at once."""
     assert bug.scenario is not None
     result = Found()
     subject = subject_of_scenario(bug.scenario)

@@ -1,8 +1,7 @@
-"""What each rule leaves out of a campaign: `python -m tests.bench.reductions [-k K] [--whole] [NAME ...]`.
+"""Measure what each pruning rule saves: `python -m tests.bench.reductions [-k K] [--whole] [NAME ...]`.
 
-A line for each bundled scenario that explores pairs, unless some are named; with `--planted` for each planted
-bug and control. With `--whole` each is explored once more with nothing left out, to see whether any finding
-is lost.
+Prints a row for each named scenario, by default for all that explore pairs, or with `--planted` for each
+planted bug and control. `--whole` also explores without pruning and counts the findings that pruning lost.
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ from sagaproof._search.settings import Settings
 from sagaproof._selfcheck.trials import settings_of
 
 _RUNS_MAX = 100_000_000
-_HEAD = ("scenario", "k", "reachable", "run", "left out", *RULES, "audited", "differ", "findings", "lost")
+_HEAD = ("scenario", "k", "reachable", "run", "pruned", *RULES, "audited", "mismatched", "findings", "lost")
 
 
 def _explored(scenario: Scenario, settings: Settings) -> Campaign:
@@ -30,7 +29,7 @@ def _explored(scenario: Scenario, settings: Settings) -> Campaign:
 
 
 def _chosen(names: Sequence[str], *, bugs: bool) -> Iterator[tuple[str, Scenario, Settings]]:
-    """What is to be explored, by name, and under which settings it usually is."""
+    """Yield the name, scenario and default settings of each campaign."""
     if bugs:
         for bug in planted(names):
             if bug.scenario is not None and not bug.deferred:
@@ -61,14 +60,14 @@ def _row(name: str, scenario: Scenario, settings: Settings, *, whole: bool) -> l
 
 def main() -> None:
     """Print a table in Markdown, each line as soon as it is known."""
-    parser = argparse.ArgumentParser(description="What is left out, by rule, and whether that was right.")
+    parser = argparse.ArgumentParser(description="Measure and audit the pruning rules.")
     parser.add_argument("names", nargs="*", metavar="NAME")
     parser.add_argument("--planted", action="store_true", help="planted bugs and controls, not scenarios")
     parser.add_argument("-k", type=int, default=2, help="the most faults in one plan")
-    parser.add_argument("--whole", action="store_true", help="explore with nothing left out as well")
+    parser.add_argument("--whole", action="store_true", help="also explore without pruning")
     parser.add_argument("--families", default="", help="only these families of faults, with commas between")
-    parser.add_argument("--audit", type=float, default=0.02, help="which share of what is left out is run")
-    parser.add_argument("--seed", type=int, default=0, help="which of it that is")
+    parser.add_argument("--audit", type=float, default=0.02, help="the share of pruned plans to audit")
+    parser.add_argument("--seed", type=int, default=0, help="the seed of the audit sample")
     options = parser.parse_args()
     for cells in (_HEAD, ["---"] * len(_HEAD)):
         print("|", " | ".join(cells), "|", flush=True)

@@ -79,7 +79,7 @@ def slugs() -> Iterator[str]:
 def test_every_slug_has_its_section_and_no_other_has_one(page: Callable[[str], Any]) -> None:
     sections = re.findall(r"^### (\S+)$", page(PAGE).text, flags=re.MULTILINE)
     assert sorted(sections) == sorted(set(slugs()))
-    # A worker that dies is provoked where that does not take the tests along: in test_workers.
+    # A worker that dies is provoked where that does not take the tests along: in test_fork_pool.
     assert set(slugs()) == {*PROVOKED, *RAISED, "error", "worker-died"}
     assert {path.stem for path in (FOLDER / "errors").iterdir()} == {*RAISED, "worker-died"}
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import math
 import operator
+import sys
 import threading
 import time
 from collections.abc import Mapping
@@ -31,6 +32,7 @@ __all__ = ["MONOTONIC_START", "SECONDS_MAX", "OnSleep", "VirtualTime"]
 
 _GIVEN_WAY_S: Final = 0.001
 _TOO_LONG_S: Final = 9_223_372_036
+_TIMES_EVERY_REQUEST: Final = frozenset({"httpx._client", "httpx2._client"})
 _NS: Final = 1_000_000_000
 
 
@@ -144,16 +146,21 @@ def _set_in_time(functions: Mapping[str, object]) -> None:
 class _Functions:
     """The stand-ins, as bound methods: unlike functions they stay what they are in the body of a class."""
 
-    def _of_run(self) -> Clock | None:
+    def _timed(self) -> Clock | None:
+        """Return the clock of the current run, noting that the saga may have a deadline."""
+        run = run_of_thread()
+        if run is None:
+            return None
+        run.clock.timed = True
+        return run.clock
+
+    def _timed_unless_httpx(self) -> Clock | None:
+        """Like `_timed`, but ignore httpx, which reads `perf_counter` on every request."""
+        caller = sys._getframe(1).f_back  # noqa: SLF001  # none if called from C in a new thread
+        if caller is None or caller.f_globals.get("__name__") not in _TIMES_EVERY_REQUEST:
+            return self._timed()
         run = run_of_thread()
         return None if run is None else run.clock
-
-    def _timed(self) -> Clock | None:
-        """The same, for who may have a deadline. `perf_counter` is no sign of one: httpx reads it always."""
-        clock = self._of_run()
-        if clock is not None:
-            clock.timed = True
-        return clock
 
     def sleep(self, seconds: SupportsIndex | float, /) -> None:
         """Move virtual time on by `seconds`. Raises `SagaStopped` past the budget of the run."""
@@ -188,12 +195,12 @@ class _Functions:
 
     def perf_counter(self) -> float:
         """Seconds of a clock for measuring; in virtual time the same as `monotonic`."""
-        clock = self._of_run()
+        clock = self._timed_unless_httpx()
         return MONOTONIC_START + clock.elapsed if clock is not None else real_time.perf_counter()
 
     def perf_counter_ns(self) -> int:
         """Nanoseconds of the same clock."""
-        clock = self._of_run()
+        clock = self._timed_unless_httpx()
         return _ns(clock) if clock is not None else real_time.perf_counter_ns()
 
 

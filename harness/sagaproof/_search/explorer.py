@@ -93,7 +93,7 @@ class Explorer:
             while self._k < self._settings.faults:
                 self._k += 1
                 self._queue_level()
-                self._k = self._frontier.lowest_level(self._k)
+                self._k = self._frontier.lowest_level(self._k)  # a failed audit reopens earlier levels
                 for turn in self._frontier.turns(self._k, self._settings.runs_max - self._runs):
                     if self._should_stop():
                         break

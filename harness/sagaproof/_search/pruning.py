@@ -9,7 +9,8 @@ for a saga that remembers which error it got and acts on that only after a furth
 `NO_EFFECT`: a fault that changes nothing observable and has no delayed effect is not extended. This is wrong
 for a saga that measures time in a way that the harness does not detect.
 
-The audit runs a seeded sample of the saved plans. After a mismatch, that plan is extended after all.
+The audit runs a seeded sample of the saved plans. One mismatch turns the rule off for the whole campaign, and
+everything that it pruned, in any script and at any level, is extended after all.
 """
 
 from __future__ import annotations
@@ -100,6 +101,7 @@ class Pruner:
         self._collector = collector
         self._stores = stores
         self._random = random.Random(self._settings.seed)  # noqa: S311  # a seeded sample, not a secret
+        self._enabled = set(RULES) if self._settings.reduce else set()
         self._pruned: dict[str, dict[Plan, _Pruned]] = {}
         self._unaudited: dict[str, list[_Pruned]] = {}
 
@@ -127,17 +129,18 @@ class Pruner:
         self, store: ResultStore, results: list[RunResult]
     ) -> tuple[list[RunResult], list[_Pruned]]:
         """Divide one script's results into those to extend and those to prune."""
-        if not self._settings.reduce or not results or not results[0].plan:
+        if not self._enabled or not results or not results[0].plan:
             return list(results), []
-        rules = _Rules(self._subject, store, results)
+        rules = _Rules(self._subject, store)
         classes: dict[Hashable, list[RunResult]] = {}
         pruned = []
         for result in results:
             parent = store.by_plan[store.parents[result.plan]]
-            if rules.has_no_effect(result, parent):
+            if NO_EFFECT in self._enabled and rules.has_no_effect(result, parent):
                 pruned.append(_Pruned(NO_EFFECT, result, parent))
             else:
-                classes.setdefault(rules.trace_key(result, parent), []).append(result)
+                key = rules.trace_key(result, parent) if SAME_TRACE in self._enabled else result.plan
+                classes.setdefault(key, []).append(result)
         pruned += [_Pruned(SAME_TRACE, one, first) for first, *others in classes.values() for one in others]
         return [first for first, *_ in classes.values()], pruned
 
@@ -150,13 +153,20 @@ class Pruner:
         """
         for script, decisions in self._unaudited.items():
             for rule in RULES:
-                for pruned in decisions:
-                    if pruned.rule == rule and self._find_mismatch(script, [pruned], compare, exhausted):
-                        self._collector.note(
-                            f"the reduction was wrong for '{pruned.result.plan}' "
-                            f"(taken for '{pruned.representative.plan}'): switched off there"
-                        )
-                        yield script, self._pruned[script].pop(pruned.result.plan).result
+                active = [one for one in decisions if one.rule == rule and rule in self._enabled]
+                if (wrong := self._find_mismatch(script, active, compare, exhausted)) is not None:
+                    self._collector.note(
+                        f"the reduction was wrong for '{wrong.result.plan}' "
+                        f"(taken for '{wrong.representative.plan}'): {rule} is switched off for this campaign"
+                    )
+                    yield from self._disable(rule)
+
+    def _disable(self, rule: str) -> Iterator[tuple[str, RunResult]]:
+        """Turn a rule off, and yield every result that it has pruned."""
+        self._enabled.remove(rule)
+        for script, decisions in self._pruned.items():
+            for plan in [plan for plan, pruned in decisions.items() if pruned.rule == rule]:
+                yield script, decisions.pop(plan).result
 
     def _find_mismatch(
         self, script: str, decisions: Iterable[_Pruned], compare: Compare, exhausted: Callable[[], bool]
@@ -229,9 +239,10 @@ def _descendant_counter(
 
 
 class _Rules:
-    """The two rules, for a saga that has shown these `results` so far."""
+    """The two rules, given the behavior that the saga has shown in any stored run of a script."""
 
-    def __init__(self, subject: Subject, store: ResultStore, results: Sequence[RunResult]) -> None:
+    def __init__(self, subject: Subject, store: ResultStore) -> None:
+        results = store.by_plan.values()
         fingerprints = [_fingerprint(result) for result in results]
         self._restarts = subject.driver.restarts  # a new process may repeat abandoned calls
         self._cancels = subject.driver.asynchronous  # a deadline may cancel it without a clock being read

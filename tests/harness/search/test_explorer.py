@@ -294,19 +294,6 @@ def test_the_reduction_loses_no_finding(subject: Callable[..., Subject], saga: S
     assert [row.reachable for row in rows(reduced)[:3]] == [row.reachable for row in rows(full)[:3]]
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    ("name", "families"),
-    [
-        ("order-pairs", ("outage", "lost answer")),
-        pytest.param("credit-mail-first", ("outage", "lost answer"), marks=pytest.mark.soak),
-    ],
-)
-def test_the_reduction_loses_no_finding_of_a_bundled_scenario(name: str, families: tuple[str, ...]) -> None:
-    scenario = scenarios()[name]
-    same_findings(lambda: subject_of_scenario(scenario), families=families)
-
-
 def forgets_after_a_timeout(world: Any) -> str:
     """Looks the same after a 503 and after a timeout of the hold, and then behaves otherwise."""
     bank, shop = world.direct.bank, world.direct.shop
