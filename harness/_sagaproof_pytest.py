@@ -1,11 +1,12 @@
-"""What pytest loads in every session: the options, the fixture `world`, and hooks that hand over.
+"""The pytest entry point: the options, the `world` fixture, and hooks that delegate to `sagaproof._plugin`.
 
-It imports nothing of sagaproof before a test or an option asks for it, so that a session without either pays
-next to nothing, and a coverage tool that starts after the plugins still sees all of the package.
+It imports sagaproof only when a test or an option needs it. Other sessions then start as fast as before, and
+a coverage tool that starts after the plugins still measures the whole package.
 
-It asserts nothing, so PYTEST_DONT_REWRITE.
+It has no assertions, so PYTEST_DONT_REWRITE.
 """
 
+# ruff: noqa: PLC0415  # deferring imports is the purpose of this module
 from __future__ import annotations
 
 import inspect
@@ -17,103 +18,63 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from _sagaproof_options import PYTEST, options_for
+
 if TYPE_CHECKING:
     from sagaproof._intercept.handle import WorldHandle
     from sagaproof._plugin.session import PytestSession
 
-_OPTIONS = (
-    ("--saga-faults", "K", int, "put up to K faults into one run (default 2; 1 with saga=)"),
-    (
-        "--saga-plan",
-        "PLAN",
-        str,
-        "replay one plan, such as mail.send.1=503, in the tests that know its operations",
-    ),
-    ("--saga-beside", "[SCRIPT::]PLAN", str, "with --saga-plan: a second run, for checks that compare runs"),
-    ("--saga-script", "NAME", str, "only this script of an agent"),
-    ("--saga-statuses", "WHICH", str, "representative (503 and 422 stand for their kind) or all"),
-    ("--saga-durations", "LIST", str, "how long faults last, joined by commas: once, twice, all"),
-    ("--saga-runs", "N", int, "end each exploration after N runs; what is left counts as skipped"),
-    ("--saga-seconds", "S", float, "end each exploration after S seconds; what is left counts as skipped"),
-    ("--saga-seed", "N", int, "choose by this seed which of the pruned plans are audited"),
-    (
-        "--saga-require-sometimes",
-        "WHICH",
-        str,
-        "incomplete unless these states were reached: all, none, or slugs joined by commas",
-    ),
-    ("--saga-crash", "HOW", str, "how processes die: simulated, or real (in a fork, by SIGKILL)"),
-    ("--saga-shard", "N/OF", str, "count only a share of the plans: 3/10 is the third of ten"),
-    ("--saga-workers", "N", int, "explore in N processes (default 1); what is found is the same"),
-    ("--saga-executor", "URL", str, "explore on dask://HOST:PORT, or on the Executor of MODULE:FUNCTION"),
-    ("--saga-report", "DIR", str, "write report.json and report.html of the explored tests into DIR"),
-    ("--saga-junit", "FILE", str, "write a JUnit XML with a case for each check of each explored test"),
-    ("--saga-markdown", "FILE", str, "write a summary for a pull request as Markdown"),
-    ("--saga-fail-under", "PCT", float, "fail if fewer of the cells that can be covered are, in per cent"),
-    ("--saga-require", "LIST", str, "fail unless these phases and fault families are covered: undo,crash"),
-    ("--saga-baseline", "FILE", str, "let the findings pass that are known there, each till its last day"),
-    ("--saga-write-baseline", "FILE", str, "write what is found as a baseline, for people to give reasons"),
-    ("--saga-keep", "FILE", str, "append a test to FILE for each finding of an AgentMachine"),
-)
-_FLAGS = (*(flag for flag, *_ in _OPTIONS), "--saga-coverage", "--saga-stable", "--saga-scan")
-
 _SETTINGS_BYTES_MAX = 16 * 1024 * 1024
 
-_SEES_LINES_ONCE = (3, 14)
-"""From this Python on coverage.py measures in a way that does not tell under which plan a line ran."""
+_SYSMON_SINCE = (3, 14)
+"""From this version on, the default core of coverage.py cannot tell under which plan a line ran."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """Declare the options. They win over `@explore(...)`, which wins over `[tool.sagaproof]`."""
-    group = parser.getgroup("sagaproof", "sagaproof: break every call of a saga, judge what is left")
-    for flag, metavar, kind, text in _OPTIONS:
-        group.addoption(flag, metavar=metavar, type=kind, default=None, help=text)
-    group.addoption(
-        "--saga-coverage",
-        action="store_const",
-        const=True,
-        default=None,
-        help="tell which lines of the undo code no fault has reached",
-    )
-    group.addoption(
-        "--saga-stable", action="store_true", help="reports without times, versions and absolute paths"
-    )
-    group.addoption(
-        "--saga-scan", action="store_true", help="list the tests that make several external writes"
-    )
+    """Declare the options of the table."""
+    group = parser.getgroup("sagaproof", "sagaproof: fault injection for sagas")
+    for option in options_for(PYTEST):
+        text, kind = option.help.replace("%", "%%"), option.argument_type
+        if kind is bool:
+            group.addoption(option.pytest_flag, action="store_const", const=True, default=None, help=text)
+        else:
+            kind = str if kind is Path else kind  # pytest-xdist cannot send a Path to its workers
+            group.addoption(option.pytest_flag, metavar=option.metavar, type=kind, default=None, help=text)
 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_load_initial_conftests(
     early_config: pytest.Config, parser: pytest.Parser, args: list[str]
 ) -> Generator[None, object, object]:
-    """Name the option that was meant, where one of ours is misspelt; a conftest may have some like it.
+    """Choose the coverage core, and suggest a correction for a misspelled option.
 
-    This comes before pytest-cov begins to measure, and so in time for how it does.
+    The core must be chosen here, before pytest-cov starts measuring. Options are checked after the conftest
+    files are loaded, because those may declare similar ones.
     """
-    if sys.version_info >= _SEES_LINES_ONCE and _measures(early_config, args):
+    if sys.version_info >= _SYSMON_SINCE and _measures_coverage(early_config, args):
         os.environ.setdefault("COVERAGE_CORE", "ctrace")
     loaded = yield
-    if any(arg.startswith("--saga") and arg.partition("=")[0] not in _FLAGS for arg in args):
-        from sagaproof._plugin.unknown_options import refuse_misspelt  # noqa: PLC0415  # only where there is one
+    flags = [option.pytest_flag for option in options_for(PYTEST)]
+    if any(arg.startswith("--saga") and arg.partition("=")[0] not in flags for arg in args):
+        from sagaproof._plugin.options import reject_unknown_flags
 
-        refuse_misspelt(parser, args, _FLAGS)
+        reject_unknown_flags(parser, args, flags)
     return loaded
 
 
 @pytest.hookimpl(tryfirst=True)  # before Hypothesis loads the profile
 def pytest_configure(config: pytest.Config) -> None:
-    """Check what was asked for before anything is collected."""
+    """Validate the options before collection."""
     if config.getoption("--hypothesis-profile", None) == "nightly":
-        from sagaproof._machine.profiles import register  # noqa: PLC0415  # only where there is one
+        from sagaproof._machine.profiles import register
 
         register()
-    config.pluginmanager.register(_Listener(config), "sagaproof-listener")
+    config.pluginmanager.register(_ReportListener(config), "sagaproof-listener")
     if config.getoption("saga_scan"):
-        from sagaproof._plugin.scan import Scan  # noqa: PLC0415  # only when asked for
+        from sagaproof._plugin.scan import Scan
 
         config.pluginmanager.register(Scan(config), "sagaproof-scan")
-    if _asked(config) or _leads_workers(config):
+    if _has_options(config) or _is_xdist_controller(config):
         _session(config)
 
 
@@ -130,22 +91,21 @@ def pytest_pycollect_makeitem(collector: pytest.Collector, obj: object) -> None:
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Read the settings, and keep the tests that a plan to replay belongs to."""
-    if _asked(config) or any(_uses(item) for item in items):
+    """Read the options and, for a replay, deselect the tests that the plan does not fit."""
+    if _has_options(config) or any(_needs_session(item) for item in items):
         _session(config).select(items)
 
 
-class _Listener:
-    """Hears what a campaign came to, also one of a worker of pytest-xdist."""
+class _ReportListener:
+    """Collects the results that are attached to test reports, including those from pytest-xdist workers."""
 
     def __init__(self, config: pytest.Config) -> None:
         self._config = config
-
         self._machines: list[Any] = []
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         if hasattr(report, "sagaproof"):
-            _session(self._config).hear(report)
+            _session(self._config).record(report)
         self._machines += getattr(report, "sagaproof_machines", ())
 
     @pytest.hookimpl(wrapper=True)
@@ -155,81 +115,81 @@ class _Listener:
         report = yield
         is_machine = hasattr(getattr(item, "cls", None), "sagaproof_machine")
         if is_machine and report.failed and call.excinfo is not None and self._config.option.verbose < 2:
-            from sagaproof._plugin.machine_repr import short  # noqa: PLC0415  # only where there is one
+            from sagaproof._plugin.machines import machine_failure
 
-            report.longrepr = short(call.excinfo.value, item) or report.longrepr
-        played = sys.modules.get("sagaproof._api.machine_results")
-        if call.when == "call" and played is not None and played.RESULTS:
-            told = [result.as_json() for result in played.RESULTS]
-            played.RESULTS.clear()
-            report.sagaproof_machines = told  # type: ignore[attr-defined]  # travels with the report
+            report.longrepr = machine_failure(call.excinfo.value, item) or report.longrepr
+        machine_results = sys.modules.get("sagaproof._api.machine_results")
+        if call.when == "call" and machine_results is not None and machine_results.RESULTS:
+            results = [result.as_json() for result in machine_results.RESULTS]
+            machine_results.RESULTS.clear()
+            report.sagaproof_machines = results  # type: ignore[attr-defined]  # travels with the report
         return report
 
     def pytest_terminal_summary(self, terminalreporter: Any) -> None:
         if not self._machines or hasattr(self._config, "workerinput"):
             return
-        from sagaproof._plugin.machine_summary import keep, lines, write  # noqa: PLC0415  # only where there is one
+        from sagaproof._plugin.machines import keep_findings, machine_lines, write_results
 
         terminalreporter.section("sagaproof machines", sep="-")
-        for line in lines(self._machines, verbose=self._config.option.verbose > 0):
+        for line in machine_lines(self._machines, verbose=self._config.option.verbose > 0):
             terminalreporter.write_line(line)
         file, report = self._config.getoption("saga_keep"), self._config.getoption("saga_report")
         if file:
-            terminalreporter.write_line(f"{keep(Path(file), self._machines)} tests kept in {file}")
+            terminalreporter.write_line(f"{keep_findings(Path(file), self._machines)} tests kept in {file}")
         if report:
-            write(Path(report), self._machines)
+            write_results(Path(report), self._machines)
 
 
 @pytest.fixture
 def world(request: pytest.FixtureRequest) -> Iterator[WorldHandle | None]:
-    """The fake systems of this test: `world.crm`, `world.billing`, `world.mail`, ..., all empty.
+    """The fake systems of this test, initially empty: `world.crm`, `world.billing`, `world.mail` and so on.
 
-    Calls of HTTP clients to their hosts reach them; a connection to any other host but loopback fails.
-    Under `@explore` every run gets the world anew; in other tests no fault is injected.
+    HTTP requests to their hosts reach them, and a connection to any other host except loopback fails. Under
+    `@explore` each run gets a fresh world. In other tests no fault is injected.
     """
     with _session(request.config).world(request.node) as handle:
         yield handle
 
 
-def _asked(config: pytest.Config) -> bool:
+def _has_options(config: pytest.Config) -> bool:
     options = vars(config.option).items()
     return any(value for name, value in options if name.startswith("saga_") and name != "saga_scan")
 
 
-def _measures(config: pytest.Config, args: list[str]) -> bool:
-    """Whether the lines of the undo code are to be told, before any option is parsed."""
+def _measures_coverage(config: pytest.Config, args: list[str]) -> bool:
+    """Return whether compensation coverage is requested. The options are not parsed yet."""
     project = config.rootpath / "pyproject.toml"
     if "--saga-coverage" in args or not project.is_file():
         return "--saga-coverage" in args
-    import tomllib  # noqa: PLC0415  # takes longer than all the rest of this module
+    import tomllib  # slower to import than the rest of this module
 
     try:
-        return bool(tomllib.loads(_text_of(project))["tool"]["sagaproof"]["coverage"])
+        return bool(tomllib.loads(_read_pyproject(project))["tool"]["sagaproof"]["coverage"])
     except (ValueError, RecursionError, LookupError, TypeError):  # reported when the settings are read
         return False
 
 
-def _text_of(project: Path) -> str:
+def _read_pyproject(project: Path) -> str:
     """Read pyproject.toml leniently, without importing sagaproof."""
     with project.open("rb") as file:
         data = file.read(_SETTINGS_BYTES_MAX)
     return data.decode("utf-16" if data.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8-sig", "replace")
 
 
-def _leads_workers(config: pytest.Config) -> bool:
-    """Whether workers of pytest-xdist may be about to write into a report that this process puts together."""
+def _is_xdist_controller(config: pytest.Config) -> bool:
+    """Return whether this process may have to merge report parts that pytest-xdist workers write."""
     if config.getoption("dist", "no") == "no" or hasattr(config, "workerinput"):
         return False
     project = config.rootpath / "pyproject.toml"
-    return project.is_file() and "[tool.sagaproof" in _text_of(project)
+    return project.is_file() and "[tool.sagaproof" in _read_pyproject(project)
 
 
-def _uses(item: pytest.Item) -> bool:
+def _needs_session(item: pytest.Item) -> bool:
     explored = hasattr(getattr(item, "obj", None), "sagaproof_exploration")
     return explored or "world" in getattr(item, "fixturenames", ())
 
 
 def _session(config: pytest.Config) -> PytestSession:
-    from sagaproof._plugin.session import session_of  # noqa: PLC0415  # the purpose of this module
+    from sagaproof._plugin.session import session_of
 
     return session_of(config)

@@ -16,11 +16,11 @@ from sagaproof._model.script import IfFailed, OtherWrite, Wait
 
 if TYPE_CHECKING:
     from sagaproof._api.agent_machine import PROFILES
-    from sagaproof._api.replay import replay
+    from sagaproof._api.campaigns import replay
 
 __all__ = ["PROFILES", "IfFailed", "OtherWrite", "Wait", "around", "recorded", "replay"]
 
-_WHERE = {"PROFILES": "agent_machine", "replay": "replay"}
+_WHERE = {"PROFILES": "agent_machine", "replay": "campaigns"}
 
 
 def __getattr__(name: str) -> Any:

@@ -14,8 +14,8 @@ from typing import Final
 
 from sagaproof._api.options import Options
 from sagaproof._api.registry import scenario
-from sagaproof._cli.output import Output
-from sagaproof._cli.run_scenarios import explore_scenarios
+from sagaproof._cli.common import Output
+from sagaproof._cli.run import explore_scenarios
 from sagaproof._report.build.scenario import build
 from sagaproof._report.files import write_reports
 from sagaproof._report.schema import Report

@@ -12,8 +12,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from sagaproof._api.planted import Planted
-from sagaproof._api.registry import planted
+from sagaproof._api.registry import Planted, planted
 from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._checks.campaign_check import Check
 from sagaproof._checks.protocol import NOT_REACHED, Facts, RunCheck, State, Verdict, verdict_of

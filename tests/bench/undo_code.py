@@ -12,7 +12,7 @@ import time
 from dataclasses import replace
 from typing import Final
 
-from sagaproof._api.campaigns import run
+from sagaproof._api.campaigns import run_campaign
 from sagaproof._api.registry import scenario
 from sagaproof._api.subjects import subject_of_scenario
 
@@ -23,7 +23,9 @@ def seconds(name: str, faults: int, *, coverage: bool) -> tuple[float, int]:
     """What one campaign takes, and how many runs it makes."""
     found = scenario(name)
     began = time.process_time()
-    campaign = run(subject_of_scenario(found), replace(found.settings, faults=faults, coverage=coverage))
+    campaign = run_campaign(
+        subject_of_scenario(found), replace(found.settings, faults=faults, coverage=coverage)
+    )
     return time.process_time() - began, campaign.runs
 
 

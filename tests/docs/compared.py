@@ -13,9 +13,8 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final
 
-from sagaproof._cli.output import Output
-from sagaproof._cli.selfcheck import checked
-from sagaproof._cli.selfcheck_comparison import EXAMPLES, SEEDS, comparison
+from sagaproof._cli.common import Output
+from sagaproof._cli.selfcheck import EXAMPLES, SEEDS, compare_methods, run_selfcheck
 from sagaproof._selfcheck.comparison import Comparison
 from sagaproof._selfcheck.text_output import (
     comparison_header,
@@ -72,7 +71,7 @@ def _table(first: Sequence[str], lines: Iterable[Sequence[str]]) -> str:
 
 if __name__ == "__main__":
     output = Output(as_json=True)
-    measured = comparison(checked((), output, with_ablation=False), EXAMPLES, SEEDS, output)
+    measured = compare_methods(run_selfcheck((), output, with_ablation=False), EXAMPLES, SEEDS, output)
     for path, fill in ((PAGE, with_table), (README, with_sentence)):
         path.write_text(fill(path.read_text(encoding="utf-8"), measured), encoding="utf-8")
         sys.stdout.write(f"{path} is up to date again\n")

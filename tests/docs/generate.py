@@ -13,22 +13,20 @@ import sys
 import textwrap
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
-from typing import Any, Final, get_overloads
+from typing import Any, Final
 
 import typer
 
-import _sagaproof_pytest
+from _sagaproof_options import CAMPAIGN_OPTIONS, PYPROJECT, PYTEST, SESSION_OPTIONS
 from sagaproof import explore
-from sagaproof._api.options import FileOptions
 from sagaproof._api.registry import planted, systems
-from sagaproof._cli.explain import page_of
+from sagaproof._cli.explain import explanation_page
 from sagaproof._cli.main import app
 from sagaproof._model.fault import Applied, Fault, Harm, Learnt
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.operation import STORE_HOOKS
 from sagaproof._model.point import Phase
 from sagaproof._report.check_docs import error_pages, explanations
-from sagaproof._search.settings import Settings
 from sagaproof._sometimes.catalogue import sometimes
 from sagaproof._world.operation import Declared
 from sagaproof._world.system import System
@@ -38,7 +36,6 @@ CHECKS: Final = DOCS / "reference" / "checks"
 COMMAND: Final = "./dev exec python tests/docs/generate.py"
 
 _PART = re.compile(r"(<!-- generated: (?P<name>[\w -]+) -->\n).*?(<!-- end -->)", re.DOTALL)
-_SETTING: Final = {"runs": "runs_max", "seconds": "seconds_max"}
 
 
 def filled(text: str) -> str:
@@ -200,7 +197,7 @@ def check_pages() -> dict[Path, str]:
     """The page of each check, by its path: what `sagaproof explain` prints, and a way back."""
     return {
         CHECKS / f"{slug}.md": f"<!-- generated from harness/sagaproof/_explain/{slug}.md -->\n\n"
-        f"{page_of(slug)}\n[All checks](README.md)\n"
+        f"{explanation_page(slug)}\n[All checks](README.md)\n"
         for slug in explanations()
     }
 
@@ -276,43 +273,28 @@ def _planted(_argument: str) -> str:
 
 
 def explore_defaults() -> dict[str, str]:
-    """The options of `@explore` with what holds if they are not given, as code."""
-    settings = Settings()
-    (signature,) = [inspect.signature(o) for o in _overloads() if "faults" in inspect.signature(o).parameters]
-    found = {}
-    for name, parameter in signature.parameters.items():
-        value = getattr(settings, _SETTING.get(name, name), parameter.default)
-        found[name] = repr(() if name == "exclude" else value)
-    return found
+    """Return the defaults of the parameters of `@explore` that are not in the option table."""
+    parameters = inspect.signature(explore).parameters.values()
+    return {one.name: repr(one.default) for one in parameters if one.kind is one.KEYWORD_ONLY}
 
 
-def _overloads() -> Sequence[Callable[..., Any]]:
-    return get_overloads(explore)
-
-
-def _pyproject(_argument: str) -> str:
-    rows = [[f"`{name}`", f"`{_type(field.annotation)}`"] for name, field in FileOptions.model_fields.items()]
-    return table(["key", "value"], rows)
+def _options(kind: str) -> str:
+    """Return the table of the options of a campaign, or of a session."""
+    rows = []
+    for one in {"campaign": CAMPAIGN_OPTIONS, "session": SESSION_OPTIONS}[kind]:
+        has_key = PYPROJECT in one.sources
+        flag = f"`{one.pytest_flag}{one.metavar and '='}{one.metavar}`" if PYTEST in one.sources else ""
+        row = [f"`{one.name}`", f"`{_type(one.type)}`"] if has_key else ["", ""]
+        row += [f"`{one.default!r}`"] if kind == "campaign" else []
+        rows.append([*row, flag, one.help + (f" [Details]({one.page})." if one.page else "")])
+    return table(["Key", "Type", *(["Default"] if kind == "campaign" else []), "pytest", "Meaning"], rows)
 
 
 def _type(annotation: Any) -> str:
-    text = str(annotation).replace("typing.", "").replace(" | None", "").replace("'", '"')
+    text = str(str if annotation is Path else annotation).replace("typing.", "").replace("'", '"')
     text = re.sub(r"Literal\[(.*?)\]", lambda words: words[1].replace(", ", " or "), text)
     text = re.sub(r"<class \"(\w+)\">", r"\1", text)
-    return re.sub(r"Optional\[(.*)\]$", r"\1", text).replace("tuple[str, ...]", "list of strings")
-
-
-def _pytest(_argument: str) -> str:
-    rows = [[f"`{flag}={metavar}`", text] for flag, metavar, _, text in _sagaproof_pytest._OPTIONS]
-    flags = [[f"`{flag}`", _flag_help(flag)] for flag in ("--saga-coverage", "--saga-stable", "--saga-scan")]
-    return table(["option", "effect"], [*rows, *flags])
-
-
-def _flag_help(flag: str) -> str:
-    source = inspect.getsource(_sagaproof_pytest.pytest_addoption)
-    match = re.search(rf'"{flag}".*?help="(?P<text>[^"]+)"', source, re.DOTALL)
-    assert match is not None
-    return match["text"]
+    return text.replace(" | None", "").replace("tuple[str, ...]", "list[str]")
 
 
 def _command_line(name: str) -> str:
@@ -341,9 +323,8 @@ _PARTS: Final[dict[str, Callable[[str], str]]] = {
     "errors": _errors,
     "fake": _fake,
     "faults": _faults,
+    "options": _options,
     "planted": _planted,
-    "pyproject": _pyproject,
-    "pytest": _pytest,
     "sometimes": _sometimes,
 }
 

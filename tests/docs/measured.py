@@ -12,8 +12,8 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final
 
-from sagaproof._cli.output import Output
-from sagaproof._cli.selfcheck import checked
+from sagaproof._cli.common import Output
+from sagaproof._cli.selfcheck import run_selfcheck
 from sagaproof._selfcheck.text_output import summary
 from sagaproof._selfcheck.trials import SelfCheck, TrialStatus
 
@@ -41,6 +41,6 @@ def _table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
 
 if __name__ == "__main__":
     PAGE.write_text(
-        filled(PAGE.read_text(encoding="utf-8"), checked((), Output(as_json=True))), encoding="utf-8"
+        filled(PAGE.read_text(encoding="utf-8"), run_selfcheck((), Output(as_json=True))), encoding="utf-8"
     )
     sys.stdout.write(f"{PAGE} is up to date again\n")

@@ -12,9 +12,9 @@ from tests.snapshot import FOLDER, require_kept
 
 import sagaproof
 from sagaproof import SagaproofError
-from sagaproof._api.explored_test import exploration_of
+from sagaproof._api.exploration import exploration_of
 from sagaproof._checks import catalogue
-from sagaproof._cli.explain import page_of
+from sagaproof._cli.explain import explanation_page
 from sagaproof._report.build.scenario import build_scenario
 from sagaproof._report.text.card import card
 from sagaproof._search.campaign import Campaign, Status
@@ -85,12 +85,12 @@ def test_the_index_links_each_page(page: Callable[[str], Any], slug: str) -> Non
 
 
 def test_the_head_of_a_page_is_made_from_the_code() -> None:
-    text = page_of("desk-failure-survives")
+    text = explanation_page("desk-failure-survives")
     assert text.startswith("# desk-failure-survives\n\n**If the desk cannot be reached at first, ")
     assert "- Applies if any run tells a person.\n" in text
     assert "- It takes up to 3 faults in one run to reach it" in text
     assert '`@explore(skip_checks={"desk-failure-survives": ' in text
-    assert "- Planted bugs that it is meant to see: " in page_of("applied-once")
+    assert "- Planted bugs that it is meant to see: " in explanation_page("applied-once")
 
 
 def test_pages_are_part_of_the_package() -> None:
@@ -106,4 +106,4 @@ def page_folder() -> Any:
 
 def test_an_unknown_slug_gets_the_nearest_one() -> None:
     with pytest.raises(SagaproofError, match="Did you mean 'applied-once'"):
-        page_of("aplied-once")
+        explanation_page("aplied-once")

@@ -12,7 +12,7 @@ import pytest
 
 from sagaproof._api.registry import planted
 from sagaproof._api.subjects import subject_of_scenario
-from sagaproof._cli.selfcheck_comparison import EXAMPLES, SEEDS
+from sagaproof._cli.selfcheck import EXAMPLES, SEEDS
 from sagaproof._selfcheck.comparison import Comparison, Row, shows_in_a_run
 
 SCRIPT: Final = runpy.run_path(str(Path(__file__).with_name("compared.py")))

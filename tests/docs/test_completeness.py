@@ -5,6 +5,7 @@ import re
 
 import pytest
 
+from _sagaproof_options import OPTIONS, PYPROJECT, PYTEST, options_for
 from sagaproof import Claim, machine, observed, saga, stores, write
 from sagaproof._api.registry import systems
 from sagaproof._checks import catalogue
@@ -45,6 +46,14 @@ def test_every_outcome_is_explained(page):
 def test_every_builtin_check_belongs_to_a_rule(page):
     named = re.findall(r"`([\w-]+)`", section(page("docs/concepts.md"), "Rules of a correct saga"))
     assert set(named) == {check.slug for check in catalogue.ALL} - {"user-assertion", "user-invariant"}
+
+
+def test_options_page_lists_the_whole_table(page):
+    reference = page("docs/reference/options.md")
+    text = section(reference, "Campaign options") + section(reference, "Session options")
+    assert first_column(text) == [one.name for one in options_for(PYPROJECT)]
+    assert re.findall(r"\| `(--saga-[\w-]+)", text) == [one.pytest_flag for one in options_for(PYTEST)]
+    assert [one.name for one in OPTIONS.values() if one.help not in text] == []
 
 
 def test_options_of_explore_and_their_defaults(page, generate):

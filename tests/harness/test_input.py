@@ -6,14 +6,14 @@ from datetime import date
 import pytest
 
 from sagaproof import Plan
-from sagaproof._api.options import file_options
-from sagaproof._cli.keep_programs import programs_of
+from sagaproof._api.options import read_project_options
+from sagaproof._cli.keep import regression_tests
 from sagaproof._cli.main import main
 from sagaproof._input import DEPTH_MAX, REPORT_BYTES_MAX, parse_json, parse_toml
 from sagaproof._model.finding import Finding, FindingKey
 from sagaproof._model.point import Phase, PointClass
 from sagaproof._model.script import OPAQUE
-from sagaproof._plugin.kept_tests import keep_in
+from sagaproof._plugin.regression_file import append_tests
 from sagaproof._report.baseline import Known
 from sagaproof._report.build.finding import finding_part
 from sagaproof._report.formatting import PathShortener
@@ -39,7 +39,7 @@ def report_of(path):
 
 
 def kept(path):
-    keep_in(path, ["def test_b():\n    pass\n"])
+    append_tests(path, ["def test_b():\n    pass\n"])
     return path.read_text(encoding="utf-8")
 
 
@@ -54,7 +54,7 @@ FILES = {
     "settings": (
         "pyproject.toml",
         '[tool.sagaproof]\nreport = "Grüße"\n',
-        lambda path: file_options(path.parent).report,
+        lambda path: read_project_options(path.parent).report,
         "Grüße",
     ),
     "init": (
@@ -79,7 +79,7 @@ FILES = {
     "machines": (
         "machines.json",
         json.dumps([{"findings": [{"plan": PLAN, "program": "Grüße"}]}], ensure_ascii=False),
-        lambda path: programs_of(str(path), ", ".join(reversed(PLAN.split(","))), None),
+        lambda path: regression_tests(str(path), ", ".join(reversed(PLAN.split(","))), None),
         ["Grüße"],
     ),
     "kept": ("test_kept.py", "# Grüße\n", kept, "# Grüße\n\n\ndef test_b():\n    pass\n"),

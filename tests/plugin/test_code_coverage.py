@@ -138,7 +138,7 @@ def test_where_lines_are_seen_only_once_another_core_is_chosen_in_time(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     (tmp_path / "pyproject.toml").write_text(settings, encoding="utf-8")
-    monkeypatch.setattr(_sagaproof_pytest, "_SEES_LINES_ONCE", (3, 11))
+    monkeypatch.setattr(_sagaproof_pytest, "_SYSMON_SINCE", (3, 11))
     monkeypatch.setenv("COVERAGE_CORE", "")  # to be put back
     monkeypatch.delenv("COVERAGE_CORE")
     config: Any = SimpleNamespace(rootpath=tmp_path)

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from sagaproof._api.campaigns import Wanted, run
+from sagaproof._api.campaigns import Selection, run_campaign
 from sagaproof._api.registry import scenario
 from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._model.event import Noted
@@ -31,7 +31,7 @@ def test_what_was_decided_first_is_carried_out_once(
     plan: str, script: str, choice: str, ends: dict[str, str]
 ) -> None:
     story = scenario("goodwill-decided")
-    campaign = run(subject_of_scenario(story), story.settings, Wanted(plan, script))
+    campaign = run_campaign(subject_of_scenario(story), story.settings, Selection(plan, script))
     assert campaign.replayed is not None
     assert campaign.findings == []
     written: list[Any] = [event.record[2] for event in campaign.replayed.events if isinstance(event, Noted)]
@@ -60,7 +60,7 @@ def test_what_was_decided_first_is_carried_out_once(
 )
 def test_nothing_is_found_where_an_answer_meets_two_faults(plan: str, script: str) -> None:
     story = scenario("goodwill-decided")
-    campaign = run(subject_of_scenario(story), story.settings, Wanted(plan, script))
+    campaign = run_campaign(subject_of_scenario(story), story.settings, Selection(plan, script))
     assert campaign.replayed is not None
     assert campaign.replayed.cases
     assert campaign.findings == []

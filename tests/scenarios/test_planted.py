@@ -10,12 +10,11 @@ from pathlib import Path
 
 import pytest
 
-from sagaproof._api.planted import Planted
-from sagaproof._api.registry import planted
+from sagaproof._api.registry import Planted, planted
 from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._checks.catalogue import ALL
-from sagaproof._cli.output import Output
-from sagaproof._cli.selfcheck import checked
+from sagaproof._cli.common import Output
+from sagaproof._cli.selfcheck import run_selfcheck
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.plan import Plan
 from sagaproof._search.explorer import replay
@@ -66,7 +65,7 @@ MEASURED = Path(__file__).parents[1] / "docs" / "measured.py"
 @cache
 def whole() -> SelfCheck:
     """All of it, once for the tests of this file."""
-    return checked((), Output(as_json=True))
+    return run_selfcheck((), Output(as_json=True))
 
 
 def fate(name: str) -> TrialStatus:

@@ -16,9 +16,9 @@ from tests.intercept.support import explored, findings, serving
 
 from sagaproof import AgentMachine, explore
 from sagaproof._api.campaigns import campaign_of_call
-from sagaproof._api.explored_test import exploration_of
+from sagaproof._api.exploration import exploration_of
 from sagaproof._api.machine_results import RESULTS
-from sagaproof._plugin.machine_summary import lines
+from sagaproof._plugin.machines import machine_lines
 from sagaproof._report.build.scenario import build_scenario
 from sagaproof._report.text.console import headline
 from sagaproof._search.expected import Outcome
@@ -67,7 +67,7 @@ def test_a_machine_names_its_gaps(db):
 
     with suppress(AssertionError, ExceptionGroup):  # the findings do not matter here
         Agent.run(settings(max_examples=5, derandomize=True, database=None, phases=[Phase.generate]))
-    assert lines([RESULTS[-1].as_json()], verbose=False)[0].endswith("; gaps: database writes")
+    assert machine_lines([RESULTS[-1].as_json()], verbose=False)[0].endswith("; gaps: database writes")
 
 
 @pytest.mark.parametrize("how", ["read", "tool", "store"])

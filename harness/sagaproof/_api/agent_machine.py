@@ -1,10 +1,10 @@
-"""`AgentMachine`: Hypothesis plays the model that calls the tools of a saga."""
+"""`AgentMachine`: a Hypothesis state machine that calls the tools of a saga as an agent would."""
 
 from __future__ import annotations
 
 import sys
 import unittest
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
@@ -13,11 +13,9 @@ from unittest import SkipTest
 
 from hypothesis import settings
 
-from sagaproof._api.explored_test import Exploration
-from sagaproof._api.machine_declaration import filled, options_in, require_known, require_words
-from sagaproof._api.machine_failure_text import program_of, report_of
-from sagaproof._api.machine_results import RESULTS, MachineResult
-from sagaproof._api.options import FileOptions, Options, file_options, settings_of
+from sagaproof._api.exploration import Exploration
+from sagaproof._api.machine_results import RESULTS, MachineResult, failure_report, regression_test
+from sagaproof._api.options import Options, ProjectOptions, merge_settings, read_project_options, validate
 from sagaproof._api.registry import SystemSpec
 from sagaproof._api.subjects import subject_of_scenario, subject_of_test, systems_of_test
 from sagaproof._checks.campaign_check import Check
@@ -34,15 +32,16 @@ from sagaproof._model.script import Script
 from sagaproof._search.scenario import Scenario
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject, runner_of
-from sagaproof.errors import NotInjected, UsageError
+from sagaproof.errors import NotInjected, SagaproofError, UsageError, suggest
 
 __all__ = ["PROFILES", "AgentMachine"]
+
 
 register()
 
 
-class _CaseOf:
-    """`TestCase` of a machine, as Hypothesis has it: assign it to a name that pytest collects."""
+class _TestCaseDescriptor:
+    """Creates the `TestCase` of a machine class on first access, as Hypothesis does."""
 
     def __get__(self, _machine: object, owner: type[AgentMachine]) -> type[unittest.TestCase]:
         if "_case" not in owner.__dict__:
@@ -52,18 +51,35 @@ class _CaseOf:
 
 
 class AgentMachine(Player):
-    """Plays a model over the tools of a saga: it draws what is called and which faults strike, and judges.
+    """Let Hypothesis act as the agent: it draws tool calls and faults, and the checks judge each run.
 
-    Subclass it, say how the saga is made, and give its `TestCase` to pytest. `agent` makes the dispatcher
-    that is fed the calls, as in `@explore(agent=...)`, and `recover` what goes on after a crash; `set_up` is
-    the world before the first call. `tools` names values for arguments, `{tool: {argument: [values]}}`; what
-    it leaves out is taken from the schemas of the tools, from `scripts`, and from the rows of the world.
-    `world_invariants` are functions of the world that hold after each turn of the agent and at rest;
-    `irreversible` names the tools of class 5 where the dispatcher does not say so itself. `systems`, `hosts`
-    and `allow_hosts` are as in `@explore`. `options` are those
-    of `@explore` on faults: `exclude`, `families`, `statuses`, `durations`; and `promote`, how many scripts
-    that reached something new are explored with all single faults after the play (40 under `nightly`, else
-    none).
+    Subclass it, set `agent`, and assign its `TestCase` to a name that pytest collects::
+
+        class Support(AgentMachine):
+            agent = make_dispatcher
+
+        TestSupport = Support.TestCase
+
+    Attributes:
+        agent: Builds the dispatcher that receives the tool calls, as in `@explore`.
+        recover: Builds the dispatcher that continues after a crash. Giving it enables crashes.
+        tools: Values to draw for arguments, as `{tool: {argument: [values]}}`. Other values come from the
+            schemas of the tools, from `scripts` and from the rows of the world.
+        irreversible: The names of irreversible tools, if the dispatcher does not declare them.
+        scripts: Example scripts, from which tools and argument values are learned.
+        systems: The systems of the world, as in `@explore`.
+        hosts: The URLs at which your clients expect systems, as in `@explore`.
+        allow_hosts: Globs of real hosts that may be reached.
+        claim: Translates the result of the saga into a reported outcome, as in `@explore`.
+        world_invariants: Functions of the world that must hold after each turn of the agent and at rest.
+        checks: Custom checks, in addition to the built-in ones.
+        skip_checks: Built-in checks to omit, each with a reason.
+        options: The options of `@explore` that select faults (`exclude`, `families`, `statuses` and
+            `durations`), and `promote`: how many of the scripts that reached a new state are afterwards
+            explored with every single fault. It defaults to 40 in the `nightly` profile, and to 0 otherwise.
+        scenario: The scenario that supplies the agent and the world instead; see `of`.
+        TestCase: The `unittest.TestCase` that runs the machine. Its `settings` attribute takes Hypothesis
+            settings.
     """
 
     agent: ClassVar[Callable[..., FedSaga] | None] = None
@@ -80,58 +96,74 @@ class AgentMachine(Player):
     skip_checks: ClassVar[Mapping[str, str]] = {}
     options: ClassVar[Mapping[str, Any]] = {}
     scenario: ClassVar[Scenario | None] = None
-    TestCase = _CaseOf()  # type: ignore[assignment]  # a descriptor, as the one that it takes the place of
+    TestCase = _TestCaseDescriptor()  # type: ignore[assignment]  # replaces the descriptor of Hypothesis
     _case: ClassVar[type[unittest.TestCase]]
 
     @staticmethod
     def set_up(_world: WorldHandle) -> None:
-        """Fill the world before a run. Nothing, unless overridden."""
+        """Override this to populate the world, its only argument, before each run."""
 
     @classmethod
     def of(cls, scenario: Scenario) -> type[AgentMachine]:
-        """A machine over the agent of a scenario, with its scripts to begin with."""
+        """Return a machine class for a scenario.
+
+        Args:
+            scenario: A scenario with an `agent`. Its scripts serve as examples.
+        """
         if scenario.agent is None:
             raise UsageError(
                 f"the saga of scenario {scenario.name!r} is not fed calls", advice="Take one with agent=."
             )
         name = f"Machine_{scenario.name.replace('-', '_')}"
-        caller = sys._getframe(1)  # noqa: SLF001  # in its module the machine will have a name
+        caller = sys._getframe(1)  # noqa: SLF001  # the machine belongs to the caller's module
         module = caller.f_globals.get("__name__", cls.__module__)
         return type(name, (cls,), {"scenario": scenario, "__module__": module})
 
     @classmethod
     def replay(cls, script: Script, plan: str = "") -> None:
-        """Run one script under one plan and raise `AssertionError` with the report if a check is violated.
+        """Run one script under one plan.
 
-        A plan that no longer meets its points shows nothing: then the test is skipped, and says so.
+        Args:
+            script: The tool calls of the agent.
+            plan: The faults, as printed with a finding. Empty means no fault.
+
+        Raises:
+            AssertionError: If a check is violated. The message is the report.
+            unittest.SkipTest: If the calls that the plan names are no longer made, so that it proves nothing.
         """
         with cls._trials() as trials:
             try:
                 trial = trials.of(script, Plan.parse(plan))
             except NotInjected as error:
                 trial = trials.of(script, EMPTY)
-                if trial.violated or not _is_known(Plan.parse(plan), trial):
+                if trial.violated or not _has_operations(Plan.parse(plan), trial):
                     raise
                 raise SkipTest(f"the plan does not fit any more: {error}") from error
             kind = kind_of(trial)
             if kind is not None:
-                raise kind.error(report_of(trials, trial, kind, program_of(cls, trials, trial, kind)))
+                raise kind.error(
+                    failure_report(trials, trial, kind, regression_test(cls, trials, trial, kind))
+                )
 
     @classmethod
     def run(cls, how: settings | None = None) -> MachineResult:
-        """Play, and return what came of it. Raises what Hypothesis raises for findings."""
-        require_words(cls.__name__, cls.tools, cls.irreversible)
+        """Run the machine and return its statistics. Findings are raised as Hypothesis raises failures.
+
+        Args:
+            how: The Hypothesis settings. By default those of the active profile.
+        """
+        _check_tools(cls.__name__, cls.tools, cls.irreversible)
         how = at_leisure(how or usual())
         with cls._trials() as trials:
             subject = trials.subject
             scripts = cls.scenario.scripts if cls.scenario is not None else tuple(cls.scripts)
             vocabulary = found_out(trials, cls.tools, cls.irreversible, scripts)
-            require_known(cls.__name__, cls.irreversible, vocabulary.tools)
+            _check_irreversible(cls.__name__, cls.irreversible, vocabulary.tools)
             programs: dict[Kind, str] = {}
 
             def tell(trial: Trial, kind: Kind) -> str:
-                programs[kind] = program_of(cls, trials, trial, kind)
-                return report_of(trials, trial, kind, programs[kind])
+                programs[kind] = regression_test(cls, trials, trial, kind)
+                return failure_report(trials, trial, kind, programs[kind])
 
             session = Session(
                 trials,
@@ -147,7 +179,7 @@ class AgentMachine(Player):
                 played(machine, session, how, cls._promoted_max())
             finally:
                 trials.conclude()
-            result.require_substance()
+            result.require_not_vacuous()
             return result
 
     @classmethod
@@ -155,8 +187,8 @@ class AgentMachine(Player):
         return int(cls.options.get("promote", promoted_at_most()))
 
     @classmethod
-    def _filled(cls, world: WorldHandle) -> None:
-        filled(cls.__name__, cls.set_up, world)
+    def _set_up_world(cls, world: WorldHandle) -> None:
+        _run_set_up(cls.__name__, cls.set_up, world)
 
     @classmethod
     @contextmanager
@@ -168,19 +200,19 @@ class AgentMachine(Player):
 
     @classmethod
     def _subject(cls) -> tuple[Subject, Settings, WorldHandle]:
-        """What is played with, the settings of its faults, and its world."""
+        """Return the subject, the settings and the world of the machine."""
         if cls.scenario is not None:
             subject = subject_of_scenario(cls.scenario, cls.skip_checks)
-            named = Options(redact=file_options(Path.cwd()).redact)
-            return subject, settings_of([named], base=cls.scenario.settings), WorldHandle(subject.systems)
+            named = Options(redact=read_project_options(Path.cwd()).redact)
+            return subject, merge_settings([named], base=cls.scenario.settings), WorldHandle(subject.systems)
         if cls.agent is None:
             raise UsageError(
                 f"{cls.__name__} says nothing of what is fed the calls",
                 advice="Set agent = to what makes the dispatcher, as in @explore(agent=...).",
             )
         exploration = Exploration(
-            body=cls._filled,
-            options=options_in(cls.__name__, cls.options),
+            body=cls._set_up_world,
+            options=_campaign_options(cls.__name__, cls.options),
             claim=cls.claim,
             invariants=tuple(cls.world_invariants),
             checks=tuple(cls.checks),
@@ -192,24 +224,24 @@ class AgentMachine(Player):
             recover=cls.recover,
             scripts=tuple(cls.scripts) or (Script("nothing"),),
         )
-        file: FileOptions = file_options(Path.cwd())
+        file: ProjectOptions = read_project_options(Path.cwd())
         world = WorldHandle(systems_of_test(exploration, file))
         subject = subject_of_test(exploration, cls.__qualname__, {}, world, file)
-        return subject, settings_of([file, exploration.options]), world
+        return subject, merge_settings([file, exploration.options]), world
 
 
-def _is_known(plan: Plan, trial: Trial) -> bool:
+def _has_operations(plan: Plan, trial: Trial) -> bool:
     return all(one.point.operation in trial.history.operations for one in plan)
 
 
 def _case(machine: type[AgentMachine]) -> type[unittest.TestCase]:
-    """A test case that plays a machine; its `settings` may be set, as those of Hypothesis."""
+    """Return a test case that runs a machine with the Hypothesis settings in its `settings` attribute."""
 
     def runTest(self: Any) -> None:  # noqa: N802  # the name that unittest looks for
-        """Play."""
+        """Run the machine."""
         machine.run(self.settings)
 
-    runTest.is_hypothesis_test = True  # type: ignore[attr-defined]  # what the plugin of Hypothesis looks for
+    runTest.is_hypothesis_test = True  # type: ignore[attr-defined]  # read by Hypothesis's pytest plugin
     body = {
         "runTest": runTest,
         "settings": None,
@@ -217,3 +249,64 @@ def _case(machine: type[AgentMachine]) -> type[unittest.TestCase]:
         "sagaproof_machine": machine,
     }
     return type(f"{machine.__name__}TestCase", (unittest.TestCase,), body)
+
+
+_TOOLS_ADVICE = (
+    "Write tools = {name: {argument: [values]}}; without values for an argument, some are looked for."
+)
+
+
+def _check_tools(where: str, tools: Any, irreversible: Any) -> None:
+    """Raise `UsageError` unless `tools` and `irreversible` have the documented form."""
+    if not isinstance(tools, Mapping):
+        raise UsageError(f"tools = {tools!r} will not do", where=where, advice=_TOOLS_ADVICE)
+    for tool, args in tools.items():
+        if not isinstance(args, Mapping):
+            raise UsageError(f"tools[{tool!r}] = {args!r} will not do", where=where, advice=_TOOLS_ADVICE)
+        for name, values in args.items():
+            if not _is_list(values) or not values:
+                raise UsageError(
+                    f"tools[{tool!r}][{name!r}] = {values!r} is no list of values",
+                    where=where,
+                    advice=_TOOLS_ADVICE,
+                )
+    if not _is_list(irreversible):
+        raise UsageError(
+            f"irreversible = {irreversible!r} will not do",
+            where=where,
+            advice="Give a list of names of tools.",
+        )
+
+
+def _check_irreversible(where: str, irreversible: Iterable[str], tools: Collection[str]) -> None:
+    """Raise `UsageError` if `irreversible` names an unknown tool."""
+    for name in irreversible:
+        if name not in tools:
+            raise UsageError(
+                f"irreversible names {name!r}, which is no tool", where=where, advice=suggest(name, tools)
+            )
+
+
+def _campaign_options(where: str, options: Mapping[str, Any]) -> Options:
+    """Validate the options of a machine, except `promote`, which is not one of a campaign."""
+    given = {name: one for name, one in options.items() if name != "promote"}
+    found: Options = validate(given, f"{where}.options")
+    return found
+
+
+def _run_set_up(where: str, set_up: Callable[[WorldHandle], object], world: WorldHandle) -> None:
+    """Call `set_up`. Its exceptions become `UsageError`, so that they are not blamed on the saga."""
+    try:
+        set_up(world)
+    except SagaproofError:
+        raise
+    except Exception as error:
+        raise UsageError(
+            f"set_up raised {type(error).__name__}: {error}",
+            where=where,
+            advice="It fills the world, and takes nothing else: write @staticmethod, and def set_up(world).",
+        ) from error
+
+
+def _is_list(values: Any) -> bool:
+    return isinstance(values, Sequence | frozenset | set) and not isinstance(values, str | bytes)

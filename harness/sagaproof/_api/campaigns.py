@@ -1,41 +1,58 @@
-"""One campaign, from a subject to what it came to: explored whole, in one script, or replayed in one plan."""
+"""Run a campaign or replay a plan, for the plugin and the command line or directly from Python."""
 
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
-from typing import Any
+from pathlib import Path
+from typing import Any, Final
+from unittest import SkipTest
 
-from sagaproof._api.deferred_operations import late_names, require_recovery
-from sagaproof._api.explored_test import Exploration
-from sagaproof._api.failure import CampaignFailed
-from sagaproof._api.failure_text import verdict
-from sagaproof._api.options import FileOptions
-from sagaproof._api.subjects import subject_of_test, systems_of_test
-from sagaproof._api.user_checks import breakages
+from sagaproof._api.exploration import Exploration, exploration_of
+from sagaproof._api.failure import CampaignFailed, failure_text
+from sagaproof._api.options import ProjectOptions, merge_settings, read_project_options
+from sagaproof._api.registry import scenario
+from sagaproof._api.subjects import subject_of_scenario, subject_of_test, systems_of_test, user_check_errors
 from sagaproof._drivers.existing_test import DirectCall
+from sagaproof._drivers.protocol import no_recovery
 from sagaproof._intercept.handle import WorldHandle
-from sagaproof._model.plan import Plan
-from sagaproof._model.script import Script
+from sagaproof._model.fault import applicable
+from sagaproof._model.faults import FAULTS
+from sagaproof._model.operation import STORE_HOOKS, durable_write
+from sagaproof._model.plan import Injection, Plan
+from sagaproof._model.point import Phase
+from sagaproof._model.script import OPAQUE, Script
 from sagaproof._printable import printable
 from sagaproof._report.build.scenario import build_scenario
 from sagaproof._search.campaign import Campaign, Gap
 from sagaproof._search.collector import Collector
 from sagaproof._search.expected import Outcome
-from sagaproof._search.explorer import Progress, explore, replay
+from sagaproof._search.explorer import Progress, explore
+from sagaproof._search.explorer import replay as replay_plan
+from sagaproof._search.scenario import Scenario
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
-from sagaproof.errors import SagaproofError, UsageError, suggest
+from sagaproof.errors import NotInjected, SagaproofError, UsageError, suggest
 
-__all__ = ["Wanted", "broken", "campaign_of_call", "explore_directly", "run"]
+__all__ = [
+    "Selection",
+    "campaign_of_call",
+    "deferred_operations",
+    "explore_directly",
+    "failed_campaign",
+    "has_crash",
+    "plan_did_not_apply",
+    "replay",
+    "run_campaign",
+]
 
 
 @dataclass(frozen=True, slots=True)
-class Wanted:
-    """What is wanted of a subject: one plan (a replay), one script, or with neither all there is.
+class Selection:
+    """The part of a subject to run: one plan, one script, or by default everything.
 
-    `beside` is a second run of a replay, as `PLAN` or `SCRIPT::PLAN`, for the checks that compare runs.
+    `beside` adds a second run to a replay, for checks that compare runs. It is `PLAN` or `SCRIPT::PLAN`.
     """
 
     plan: str | None = None
@@ -43,84 +60,90 @@ class Wanted:
     beside: str | None = None
 
 
-def run(
+def run_campaign(
     subject: Subject,
     settings: Settings,
-    wanted: Wanted = Wanted(),
+    selection: Selection = Selection(),
     *,
     world: WorldHandle | None = None,
     on_progress: Callable[[Progress], None] | None = None,
 ) -> Campaign:
-    """Explore or replay. What goes wrong in it is an error of the campaign that is returned.
+    """Explore or replay a subject. Harness errors are recorded in the returned campaign.
 
-    Outcomes of pytest (a skip in the body) get through, as does Ctrl-C outside of the exploration itself.
+    pytest outcomes, such as a skip in the body, propagate. So does Ctrl-C outside the exploration itself.
     """
     try:
         world = WorldHandle(subject.systems) if world is None else world
-        scripts = subject.scripts if wanted.script is None else (_script(subject, wanted.script),)
-        if wanted.plan is not None:
-            plan = _plan(wanted.plan, world)
-            require_recovery(plan, restarts=subject.driver.restarts)
-            beside = None if wanted.beside is None else _beside(wanted.beside, subject, scripts[0], world)
-            return replay(subject, settings, plan, scripts[0], world, beside=beside)
+        scripts = subject.scripts if selection.script is None else (_find_script(subject, selection.script),)
+        if selection.plan is not None:
+            plan = _parse_plan(selection.plan, world)
+            _require_recovery(plan, restarts=subject.driver.restarts)
+            beside = (
+                None
+                if selection.beside is None
+                else _parse_beside(selection.beside, subject, scripts[0], world)
+            )
+            return replay_plan(subject, settings, plan, scripts[0], world, beside=beside)
         campaign = explore(replace(subject, scripts=scripts), settings, world, on_progress)
     except SagaproofError as error:
-        return broken(subject.name, settings, error)
-    for text in breakages(subject.checks):
+        return failed_campaign(subject.name, settings, error)
+    for text in user_check_errors(subject.checks):
         Collector(campaign).error(text)
-    _refuse_idleness(campaign)
+    _require_injections(campaign)
     return campaign
 
 
-def _beside(text: str, subject: Subject, script: Script, world: WorldHandle) -> tuple[Script, Plan]:
+def _parse_beside(text: str, subject: Subject, script: Script, world: WorldHandle) -> tuple[Script, Plan]:
     name, has_script, faults = text.rpartition("::")
-    plan = _plan(faults, world)
-    require_recovery(plan, restarts=subject.driver.restarts)
-    return (_script(subject, name) if has_script else script), plan
+    plan = _parse_plan(faults, world)
+    _require_recovery(plan, restarts=subject.driver.restarts)
+    return (_find_script(subject, name) if has_script else script), plan
 
 
-def broken(name: str, settings: Settings, error: SagaproofError) -> Campaign:
-    """The campaign that an error kept from beginning."""
+def failed_campaign(name: str, settings: Settings, error: SagaproofError) -> Campaign:
+    """Return a campaign that an error prevented from starting."""
     return Campaign(name, settings, (), errors=[f"{error.slug}: {error}"])
 
 
-def _refuse_idleness(campaign: Campaign) -> None:
-    """Faults were asked for and none was ever injected: that proves nothing."""
-    wanted, made = campaign.settings.faults, sum(level.run for level in campaign.levels if level.k > 0)
-    if wanted and not made and not campaign.errors and not campaign.incomplete:
+def _require_injections(campaign: Campaign) -> None:
+    """Mark a campaign incomplete if faults were requested but none was injected."""
+    faults, made = campaign.settings.faults, sum(level.run for level in campaign.levels if level.k > 0)
+    if faults and not made and not campaign.errors and not campaign.incomplete:
         text = "no fault was injected: every fault at every call is excluded or does not apply"
         Collector(campaign).gap(Gap("idle", "", text, spoils=True))
 
 
-def _script(subject: Subject, name: str) -> Script:
+def _find_script(subject: Subject, name: str) -> Script:
     known = {script.name: script for script in subject.all_scripts()}
     if name not in known:
-        known = {printable(one): script for one, script in known.items()}  # as a replay line shows them
+        known = {printable(one): script for one, script in known.items()}  # as printed in a replay command
     if name not in known:
         raise UsageError(f"{subject.name} has no script {name!r}", advice=suggest(name, known))
     return known[name]
 
 
-def _plan(text: str, world: WorldHandle) -> Plan:
-    """The plan; what is wrapped while the body runs is not known before it has."""
-    return Plan.parse(text, late_names(Plan.parse(text), world.state.systems) | world.state.operations.keys())
+def _parse_plan(text: str, world: WorldHandle) -> Plan:
+    """Parse a plan, allowing operations that exist only once the body runs."""
+    return Plan.parse(
+        text, deferred_operations(Plan.parse(text), world.state.systems) | world.state.operations.keys()
+    )
 
 
 def explore_directly(exploration: Exploration, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
-    """Explore an explored test that is called like a function. Raises `CampaignFailed` unless it is clean."""
+    """Explore a test that is called as a plain function. Raises `CampaignFailed` unless it is clean."""
     campaign = campaign_of_call(exploration, args, kwargs)
     if campaign.status.exit_code:
-        raise CampaignFailed(verdict(build_scenario(Outcome(campaign))), campaign)
+        raise CampaignFailed(failure_text(build_scenario(Outcome(campaign))), campaign)
 
 
 def campaign_of_call(
     exploration: Exploration, args: tuple[Any, ...], kwargs: dict[str, Any], plan: str | None = None
 ) -> Campaign:
-    """Explore a test with these arguments, which all runs share, or replay one plan."""
+    """Explore a test, or replay one plan of it, with arguments that all runs share."""
     signature = inspect.signature(exploration.body)
     arguments = dict(signature.bind_partial(*args, **kwargs).arguments)
     world = arguments.pop("world", None)
-    options = FileOptions()
+    options = ProjectOptions()
     settings = exploration.settings()
     try:
         if not isinstance(world, WorldHandle):
@@ -129,8 +152,113 @@ def campaign_of_call(
         runs = None if exploration.saga is None else DirectCall(given)
         subject = subject_of_test(exploration, exploration.name, arguments, world, options, runs=runs)
     except SagaproofError as error:
-        return broken(exploration.name, settings, error)
-    campaign = run(subject, settings, Wanted(plan), world=world)
+        return failed_campaign(exploration.name, settings, error)
+    campaign = run_campaign(subject, settings, Selection(plan), world=world)
     Collector(campaign).note(*exploration.notes)
     world.close()
     return campaign
+
+
+def replay(
+    what: Callable[..., object] | Scenario | str, plan: str = "", script: Script = OPAQUE, **arguments: Any
+) -> None:
+    """Run one script under one plan, as an ordinary test. `sagaproof keep` writes calls of this function.
+
+    Args:
+        what: A test decorated with `@explore`, a scenario, or the name of a registered scenario.
+        plan: The faults, as printed with a finding. Empty means no fault.
+        script: The tool calls of the agent. By default the body of the test runs.
+        **arguments: The values of the test's fixtures, other than `world`.
+
+    Raises:
+        AssertionError: If a check is violated. The message is the report.
+        unittest.SkipTest: If the calls that the plan names are no longer made, so that it proves nothing.
+            A failure of the fault-free run takes precedence.
+    """
+    campaign = _replay_once(what, plan, script, arguments)
+    if plan and not campaign.findings and plan_did_not_apply(campaign):
+        without = _replay_once(what, "", script, arguments)
+        _require_clean(without)
+        raise SkipTest(f"the plan does not fit any more: {campaign.errors[0]}")
+    _require_clean(campaign)
+
+
+def _require_clean(campaign: Campaign) -> None:
+    if campaign.errors or campaign.findings or campaign.incomplete:
+        raise CampaignFailed(failure_text(build_scenario(Outcome(campaign)), replayed=""), campaign)
+
+
+def plan_did_not_apply(campaign: Campaign) -> bool:
+    """Return whether a replay failed only because the calls that its plan names were not made."""
+    return bool(campaign.errors) and all(one.startswith(f"{NotInjected.slug}:") for one in campaign.errors)
+
+
+def _replay_once(
+    what: Callable[..., object] | Scenario | str, plan: str, script: Script, arguments: dict[str, Any]
+) -> Campaign:
+    selection = Selection(plan, script.name)
+    if isinstance(what, str):
+        what = scenario(what)
+    if isinstance(what, Scenario):
+        subject = replace(subject_of_scenario(what), scripts=(script,))
+        return run_campaign(subject, what.settings, selection)
+    exploration = exploration_of(what)
+    if exploration is None:
+        raise UsageError(f"{what!r} is neither a test with @explore nor a scenario", advice="Give one.")
+    options = read_project_options(Path.cwd())
+    world = WorldHandle(systems_of_test(exploration, options))
+    try:
+        subject = subject_of_test(exploration, exploration.name, arguments, world, options)
+        settings = exploration.with_conditions(merge_settings([options, exploration.options]))
+        return run_campaign(replace(subject, scripts=(script,)), settings, selection, world=world)
+    finally:
+        world.close()
+
+
+_JOURNAL: Final = "journal.append"
+
+
+def deferred_operations(plan: Plan, systems: Collection[str]) -> set[str]:
+    """Return the operations of a plan that exist only once the body runs.
+
+    These are the functions that `world.tool` wraps and the stores of `world.durable`, and none belongs to one
+    of `systems`. Raises `UsageError` for a fault that does not apply to a write to a store.
+    """
+    found = set()
+    for injection in plan:
+        operation = injection.point.operation
+        owner = operation.partition(".")[0]
+        if owner == "tools":
+            found.add(operation)
+        elif owner not in systems and (_is_crash(injection) or operation == _JOURNAL):
+            _require_applicable(injection, plan)
+            found.add(operation)
+    return found
+
+
+def has_crash(plan: Plan) -> bool:
+    """Return whether the plan kills the process."""
+    return any(map(_is_crash, plan))
+
+
+def _require_recovery(plan: Plan, *, restarts: bool) -> None:
+    """Raise `UsageError` if the plan kills the process and there is no recovery function."""
+    if has_crash(plan) and not restarts:
+        raise no_recovery()
+
+
+def _is_crash(injection: Injection) -> bool:
+    return FAULTS[injection.fault].may_kill
+
+
+def _require_applicable(injection: Injection, plan: Plan) -> None:
+    store, _, function = injection.point.operation.partition(".")
+    write = durable_write(store, function, STORE_HOOKS)
+    if applicable(FAULTS[injection.fault], write, Phase.JOURNAL):
+        return
+    fitting = (name for name, fault in FAULTS.items() if applicable(fault, write, Phase.JOURNAL))
+    raise UsageError(
+        f"{injection} puts {injection.fault!r} on a write into a store of the saga's own",
+        where=f"plan {plan}",
+        advice=f"There the process can die, or the store can fail: {', '.join(fitting)}.",
+    )

@@ -1,15 +1,16 @@
-"""The decorator `@explore`: turns a test into the exploration of the saga that its body runs."""
+"""The `@explore` decorator."""
 
 from __future__ import annotations
 
 import functools
 import inspect
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, ParamSpec, overload
+from typing import Any, ParamSpec, Unpack, overload
 
-from sagaproof._api.explored_test import MARK, Exploration
-from sagaproof._api.options import Options, read
-from sagaproof._api.pytest_items import current_call
+from _sagaproof_options import ExploreOptions
+from sagaproof._api.exploration import MARK, Exploration
+from sagaproof._api.options import validate
+from sagaproof._api.pytest_compat import current_call
 from sagaproof._api.registry import SystemSpec
 from sagaproof._checks.campaign_check import Check
 from sagaproof._drivers.entry_point import saga_of
@@ -31,17 +32,6 @@ def explore(body: Callable[P, object], /) -> Callable[P, None]: ...
 def explore(
     *,
     saga: Callable[..., Any] | str | None = None,
-    faults: int | None = None,
-    statuses: str | None = None,
-    durations: Sequence[str] | None = None,
-    families: Sequence[str] | None = None,
-    exclude: Mapping[str, str] | None = None,
-    runs: int | None = None,
-    seconds: float | None = None,
-    seed: int | None = None,
-    require_sometimes: bool | Sequence[str] | None = None,
-    crash: str | None = None,
-    coverage: bool | None = None,
     claim: Callable[[Any], object] | None = None,
     invariants: Iterable[Callable[[WorldHandle], object]] = (),
     independent: Iterable[tuple[str, str]] = (),
@@ -57,6 +47,7 @@ def explore(
     agent: Callable[..., FedSaga] | None = None,
     recover: Callable[..., Any] | None = None,
     scripts: Iterable[Script] = (),
+    **options: Unpack[ExploreOptions],
 ) -> Callable[[Callable[P, object]], Callable[P, None]]: ...
 def explore(
     body: Callable[..., object] | None = None,
@@ -78,53 +69,72 @@ def explore(
     agent: Callable[..., FedSaga] | None = None,
     recover: Callable[..., Any] | None = None,
     scripts: Iterable[Script] = (),
-    **options: Any,
+    **options: Unpack[ExploreOptions],
 ) -> Any:
-    """Run the saga of a test under every plan of faults, and fail where the world is left wrong.
+    """Run the saga of a test under each plan of faults, and fail the test if a check is violated.
 
-    With `saga`, the test is an ordinary one, and faults are injected while it calls this function or method.
-    Returning means success and raising means failure. For a web handler, or a route such as
-    "POST /checkout", the saga is the request of the test client and its status decides. The assertions of the
-    test apply to the fault-free run. `faults` then defaults to 1 and `durations` to "once".
+    With `saga`, the test is an ordinary one. Faults are injected while it calls the saga, and its assertions
+    apply to the fault-free run. `faults` then defaults to 1 and `durations` to "once".
 
-    Without `saga`, the body gets the fixture `world`, sets it up, runs the saga and returns its claim: None
-    or "completed", "compensated", "escalated", "refused", or an object whose `.status` is one. It may be
-    `async def`; each run has a fresh world and a fresh event loop, and waits in virtual time.
+    Without `saga`, the body takes the `world` fixture, sets it up, runs the saga and returns the reported
+    outcome: None or "completed", "compensated", "escalated", "refused", or an object with one of these as its
+    `.status`. It may be `async def`. Each run has a fresh world and event loop, and sleeps in virtual time.
 
-    How far (pytest's command line wins over these, and these win over `[tool.sagaproof]`): `faults` is the
-    most faults in one run (2). `statuses` is "representative" or "all"; `durations` are of "once", "twice",
-    "all"; `families` limits the kinds of fault. `exclude={"mail.send=503": "reason"}` leaves cells out (globs
-    are fine). `when={"billing.charge=503": lambda call: call.args["amount"] > 9}` puts a fault on some calls
-    only: a call has `args`, `key`, `phase` and `point`. `runs` and `seconds` (real time) bound it; what is
-    cut off makes the test incomplete. `seed` chooses what is audited.
+    Outside pytest, calling the decorated function explores it and raises `AssertionError` on findings.
 
-    What is judged: `claim` translates the result into a claim, or into True for success and False for
-    failure. `invariants` are functions of the world that
-    return a bool or a sentence, or assert. `independent` are pairs of globs on operations whose undos may
-    come in any order. `attempts={"billing.*": 4}` says how often a call is to be tried in all, by globs on
-    operations, of which the first that fits counts. `checks` are your own, besides the built-in ones;
-    `skip_checks={"slug": "reason"}` leaves some of these out. `sometimes` are states of your own that some
-    run should reach, made of `sagaproof.sometimes.Sometimes`; `require_sometimes` makes the test incomplete
-    if one was not: True for all that apply, or slugs, also of the built-in ones.
+    Args:
+        body: The test function, when the decorator is used without parentheses.
+        saga: The function or method in which faults are injected. Returning means success and raising means
+            failure. For a web handler, or a route such as "POST /checkout", the saga is the request of the
+            test client and its status decides.
+        claim: Translates the result of the saga into a reported outcome, or into True for success and False
+            for failure.
+        invariants: Functions of the world that must hold at the end of each run. Each returns a bool or a
+            message, or asserts.
+        independent: Pairs of operation globs whose compensations may run in any order.
+        attempts: The expected total number of attempts of a call, by operation glob: `{"billing.*": 4}`. The
+            first glob that matches applies.
+        checks: Custom checks, in addition to the built-in ones.
+        sometimes: Custom `sagaproof.sometimes.Sometimes` properties: states that some run should reach.
+        skip_checks: Built-in checks to omit, each with a reason: `{"slug": "reason"}`.
+        systems: The systems of the world: registered names, "module:Class", classes, instances or
+            `observed(...)` services. By default those of the project, or else all registered ones.
+        hosts: The URLs at which your clients expect systems: `{"billing": "https://billing.acme.test/api"}`.
+        allow_hosts: Globs of real hosts that may be reached.
+        allow_fixtures: The function-scoped fixtures that all runs share: their names, or True for all. The
+            others are rebuilt for each run.
+        when: Restricts faults to some calls: `{"billing.charge=503": lambda call: call.args["amount"] > 9}`.
+            A call has `args`, `key`, `phase` and `point`.
+        agent: Builds the dispatcher that receives the tool calls of `scripts`, and may take the world. The
+            body then only sets up each run.
+        recover: The code that a new process runs after a crash, instead of the body; it may take the world.
+            It returns the reported outcome or, with `agent`, the dispatcher that continues the script. Giving
+            it enables crashes before and after each call and each write to `world.journal` or through
+            `world.durable`.
+        scripts: The tool calls of the agent. Each script is also explored cut short after each of its calls.
+        **options: The options of the campaign, below. pytest's command line overrides them, and they override
+            `[tool.sagaproof]`.
 
-    The world: `systems` are registered names, `module:Class`, classes, instances or `observed(...)` services
-    (all registered ones).
-    `hosts={"billing": "https://billing.acme.test/api"}` says where your clients expect them; `allow_hosts`
-    may be reached for real. Function-scoped fixtures are rebuilt for each run; `allow_fixtures` shares them
-    between runs instead: True or their names.
+    Keyword Args:
+        faults: The maximum number of faults per run, from 0 to 5. The default is 2.
+        statuses: The HTTP statuses to inject: "representative" (the default) or "all".
+        durations: How many attempts a fault lasts: any of "once", "twice" and "all".
+        families: Use only these fault families. "+name" adds one to the defaults.
+        exclude: Faults to omit, each with a reason: `{"mail.send=503": "reason"}`. Globs are allowed.
+        runs: Stop after this many runs. Remaining plans make the test incomplete.
+        seconds: Stop after this much real time. Remaining plans make the test incomplete.
+        seed: Selects the pruned plans that are audited.
+        require_sometimes: The sometimes properties that must be reached for the test to be complete: their
+            slugs, or True for all that apply.
+        crash: How a process crashes: "simulated" (an exception) or "real" (SIGKILL in a fork).
+        shard: Explore one share of the plans: "3/10" is the third of ten.
+        coverage: Report the lines of compensation code that no fault reached.
+        workers: The number of worker processes.
+        executor: Where the workers run: "dask://HOST:PORT", or a "MODULE:FUNCTION" that returns an executor.
+        redact: Additional field names whose values reports hide.
 
-    With `agent` and `scripts` the body is only the set-up of each run: `agent(world)`, or `agent()`, then
-    makes a dispatcher that is fed the tool calls of each script, also cut short after each of them.
-
-    The crash: `recover(world)`, or `recover()`, is what a new process does after a crash. It returns the
-    claim, as the body does, or with `agent` the dispatcher that goes on; never the body again. With it the
-    process is also killed before and after each call and each write into `world.journal` or through
-    `world.durable`. The script says what the agent does after a restart. `crash` is "simulated", an
-    exception, or "real": the process is one of its own, killed by SIGKILL.
-
-    With `coverage` the report tells which lines of the undo code no fault has reached.
-
-    Called outside of pytest, the decorated function explores and raises `AssertionError` on findings.
+    Raises:
+        UsageError: If an argument is unknown or invalid.
     """
     if body is not None:
         _check_body(body)
@@ -135,9 +145,9 @@ def explore(
         require_sometimes=options.get("require_sometimes"),
     )
     given = {name: value for name, value in options.items() if value is not None}
-    kept: dict[str, Any] = {
+    arguments: dict[str, Any] = {
         "saga": None if saga is None else saga_of(saga),
-        "options": read(Options, given, "the arguments of @explore"),
+        "options": validate(given, "the arguments of @explore"),
         "claim": claim,
         "invariants": tuple(invariants),
         "independent": tuple(independent),
@@ -157,7 +167,7 @@ def explore(
 
     def decorate(body: Callable[..., object]) -> Callable[..., None]:
         _check_body(body)
-        return _explored(Exploration(body=body, **kept))
+        return _test_function(Exploration(body=body, **arguments))
 
     return decorate if body is None else decorate(body)
 
@@ -171,24 +181,24 @@ def _check_body(body: object) -> None:
 
 
 def _check_lists(**lists: object) -> None:
-    """A text is a sequence, too: of its letters."""
+    """Reject a string where a list is expected, because it would be read as a list of characters."""
     for name, value in lists.items():
         if isinstance(value, str):
             raise UsageError(f"{name}= is the text {value!r}", advice=f"Write {name}=[{value!r}].")
 
 
-def _explored(exploration: Exploration) -> Callable[..., None]:
+def _test_function(exploration: Exploration) -> Callable[..., None]:
     body = exploration.body
 
     @functools.wraps(body)
     def explored(*args: Any, **kwargs: Any) -> None:
-        # Not async whatever the body is: no other plugin is to put a loop around all its runs.
+        # Never async, so that no other plugin wraps all the runs in one event loop.
         __tracebackhide__ = True
         call = current_call(body)
         if call is not None:
             call(args, kwargs)
             return
-        from sagaproof._api.campaigns import explore_directly  # noqa: PLC0415  # only where pytest does not
+        from sagaproof._api.campaigns import explore_directly  # noqa: PLC0415  # needed only outside pytest
 
         explore_directly(exploration, args, kwargs)
 

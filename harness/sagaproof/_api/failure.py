@@ -1,17 +1,63 @@
-"""A campaign that did not come out clean, as what is raised at whoever started it."""
+"""The exception and the message with which an explored test fails."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from sagaproof._printable import printable
+from sagaproof._report.check_docs import explain_command
+from sagaproof._report.schema import ScenarioPart
+from sagaproof._report.text.console import CARDS_MAX, findings_text, gaps_text, headline, tally_line
 from sagaproof._search.campaign import Campaign
 
-__all__ = ["CampaignFailed"]
+__all__ = ["CampaignFailed", "failure_text", "first_line"]
+
+
+def first_line(part: ScenarioPart, *, replayed: str | None = None) -> str:
+    """Return the headline: an error, or else the findings with the tally or the replayed plan."""
+    if part.errors:
+        return f"harness error: {part.errors[0]}"
+    if part.incomplete and not part.findings:
+        return f"incomplete: {part.incomplete[0]}"
+    if replayed is None:
+        return headline(part)
+    count = len(part.findings)
+    found = {0: "no finding", 1: "1 finding"}.get(count, f"{count} findings")
+    return f"{found} in the replay of {replayed or 'no fault'}{gaps_text(part)}"
+
+
+def failure_text(
+    part: ScenarioPart, *, replayed: str | None = None, width: int = 100, in_full: bool = False
+) -> str:
+    """Return the headline, the errors and notes, and the first few findings (with `in_full`, all)."""
+    first = first_line(part, replayed=replayed)
+    cards = len(part.findings) if in_full else CARDS_MAX
+    return "\n".join(
+        [first, *_details(part, first), *findings_text(part, width=width, cards=cards, see="-vv")]
+    )
+
+
+def _details(part: ScenarioPart, first: str) -> Iterator[str]:
+    texts = [f"harness error: {text}" for text in part.errors]
+    texts += [f"explain {command}" for command in dict.fromkeys(map(_explain_hint, part.errors)) if command]
+    # If an error prevented all runs, listing what was not reached adds nothing.
+    texts += [f"incomplete: {text}" for text in part.incomplete if part.runs or not part.errors]
+    texts += [f"note: {text}" for text in part.notes]
+    yield from (f" {text}" for text in texts if text != first)
+    if part.runs and (part.errors or part.incomplete) and f"({tally_line(part)})" not in first:
+        yield f" covered: {tally_line(part)}"
+
+
+def _explain_hint(error: str) -> str:
+    """Return the command that explains an error message, which starts with its slug."""
+    return explain_command(error.partition(": ")[0])
 
 
 class CampaignFailed(AssertionError):
-    """The first line of the text says what it is: findings, `incomplete:`, or `harness error:`.
+    """A campaign was not clean.
 
-    `campaign` is None where it did not come to one.
+    The message starts with the findings, `incomplete:` or `harness error:`. `campaign` is None if none was
+    started.
     """
 
     def __init__(self, text: str, campaign: Campaign | None = None) -> None:
@@ -21,5 +67,5 @@ class CampaignFailed(AssertionError):
 
     @property
     def headline(self) -> str:
-        """The first line."""
+        """The first line of the message."""
         return self.text.partition("\n")[0]

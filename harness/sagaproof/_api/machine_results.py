@@ -1,34 +1,41 @@
-"""What the machines of a session came to."""
+"""The statistics of an `AgentMachine` run, and the report and regression test of each finding."""
 
 from __future__ import annotations
 
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from typing import Any, Final
 
+from sagaproof._machine.codegen import as_test, test_name
 from sagaproof._machine.session import Session
-from sagaproof._machine.trials import Kind
+from sagaproof._machine.trials import Kind, Trial, Trials, kind_of
+from sagaproof._model.event import Answered, Asked, Restarted
+from sagaproof._model.script import Answer, OtherWrite, Script, ToolCall
+from sagaproof._printable import printable
+from sagaproof._report.formatting import to_json_value
+from sagaproof._report.redactor import Redactor
+from sagaproof.errors import SagaproofError
 from sagaproof.saga.redaction import redact_text
 
-__all__ = ["RESULTS", "MachineResult", "VacuousMachine"]
+__all__ = ["RESULTS", "MachineResult", "VacuousMachine", "failure_report", "regression_test"]
 
 
 class VacuousMachine(AssertionError):
-    """A machine that found nothing, because nothing happened."""
+    """A machine found nothing because it exercised nothing."""
 
 
 @dataclass(slots=True)
 class MachineResult:
-    """One machine after it was played."""
+    """The result of running one machine."""
 
     name: str
     machine: type
     session: Session
     programs: dict[Kind, str]
 
-    def require_substance(self) -> None:
-        """Raise `VacuousMachine`, with the reason, if no call came through or no fault met one."""
+    def require_not_vacuous(self) -> None:
+        """Raise `VacuousMachine` if no call took effect or no fault was injected."""
         tables = self.session.tables
-        why = "; ".join(dict.fromkeys(self._never().values()))
+        why = "; ".join(dict.fromkeys(self._blocked_rules().values()))
         raised = self.session.vocabulary.raised
         if raised:
             why = f"With no call at all it raises {self._redacted(raised)}. {why}"
@@ -42,14 +49,14 @@ class MachineResult:
         if not tables.steps:
             raise VacuousMachine(f"{self.name}: no fault met any call, so that none was tested")
 
-    def _never(self) -> dict[str, str]:
+    def _blocked_rules(self) -> dict[str, str]:
         return {rule: self._redacted(why) for rule, why in self.session.tables.never().items()}
 
     def _redacted(self, text: str) -> str:
         return redact_text(text, self.session.trials.settings.redact)
 
     def as_json(self) -> dict[str, Any]:
-        """The tables as plain JSON."""
+        """Return the statistics and findings as JSON data."""
         tables = self.session.tables
         sometimes = self.session.trials.sometimes
         return {
@@ -57,7 +64,7 @@ class MachineResult:
             "examples": tables.examples,
             "runs": self.session.trials.runs,
             "rules": {name: asdict(count) for name, count in sorted(tables.rules.items())},
-            "never_went_through": self._never(),
+            "never_went_through": self._blocked_rules(),
             "unchecked": {
                 gap: self._redacted(note) for gap, note in self.session.trials.runner.gaps().items()
             },
@@ -74,10 +81,83 @@ class MachineResult:
                     "program": self.programs[kind],
                 }
                 for kind, trial in self.session.found.items()
-                if kind in self.programs  # not if it was interrupted meanwhile
+                if kind in self.programs  # missing if the run was interrupted
             ],
         }
 
 
 RESULTS: Final[list[MachineResult]] = []
-"""Every machine that was played in this process, in turn."""
+"""The results of the machines that ran in this process, in order."""
+
+
+_NO_RESPONSE = "no answer"
+
+
+def failure_report(trials: Trials, trial: Trial, kind: Kind, program: str) -> str:
+    """Return the report of a trial that violates a check, ending with the regression test `program`."""
+    redactor = Redactor(trials.settings.redact, [trial.history])
+    verdict = trial.violated[kind.check]
+    because = f"\n  because {verdict.because}" if verdict.because else ""
+    others = [slug for slug in trial.violated if slug != kind.check]
+    also = f"\n  also violated: {', '.join(others)}" if others else ""
+    steps = "\n".join(_step_lines(trial, redactor))
+    plan = str(trial.plan) or "no fault"
+    return printable(
+        f"{kind.check}: {redactor.text(verdict.claim + because)}{also}\n\n{steps}\n  plan {plan}\n\n"
+        f"Paste this into a test:\n\n{program}"
+    )
+
+
+def regression_test(machine: type, trials: Trials, trial: Trial, kind: Kind) -> str:
+    """Return the source of a test that reproduces a finding.
+
+    Credentials are redacted unless the test needs them to fail.
+    """
+    redactor = Redactor(trials.settings.redact, [trial.history])
+    script = trial.script
+    redacted = replace(
+        script,
+        **{
+            name: _redact_turn(getattr(script, name), redactor)
+            for name in ("calls", "after_restart", "afterwards")
+        },
+    )
+    if redacted != script and _reproduces(trials, redacted, trial, kind):
+        script = redacted
+    return as_test(machine, script, trial.plan, test_name(*kind))
+
+
+def _redact_turn(turn: Any, redactor: Redactor) -> Any:
+    if isinstance(turn, ToolCall):
+        turn = turn._replace(if_failed=_redact_turn(turn.if_failed, redactor))
+    if isinstance(turn, ToolCall | OtherWrite):
+        given = {name: value for name, value in turn.args.items() if not isinstance(value, Answer)}
+        hidden = {
+            name: to_json_value(new) for name, new in redactor.data(given).items() if new is not given[name]
+        }
+        return turn._replace(args={**turn.args, **hidden})
+    return tuple(_redact_turn(one, redactor) for one in turn) if type(turn) is tuple else turn
+
+
+def _reproduces(trials: Trials, script: Script, trial: Trial, kind: Kind) -> bool:
+    try:
+        return kind_of(trials.of(script, trial.plan)) == kind
+    except SagaproofError:  # the calls that the plan names are no longer made
+        return False
+
+
+def _step_lines(trial: Trial, redactor: Redactor) -> list[str]:
+    """Return a line for each tool call with its outcome. Each process numbers its steps from 1."""
+    lines: list[str] = []
+    waiting: dict[int, int] = {}
+    for event in trial.history.events:
+        if isinstance(event, Asked):
+            waiting[event.step] = len(lines)
+            lines.append(f"  {event.step} {event.tool} {dict(redactor.data(event.args))}  {_NO_RESPONSE}")
+        elif isinstance(event, Answered) and event.step in waiting:
+            at = waiting.pop(event.step)
+            lines[at] = lines[at].removesuffix(_NO_RESPONSE) + event.outcome
+        elif isinstance(event, Restarted) and not event.at_rest:
+            lines.append(f"  restart {event.restart}")
+    ending = trial.history.ending
+    return [*lines, f"  the saga {ending.how}, and said {trial.history.claim}"]

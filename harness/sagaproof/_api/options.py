@@ -1,131 +1,111 @@
-"""The options that can be set in three places, and how they become the settings of a campaign."""
+"""Validate the options of the table and combine them into the settings of a campaign."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import replace
 from pathlib import Path
-from typing import Any, Literal
+from typing import Any, Final
 
-from pydantic import BaseModel, ConfigDict, Field, ValidationError
+from pydantic import ConfigDict, Field, ValidationError, create_model
 
+from _sagaproof_options import CAMPAIGN_OPTIONS, PYPROJECT, Option, options_for
 from sagaproof._input import parse_toml, read_text
+from sagaproof._model.event import Called
 from sagaproof._model.faults import FAULTS
-from sagaproof._search.settings import Exclusion, Settings, Shard
+from sagaproof._search.settings import Condition, Exclusion, Settings, Shard
 from sagaproof.errors import UsageError, suggest
 
 __all__ = [
-    "FileOptions",
     "Options",
-    "cell_of",
-    "file_options",
-    "hosts_for",
-    "read",
-    "required_as_text",
-    "required_sometimes",
-    "settings_of",
+    "ProjectOptions",
+    "campaign_options",
+    "merge_hosts",
+    "merge_settings",
+    "parse_conditions",
+    "read_project_options",
+    "validate",
 ]
 
-
-class Options(BaseModel):
-    """What a campaign explores, and how far. None: not set here."""
-
-    model_config = ConfigDict(frozen=True, extra="forbid", str_strip_whitespace=True)
-
-    faults: int | None = Field(default=None, ge=0, le=5, strict=True)
-    statuses: Literal["representative", "all"] | None = None
-    durations: tuple[str, ...] | None = Field(default=None, min_length=1)
-    families: tuple[str, ...] | None = Field(default=None, min_length=1)
-    runs: int | None = Field(default=None, ge=1, strict=True)
-    seconds: float | None = Field(default=None, gt=0)
-    seed: int | None = Field(default=None, strict=True)
-    require_sometimes: bool | tuple[str, ...] | None = None
-    crash: Literal["simulated", "real"] | None = None
-    shard: str | None = None
-    coverage: bool | None = None
-    workers: int | None = Field(default=None, ge=1, strict=True)
-    executor: str | None = None
-    exclude: dict[str, str] = {}
-    redact: tuple[str, ...] | None = None
+_GLOB: Final = re.compile(r"[*?\[]")
 
 
-class FileOptions(Options):
+def _model(options: Iterable[Option]) -> Any:
+    """Return a pydantic model with a field for each option. Unset options of a campaign are None."""
+    fields: dict[str, Any] = {
+        one.name: (
+            (str if one.type is Path else one.type) | None,
+            Field(None if one.setting else one.default, **{"strict": one.type is int or None, **one.limits}),
+        )
+        for one in options
+    }
+    config = ConfigDict(frozen=True, extra="forbid", str_strip_whitespace=True)
+    return create_model("Table", __config__=config, **fields)
+
+
+class Options(_model(CAMPAIGN_OPTIONS)):  # type: ignore[misc]  # the base is derived from the table
+    """The options of a campaign that one source sets, such as a decorator or a command line."""
+
+
+class ProjectOptions(_model(options_for(PYPROJECT))):  # type: ignore[misc]
     """The keys of `[tool.sagaproof]` in pyproject.toml."""
 
-    systems: tuple[str, ...] | None = None
-    hosts: dict[str, str | tuple[str, ...]] = {}
-    allow_hosts: tuple[str, ...] = ()
-    report: str | None = None
-    fail_under: float | None = None
-    require: tuple[str, ...] = ()
-    baseline: str | None = None
 
-
-def read(model: type[Options], values: Mapping[str, Any], where: str) -> Any:
-    """The options in `values`. Raises `UsageError` that names the key and `where` it stands."""
+def validate(values: Mapping[str, Any], where: str, model: Any = Options) -> Any:
+    """Return `values` as an instance of `model`. Raises a `UsageError` that names the key and `where`."""
     try:
         return model.model_validate(dict(values))
     except ValidationError as error:
-        raise _usage_error(error, model, where) from None  # which says all that there is to say
-
-
-def _usage_error(error: ValidationError, model: type[Options], where: str) -> UsageError:
-    first = error.errors(include_url=False)[0]
+        first = error.errors(include_url=False)[0]
     key = ".".join(map(str, first["loc"]))
     if first["type"] == "extra_forbidden":
-        return UsageError(
+        raise UsageError(
             f"there is no option {key!r}", where=where, advice=suggest(key, sorted(model.model_fields))
         )
-    return UsageError(f"{key} = {first['input']!r} will not do", where=where, advice=f"{first['msg']}.")
+    raise UsageError(f"{key} = {first['input']!r} will not do", where=where, advice=f"{first['msg']}.")
 
 
-def required_sometimes(text: str) -> bool | tuple[str, ...]:
-    """What `all`, `none` or a list of slugs joined by commas, as on a command line, stands for."""
-    words = tuple(word.strip() for word in text.split(","))
-    return words == ("all",) or (words != ("none",) and words)
+def campaign_options(values: Mapping[str, Any], where: str) -> Options:
+    """Validate and return those options of a command line that belong to a campaign."""
+    options: Options = validate({k: v for k, v in values.items() if k in Options.model_fields}, where)
+    return options
 
 
-def required_as_text(required: object) -> str:
-    """The text for the command line that `required_sometimes` reads back."""
-    if isinstance(required, tuple):
-        return ",".join(required)
-    return "all" if required else "none"
-
-
-def file_options(folder: Path) -> FileOptions:
-    """The options in the pyproject.toml of a folder; none if there is none."""
+def read_project_options(folder: Path) -> ProjectOptions:
+    """Return the options in the pyproject.toml of a folder, which need not have one."""
     path = folder / "pyproject.toml"
     try:
         tool = parse_toml(read_text(path)).get("tool")
     except FileNotFoundError:
-        return FileOptions()
+        return ProjectOptions()
     except (OSError, ValueError) as error:
         raise UsageError(f"{path} cannot be read: {error}", advice="Mend its syntax.") from error
     table = tool.get("sagaproof", {}) if isinstance(tool, dict) else {}
     if not isinstance(table, dict):
         raise UsageError("tool.sagaproof is no table", where=str(path), advice="Write [tool.sagaproof].")
-    found: FileOptions = read(FileOptions, table, f"[tool.sagaproof] in {path}")
-    settings_of([found])  # whatever else is wrong with it
-    return found
+    options: ProjectOptions = validate(table, f"[tool.sagaproof] in {path}", ProjectOptions)
+    merge_settings([options])  # runs the checks of Settings
+    return options
 
 
-def settings_of(layers: Iterable[Options], *, base: Settings | None = None) -> Settings:
-    """The settings of layers of options over `base`: later ones win, and exclusions add up."""
+def merge_settings(layers: Iterable[Options | ProjectOptions], *, base: Settings | None = None) -> Settings:
+    """Apply layers of options to `base`. Later layers win, except that exclusions accumulate."""
     base = Settings() if base is None else base
     values: dict[str, Any] = {}
-    exclude: list[Exclusion] = list(base.exclude)
+    exclude = list(base.exclude)
     for layer in layers:
-        for name, value in _set_in(layer):
-            values[_NAMES.get(name, name)] = value
-        exclude.extend(_exclusion(cell, reason) for cell, reason in layer.exclude.items())
-    kept = {name: getattr(base, name) for name in _FIELDS if name not in values}
-    return Settings(**values, **kept, exclude=tuple(exclude))
+        for option in CAMPAIGN_OPTIONS:
+            if (value := getattr(layer, option.name, None)) is not None:
+                values[option.setting] = Shard.parse(value) if option.name == "shard" else value
+        exclude += [_exclusion(pattern, reason) for pattern, reason in values.pop("exclude", {}).items()]
+    return replace(base, **values, exclude=tuple(exclude))
 
 
-def hosts_for(
+def merge_hosts(
     systems: Iterable[str], *layers: Mapping[str, str | Iterable[str]]
 ) -> dict[str, tuple[str, ...]]:
-    """Where each system is to be reached, as far as these layers say so; later ones win."""
+    """Return the hosts that the layers give for these systems. Later layers win."""
     given = {name: hosts for layer in layers for name, hosts in layer.items()}
     known = set(systems)
     return {
@@ -135,32 +115,43 @@ def hosts_for(
     }
 
 
-_NAMES = {"runs": "runs_max", "seconds": "seconds_max"}
-_FIELDS = tuple(name for name in Settings.__dataclass_fields__ if name != "exclude")
+def parse_conditions(when: Mapping[str, Callable[[Called], bool]]) -> tuple[Condition, ...]:
+    """Convert the `when=` argument of `@explore`. Raises `UsageError`."""
+    return tuple(_condition(pattern, predicate) for pattern, predicate in when.items())
 
 
-def _set_in(layer: Options) -> Iterable[tuple[str, Any]]:
-    for name in Options.model_fields:
-        value = getattr(layer, name)
-        if name != "exclude" and value is not None:
-            yield name, Shard.parse(value) if name == "shard" else value
+def _condition(pattern: str, predicate: Callable[[Called], bool]) -> Condition:
+    operation, fault = _split_pattern(pattern, "is no condition on a known fault")
+    if not callable(predicate):
+        raise UsageError(
+            f"when= has {predicate!r} for {pattern!r}, which cannot be called",
+            advice='Give a function of the call: when={"*=503": lambda call: call.key is not None}.',
+        )
+
+    def guarded(call: Called) -> bool:
+        try:
+            return bool(predicate(call))
+        except Exception as error:
+            raise UsageError(
+                f"the condition for {pattern!r} broke on {call.point}: {type(error).__name__}: {error}",
+                advice="A call has args, key, phase and point; args may lack any argument.",
+            ) from error
+
+    return Condition(operation, fault, guarded, pattern)
 
 
-_GLOB = re.compile(r"[*?\[]")
-
-
-def cell_of(cell: str, complaint: str = "excludes no known fault") -> tuple[str, str]:
-    """The two globs in `mail.send=503`, `mail.send` (every fault there) or `*=503`."""
-    operation, _, fault = map(str.strip, cell.partition("="))
-    if fault and fault not in FAULTS and not _GLOB.search(fault):
-        raise UsageError(f"{cell!r} {complaint}", advice=suggest(fault, FAULTS))
-    return operation or "*", fault or "*"
-
-
-def _exclusion(cell: str, reason: str) -> Exclusion:
+def _exclusion(pattern: str, reason: str) -> Exclusion:
     if not reason.strip():
         raise UsageError(
-            f"{cell!r} is excluded without a reason",
+            f"{pattern!r} is excluded without a reason",
             advice='Say why it need not be tested: exclude={"mail.send=503": "retried by our gateway"}.',
         )
-    return Exclusion(*cell_of(cell), reason)
+    return Exclusion(*_split_pattern(pattern, "excludes no known fault"), reason)
+
+
+def _split_pattern(pattern: str, complaint: str) -> tuple[str, str]:
+    """Return the operation glob and the fault glob of `mail.send=503`, `mail.send` or `*=503`."""
+    operation, _, fault = map(str.strip, pattern.partition("="))
+    if fault and fault not in FAULTS and not _GLOB.search(fault):
+        raise UsageError(f"{pattern!r} {complaint}", advice=suggest(fault, FAULTS))
+    return operation or "*", fault or "*"

@@ -1,4 +1,4 @@
-"""How far a campaign is, as one line for somebody who waits."""
+"""Format the progress of a campaign as one line."""
 
 from __future__ import annotations
 
@@ -7,18 +7,18 @@ from collections.abc import Callable
 from sagaproof._sandbox import real_time
 from sagaproof._search.explorer import Progress
 
-__all__ = ["SLOW_S", "Ticker"]
+__all__ = ["SLOW_S", "ProgressLine"]
 
 SLOW_S = 5.0
-"""After so many seconds of real time a campaign counts as slow."""
+"""The real time in seconds after which progress is shown."""
 
-_EVERY_S = 0.5
+_INTERVAL_S = 0.5
 
 
-class Ticker:
-    """Hands a line to `show` at most twice a second, once `after_s` seconds of real time are over.
+class ProgressLine:
+    """Passes a line to `show` at most twice a second, starting after `after_s` seconds of real time.
 
-    `shown` tells whether it ever did, so that somebody can wipe the line.
+    `shown` is true once it has, so that the caller knows to erase the line.
     """
 
     def __init__(
@@ -36,13 +36,13 @@ class Ticker:
         self.shown = False
 
     def __call__(self, progress: Progress) -> None:
-        """Take note of how far it is."""
+        """Record the progress, and show it if a line is due."""
         now = self._now()
         if self._size[0] != progress.k:
             self._size = (progress.k, progress.runs, now)
         if now < self._next:
             return
-        self._next = now + _EVERY_S
+        self._next = now + _INTERVAL_S
         self._show(self._line(progress, now))
         self.shown = True
 

@@ -1,4 +1,4 @@
-"""What is done with a report once it is there: baseline and gates applied, other forms of it written."""
+"""Apply the baseline and the gates to a report, and write it as JUnit XML, Markdown or a new baseline."""
 
 from __future__ import annotations
 
@@ -7,34 +7,35 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import date, timedelta
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
-from sagaproof._report.baseline import Known, apply_baseline, still_needed
+from sagaproof._report.baseline import apply_baseline, still_needed
 from sagaproof._report.files import append_summary, write_atomically
 from sagaproof._report.gates import Gates, apply_gates
+from sagaproof._report.known import Known
 from sagaproof._report.known_file import read_known, write_known
 from sagaproof._report.schema import Report
 from sagaproof._report.text.junit import as_junit
 from sagaproof._report.text.markdown import as_markdown
 from sagaproof._sandbox import real_time
 
-__all__ = ["Closing", "today"]
+__all__ = ["Publisher", "today"]
 
 STEP_SUMMARY: Final = "GITHUB_STEP_SUMMARY"
-_HOLDS_FOR: Final = timedelta(days=90)
+_BASELINE_LIFETIME: Final = timedelta(days=90)
 
 
 def today() -> date:
-    """The day by the real clock, here."""
-    return date.fromtimestamp(real_time.time())  # noqa: DTZ012  # the days of a baseline are those of its reader
+    """Return the local date by the real clock."""
+    return date.fromtimestamp(real_time.time())  # noqa: DTZ012  # expiry dates are in local time
 
 
 @dataclass(frozen=True, slots=True)
-class Closing:
-    """What was asked for beside the report itself. Paths are as given.
+class Publisher:
+    """The gates, the baseline and the output files that were requested for a report.
 
-    `insists` says that gates were asked for this run, and not by the settings of a project for every one.
-    `day` is the one on which it began: what is known then is known to its end, also past midnight.
+    `gates_are_explicit` is true if the gates come from the command line and not from pyproject.toml. `day` is
+    the date at the start, so that a baseline entry does not expire during a run.
     """
 
     gates: Gates = field(default_factory=Gates)
@@ -43,52 +44,44 @@ class Closing:
     junit: Path | None = None
     markdown: Path | None = None
     known: tuple[Known, ...] = ()
-    insists: bool = False
+    gates_are_explicit: bool = False
     day: date = field(default_factory=today)
 
     @classmethod
-    def read(
-        cls,
-        *,
-        fail_under: float | None = None,
-        require: tuple[str, ...] = (),
-        baseline: Path | None = None,
-        write_baseline: Path | None = None,
-        junit: Path | None = None,
-        markdown: Path | None = None,
-        insists: bool = True,
-    ) -> Closing:
-        """All of it, with the entries of the baseline. Raises `UsageError` before anything is run."""
+    def read(cls, options: Mapping[str, Any], *, gates_are_explicit: bool = True) -> Publisher:
+        """Build a publisher from options, by name, and read the baseline. Raises `UsageError`."""
+        baseline, write_baseline = options.get("baseline"), options.get("write_baseline")
         source = baseline
         if source is None and write_baseline is not None and write_baseline.exists():
-            source = write_baseline  # what somebody wrote there is kept
+            source = write_baseline  # preserve its entries and reasons
         known = () if source is None else tuple(read_known(source))
-        gates = Gates(fail_under, require)
-        return cls(gates, baseline, write_baseline, junit, markdown, known, insists)
+        gates = Gates(options.get("fail_under"), options.get("require", ()))
+        junit, markdown = options.get("junit"), options.get("markdown")
+        return cls(gates, baseline, write_baseline, junit, markdown, known, gates_are_explicit)
 
     @property
     def files(self) -> tuple[Path, ...]:
-        """The files that are to be written."""
+        """The files to write."""
         return tuple(path for path in (self.junit, self.markdown, self.write_baseline) if path is not None)
 
     def wants_report(self, environment: Mapping[str, str] = os.environ) -> bool:
-        """Whether the whole report is needed at the end."""
+        """Return whether the complete report is needed at the end."""
         asked = (self.baseline, *self.files, environment.get(STEP_SUMMARY))
         return self.gates != Gates() or any(asked)
 
-    def marked(self, report: Report) -> Report:
-        """A report, or a part of one, with what is known in it; gates are for the whole."""
+    def mark_known(self, report: Report) -> Report:
+        """Mark the known findings in a report or a part of one, without evaluating gates."""
         if self.baseline is None:
             return report
         return apply_baseline(report, self.known, self.day).model_copy(update={"gates": report.gates})
 
     def judged(self, report: Report) -> Report:
-        """The whole report with its gates."""
+        """Return the complete report with its gates evaluated and its known findings marked."""
         found = apply_gates(report, self.gates)
         return found if self.baseline is None else apply_baseline(found, self.known, self.day)
 
     def write(self, report: Report) -> list[str]:
-        """Write what was asked for, whole or not at all; a line for each. Raises `UsageError`."""
+        """Write the requested files atomically and return a message for each. Raises `UsageError`."""
         texts = {}
         if self.junit is not None:
             texts[self.junit] = as_junit(report)
@@ -99,13 +92,13 @@ class Closing:
         if self.write_baseline is not None:
             before = still_needed(self.known, report, self.day)
             source = self.baseline or (self.write_baseline if self.write_baseline.exists() else None)
-            new = write_known(self.write_baseline, report, before, self.day + _HOLDS_FOR, source)
+            new = write_known(self.write_baseline, report, before, self.day + _BASELINE_LIFETIME, source)
             reasons = "; give each a reason before it is used" if new else ""
             lines.append(f"baseline: {new} new, {len(before)} kept in {self.write_baseline}{reasons}")
         return lines
 
     def summarize(self, report: Report, environment: Mapping[str, str] = os.environ) -> list[str]:
-        """Append the report to the summary of a step on GitHub, if this is one; a line if it cannot be."""
+        """Append the report to the GitHub step summary, if there is one. Return a message if that fails."""
         path = environment.get(STEP_SUMMARY)
         problem = append_summary(Path(path), as_markdown(report)) if path else ""
         return [f"{STEP_SUMMARY}: {problem}"] if problem else []

@@ -1,38 +1,87 @@
-"""Looking up what packages have registered: systems, scenarios and planted bugs, by entry points."""
+"""Load the systems, scenarios and planted bugs that packages register as entry points."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import dataclass
 from importlib import import_module
 from importlib.metadata import EntryPoint, entry_points
 from typing import Any, TypeAlias, TypeVar
 
-from sagaproof._api.planted import Planted
 from sagaproof._search.scenario import Scenario
 from sagaproof._wire.declarations import Observed
 from sagaproof._wire.observed import ObservedSystem
 from sagaproof._world.system import System
 from sagaproof.errors import UsageError, suggest
 
-__all__ = ["PLANTED", "SCENARIOS", "SYSTEMS", "SystemSpec", "planted", "scenario", "scenarios", "systems"]
+__all__ = [
+    "PLANTED",
+    "SCENARIOS",
+    "SYSTEMS",
+    "Planted",
+    "SystemSpec",
+    "planted",
+    "scenario",
+    "scenarios",
+    "systems",
+]
+
+
+@dataclass(frozen=True, slots=True)
+class Planted:
+    """A saga with a known bug, which `sagaproof selfcheck` must find, or a correct one as a control.
+
+    Attributes:
+        id: The unique identifier, such as "M22".
+        bug: The class of the bug.
+        story: A description of the mistake.
+        scenario: The saga. None if the bug is `deferred`.
+        expect: Slugs of which at least one must be reported: checks, harness errors such as
+            `not-deterministic`, or `undo-never-run` for a compensation that was never tried. Empty for a
+            control, of which every plan is run and none may have a finding.
+        faults: The maximum number of faults per run.
+        families: Use only these fault families.
+        deferred: The reason why the bug cannot be expressed yet.
+    """
+
+    id: str
+    bug: str
+    story: str
+    scenario: Scenario | None = None
+    expect: tuple[str, ...] = ()
+    faults: int = 1
+    families: tuple[str, ...] = ()
+    deferred: str = ""
+
+    def __post_init__(self) -> None:
+        if (self.scenario is None) != bool(self.deferred):
+            raise UsageError(
+                f"planted bug {self.id} needs a scenario, or a reason why it has none",
+                advice="Give scenario= or deferred=, not both.",
+            )
+
+    @property
+    def is_control(self) -> bool:
+        """Whether this is a correct saga, on which no check may be violated."""
+        return not self.expect and not self.deferred
+
 
 SYSTEMS = "sagaproof.systems"
 SCENARIOS = "sagaproof.scenarios"
 PLANTED = "sagaproof.planted"
 
-One = TypeVar("One", Planted, Scenario)
+_Registered = TypeVar("_Registered", Planted, Scenario)
 
 SystemSpec: TypeAlias = "str | type[System] | System | Observed"
 """A registered name, a `module:Class`, a class, an instance or an observed service."""
 
 
 def systems(specs: Iterable[SystemSpec] | None = None) -> dict[str, System]:
-    """A system for each of these, by its name; without any, one for each that is registered.
+    """Return a system for each spec, by name. The default is every registered system.
 
-    Raises `UsageError` for a name that nobody registered, an entry point that cannot be loaded, and two
-    systems of one name.
+    Raises `UsageError` for an unregistered name, an entry point that cannot be loaded, or a duplicate name.
     """
-    points = _points(SYSTEMS)
+    points = _entry_points(SYSTEMS)
     found: dict[str, System] = {}
     for spec in points if specs is None else specs:
         system = _system(spec, points)
@@ -84,10 +133,10 @@ def _from_module(spec: str) -> Any:
 
 
 def scenarios() -> dict[str, Scenario]:
-    """Each registered scenario, by its name. Raises `UsageError` for one that is broken."""
+    """Return the registered scenarios by name. Raises `UsageError` if one is invalid."""
     found: dict[str, Scenario] = {}
-    for point in _points(SCENARIOS).values():
-        for scenario in _values_in(point, Scenario):
+    for point in _entry_points(SCENARIOS).values():
+        for scenario in _load_values(point, Scenario):
             if scenario.name in found:
                 raise UsageError(
                     f"two scenarios are called {scenario.name!r}",
@@ -99,7 +148,7 @@ def scenarios() -> dict[str, Scenario]:
 
 
 def scenario(name: str) -> Scenario:
-    """The scenario of that name. Raises `UsageError` with the nearest name."""
+    """Return a registered scenario. Raises `UsageError` with a suggestion if there is none."""
     known = scenarios()
     if name not in known:
         raise UsageError(f"there is no scenario {name!r}", advice=suggest(name, known))
@@ -107,10 +156,10 @@ def scenario(name: str) -> Scenario:
 
 
 def planted(names: Iterable[str] = ()) -> list[Planted]:
-    """Each registered planted bug, or those of these ids, by id. Raises `UsageError` as for scenarios."""
+    """Return the planted bugs with these ids, or all, sorted by id. Raises `UsageError`."""
     known: dict[str, Planted] = {}
-    for point in _points(PLANTED).values():
-        for one in _values_in(point, Planted):
+    for point in _entry_points(PLANTED).values():
+        for one in _load_values(point, Planted):
             if one.id in known:
                 raise UsageError(
                     f"two planted bugs are called {one.id!r}",
@@ -124,8 +173,8 @@ def planted(names: Iterable[str] = ()) -> list[Planted]:
     return [known[name] for name in sorted(names or known)]
 
 
-def _values_in(point: EntryPoint, kind: type[One]) -> list[One]:
-    """What an entry point names: one value, a list of them, or a function that returns one of these."""
+def _load_values(point: EntryPoint, kind: type[_Registered]) -> list[_Registered]:
+    """Load an entry point that names a value, a list of values, or a function that returns either."""
     loaded = _load(point)
     if callable(loaded) and not isinstance(loaded, kind):
         loaded = loaded()
@@ -138,7 +187,7 @@ def _values_in(point: EntryPoint, kind: type[One]) -> list[One]:
     return list(found)
 
 
-def _points(group: str) -> dict[str, EntryPoint]:
+def _entry_points(group: str) -> dict[str, EntryPoint]:
     found: dict[str, EntryPoint] = {}
     for point in entry_points(group=group):
         known = found.setdefault(point.name, point)
@@ -153,7 +202,7 @@ def _points(group: str) -> dict[str, EntryPoint]:
 def _load(point: EntryPoint) -> Any:
     try:
         return point.load()
-    except Exception as error:  # whatever the import of somebody else's module raises
+    except Exception as error:  # importing third-party code may raise anything
         package = point.dist.name if point.dist is not None else "a package"
         raise UsageError(
             f"entry point {point.name} = {point.value!r} of {package} cannot be loaded: "

@@ -1,20 +1,20 @@
-"""What is explored, made from an explored test or from a scenario."""
+"""Build the `Subject` of a campaign from an explored test or a scenario."""
 
 from __future__ import annotations
 
 import functools
 import inspect
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from fnmatch import fnmatchcase
 from types import MappingProxyType
 from typing import Any
 
-from sagaproof._api.explored_test import Exploration
-from sagaproof._api.options import FileOptions, hosts_for
+from sagaproof._api.exploration import Exploration
+from sagaproof._api.options import ProjectOptions, merge_hosts
 from sagaproof._api.registry import systems
-from sagaproof._api.user_checks import of_user
 from sagaproof._checks import catalogue
-from sagaproof._checks.campaign_check import Check
+from sagaproof._checks.campaign_check import CampaignCheck, Check
+from sagaproof._checks.protocol import Facts, RunCheck
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._drivers.existing_test import HostedBody, HostedSaga, HostedTest, TestRuns
 from sagaproof._drivers.protocol import Driver
@@ -28,11 +28,17 @@ from sagaproof._sometimes.protocol import Sometimes
 from sagaproof._world.system import System
 from sagaproof.errors import UsageError, suggest
 
-__all__ = ["subject_of_scenario", "subject_of_test", "systems_of_test"]
+__all__ = [
+    "guard_user_check",
+    "subject_of_scenario",
+    "subject_of_test",
+    "systems_of_test",
+    "user_check_errors",
+]
 
 
-def systems_of_test(exploration: Exploration | None, options: FileOptions) -> dict[str, System]:
-    """The systems of a test: its own, else those of the project, else all that are registered."""
+def systems_of_test(exploration: Exploration | None, options: ProjectOptions) -> dict[str, System]:
+    """Return the systems of a test: its own, or else the project's, or else all registered ones."""
     specs = None if exploration is None else exploration.systems
     return systems(options.systems if specs is None else specs)
 
@@ -42,14 +48,15 @@ def subject_of_test(
     name: str,
     arguments: Mapping[str, Any],
     world: WorldHandle,
-    options: FileOptions,
+    options: ProjectOptions,
     *,
     body: Callable[..., Any] | None = None,
     runs: TestRuns | None = None,
 ) -> Subject:
-    """The subject of an explored test. `arguments` are the other fixtures; `body` is a bound one.
+    """Return the subject of an explored test.
 
-    With `runs`, the test is set up anew for each run and gets its arguments from there.
+    `arguments` are the fixtures other than `world`, and `body` is the bound method if the test has a class.
+    With `runs`, the test is set up again for each run and gets its arguments from there.
     """
     body = exploration.body if body is None else body
     host: HostedTest | None = None
@@ -75,7 +82,7 @@ def subject_of_test(
         scripts=exploration.scripts or (OPAQUE,),
         claim=claim,
         invariants=exploration.invariants,
-        hosts=hosts_for(known, options.hosts, exploration.hosts) or None,
+        hosts=merge_hosts(known, options.hosts, exploration.hosts) or None,
         allow_hosts=(*options.allow_hosts, *exploration.allow_hosts),
         sometimes=_sometimes(exploration.sometimes, exploration.scripts),
         host=host,
@@ -83,7 +90,7 @@ def subject_of_test(
 
 
 def subject_of_scenario(scenario: Scenario, skip_checks: Mapping[str, str] = MappingProxyType({})) -> Subject:
-    """The subject of a scenario, without the built-in checks named in `skip_checks`, each with its reason."""
+    """Return the subject of a scenario. `skip_checks` maps built-in checks to the reasons to omit them."""
     if (scenario.body is None) == (scenario.agent is None):
         raise UsageError(
             f"scenario {scenario.name!r} needs a body or an agent", advice="Give one of the two."
@@ -94,14 +101,14 @@ def subject_of_scenario(scenario: Scenario, skip_checks: Mapping[str, str] = Map
             advice=f"Install it: pip install {scenario.needs}",
         )
     driver = _driver_of_scenario(scenario)
-    usual = catalogue.checks(
+    builtin = catalogue.checks(
         invariants=len(scenario.invariants), independent=scenario.independent, attempts=scenario.attempts
     )
     return Subject(
         scenario.name,
         driver,
         systems(scenario.systems),
-        (*_but(skip_checks, usual), *map(of_user, scenario.checks)),
+        (*_without_skipped(skip_checks, builtin), *map(guard_user_check, scenario.checks)),
         scripts=scenario.scripts,
         claim=scenario.claim,
         invariants=scenario.invariants,
@@ -127,10 +134,10 @@ def _check_hosts(exploration: Exploration, known: Mapping[str, System]) -> None:
 
 
 def _check_patterns(exploration: Exploration, world: WorldHandle) -> None:
-    """A pattern that fits nothing is a slip: what it should leave out, or bound, would not be."""
+    """Reject a pattern that matches no operation, because it would silently have no effect."""
     known = world.state.operations
     patterns_of = {
-        "exclude": [cell.partition("=")[0] or "*" for cell in exploration.options.exclude],
+        "exclude": [cell.partition("=")[0] or "*" for cell in exploration.options.exclude or ()],
         "when": [cell.partition("=")[0] or "*" for cell in exploration.when],
         "attempts": list(exploration.attempts),
     }
@@ -170,7 +177,7 @@ def _driver(exploration: Exploration, body: Callable[[WorldHandle], Any]) -> Dri
             )
         return agent(world) if takes_world else agent()
 
-    # What the agent is decides whether the runs need an event loop.
+    # The type of the dispatcher determines whether the runs need an event loop.
     made = agent if inspect.isclass(agent) else inspect.get_annotations(agent, eval_str=True).get("return")
     make.__annotations__ = {} if made is None else {"return": made}
     return FedDriver(make, _recovery(exploration))
@@ -184,22 +191,22 @@ def _recovery(exploration: Exploration) -> Callable[[WorldHandle], Any] | None:
 
 
 def _checks(exploration: Exploration) -> tuple[Check, ...]:
-    usual = catalogue.checks(
+    builtin = catalogue.checks(
         invariants=len(exploration.invariants),
         independent=exploration.independent,
         attempts=exploration.attempts,
     )
-    judging = _but(exploration.skip_checks, usual)
-    built_in = {check.slug for check in usual}
+    enabled = _without_skipped(exploration.skip_checks, builtin)
+    built_in = {check.slug for check in builtin}
     for check in exploration.checks:
         if check.slug in built_in:
             raise UsageError(f"there is a built-in check {check.slug!r}", advice="Give yours another slug.")
-    return (*judging, *map(of_user, exploration.checks))
+    return (*enabled, *map(guard_user_check, exploration.checks))
 
 
-def _but(skipped: Mapping[str, str], usual: Sequence[Check]) -> tuple[Check, ...]:
-    """The built-in checks without those that are to be left out, each for a reason."""
-    built_in = {check.slug: check for check in usual}
+def _without_skipped(skipped: Mapping[str, str], builtin: Sequence[Check]) -> tuple[Check, ...]:
+    """Return the built-in checks that are not skipped. Each skip needs a reason."""
+    built_in = {check.slug: check for check in builtin}
     for slug, reason in skipped.items():
         if slug not in built_in:
             raise UsageError(f"skip_checks names {slug!r}, which is no check", advice=suggest(slug, built_in))
@@ -209,7 +216,7 @@ def _but(skipped: Mapping[str, str], usual: Sequence[Check]) -> tuple[Check, ...
 
 
 def _sometimes(own: Sequence[Sometimes], scripts: Sequence[Script]) -> tuple[Sometimes, ...]:
-    """The built-in sometimes properties, then those of the user."""
+    """Return the built-in sometimes properties, followed by the user's."""
     known = {one.slug: one for one in states.sometimes(scripts)}
     for one in own:
         if one.slug in known:
@@ -218,3 +225,54 @@ def _sometimes(own: Sequence[Sometimes], scripts: Sequence[Script]) -> tuple[Som
             )
         known[one.slug] = one
     return tuple(known.values())
+
+
+class _UserCheck:
+    """Wraps a user's check so that an exception in `applies` is reported and loses no findings.
+
+    Such a check counts as applicable. The callers of `judge` and `begin` handle their exceptions themselves.
+    """
+
+    def __init__(self, check: Check) -> None:
+        self.slug = check.slug
+        self.faults_needed: int = getattr(check, "faults_needed", 1)
+        self.error = ""
+        self._check = check
+
+    def applies(self, facts: Facts) -> bool:
+        """Return whether the wrapped check applies."""
+        try:
+            return self._check.applies(facts)
+        except Exception as error:  # noqa: BLE001  # user code may raise anything
+            self.error = f"check {self.slug} broke in applies(): {type(error).__name__}: {error}"
+            return True
+
+
+class _UserRunCheck(_UserCheck):
+    def __init__(self, check: RunCheck) -> None:
+        super().__init__(check)
+        self.judge = check.judge
+
+
+class _UserCampaignCheck(_UserCheck):
+    def __init__(self, check: CampaignCheck) -> None:
+        super().__init__(check)
+        self.begin = check.begin
+
+
+class _UserCombinedCheck(_UserCampaignCheck):
+    def __init__(self, check: CampaignCheck, run_check: RunCheck) -> None:
+        super().__init__(check)
+        self.judge = run_check.judge
+
+
+def guard_user_check(check: Check) -> Check:
+    """Wrap a user's check in a guard that implements the same protocols."""
+    if not isinstance(check, CampaignCheck):
+        return _UserRunCheck(check)
+    return _UserCombinedCheck(check, check) if isinstance(check, RunCheck) else _UserCampaignCheck(check)
+
+
+def user_check_errors(checks: Iterable[Check]) -> Iterator[str]:
+    """Yield the errors that users' checks raised in `applies`."""
+    return (check.error for check in checks if isinstance(check, _UserCheck) and check.error)

@@ -1,1 +1,1 @@
-"""The `sagaproof` command, with one module for each subcommand."""
+"""The `sagaproof` command: `main` registers a module for each subcommand, and `common` is shared by them."""

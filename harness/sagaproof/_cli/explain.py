@@ -1,49 +1,67 @@
-"""The page of one check, error or fault, or all checks in a line each, on a terminal."""
+"""The `sagaproof explain` command: the documentation of a check, an error or a fault."""
 
 from __future__ import annotations
 
 import textwrap
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from difflib import get_close_matches
+from typing import Annotated, Any, Final
 
+import typer
 from rich.console import Console
 from rich.markdown import Markdown
 from rich.table import Table
 from rich.text import Text
 
 from sagaproof._api.registry import planted
-from sagaproof._cli.explain_fault import fault_pages
+from sagaproof._cli.common import Output
+from sagaproof._cli.listing import fault_data
 from sagaproof._model.faults import FAULTS
 from sagaproof._report.check_docs import Explanation, error_pages, explanations
 from sagaproof.errors import UsageError, suggest
 
-__all__ = ["page_of", "print_explained"]
+__all__ = ["EPILOG", "explain_command", "explanation_page", "print_explanation"]
+
+
+EPILOG: Final = "Exit codes: 0 explained. 3 no such check, error or fault."
 
 _WIDTH = 110
 
 
-def page_of(slug: str) -> str:
-    """The page of a check, an error or a fault, in Markdown. Raises `UsageError` with the nearest name."""
+def explain_command(
+    slug: Annotated[
+        str | None,
+        typer.Argument(metavar="SLUG", help="A check, an error or a fault. Default: list all checks."),
+    ] = None,
+) -> None:
+    """Explain a check, an error or a fault."""
+    output = Output(as_json=False)
+    with output.exit_on_error():
+        print_explanation(slug, output.out)
+
+
+def explanation_page(slug: str) -> str:
+    """Return the Markdown page for a slug. Raises `UsageError` with a suggestion if there is none."""
     known = explanations()
     if slug not in known and slug in error_pages():
         return f"# {slug}\n\n{error_pages()[slug]}"
     if slug not in known:
-        if pages := fault_pages(slug):
+        if pages := _fault_pages(slug):
             return pages
         names = [*known, *error_pages(), *FAULTS]
         nearest = suggest(slug, get_close_matches(slug, names, n=1, cutoff=0.5) or known)
         raise UsageError(f"there is no check {slug!r}, and no error or fault", advice=nearest)
     one = known[slug]
-    parts = [f"# {slug}", f"**{one.effect}**", "\n".join(_facts(one)), one.page.strip(), _switch(one)]
+    parts = [f"# {slug}", f"**{one.effect}**", "\n".join(_facts(one)), one.page.strip(), _skip_hint(one)]
     return "\n\n".join([*parts, "## Exactly", one.exactly]) + "\n"
 
 
-def print_explained(slug: str | None, console: Console) -> None:
-    """Print the page of a check, or without a slug a line for each. Plain where nobody sees it."""
+def print_explanation(slug: str | None, console: Console) -> None:
+    """Print a page, or without a slug a line for each check. Markdown is rendered only on a terminal."""
     if slug is None:
-        _print_all(console)
+        _print_checks(console)
         return
-    text = page_of(slug)
+    text = explanation_page(slug)
     if console.is_terminal:
         console.print(Markdown(text))
     else:
@@ -73,17 +91,52 @@ def _item(text: str) -> str:
     )
 
 
-def _switch(one: Explanation) -> str:
+def _skip_hint(one: Explanation) -> str:
     return (
         f'To leave it out: `@explore(skip_checks={{"{one.slug}": "the reason"}})`. '
         "The reason stands in the report."
     )
 
 
-def _print_all(console: Console) -> None:
+def _print_checks(console: Console) -> None:
     table = Table(box=None, show_header=False, padding=(0, 2, 0, 0))
     table.add_column(no_wrap=True)
     table.add_column(overflow="fold")
     for one in explanations().values():
         table.add_row(Text(one.slug), Text(one.effect))
     console.print(table)
+
+
+_SCOPES: Final = {
+    "call": "the call that is named",
+    "operation": "every call of that operation from there on",
+    "system": "every call to that system from there on",
+}
+
+
+def _fault_pages(text: str) -> str:
+    """Return a page for each distinct fault in `lost`, `503/all` or a plan, or "" if one is unknown."""
+    names = list(dict.fromkeys(_fault_name(part) for part in text.split(",")))
+    if not all(name in FAULTS for name in names):
+        return ""
+    known = {one["fault"]: one for one in fault_data()}
+    return "\n".join(_fault_page(known[name]) for name in names)
+
+
+def _fault_name(part: str) -> str:
+    """Return the fault in `POINT=FAULT/DURATION`, where the point and the duration are optional."""
+    return part.rpartition("=")[2].partition("/")[0].strip()
+
+
+def _fault_page(one: Mapping[str, Any]) -> str:
+    name = one["fault"]
+    lines = [f"# {name}", "", f"**{one['means']}** (a fault of the family {one['family']})", ""]
+    lines.append(f"- It meets {_SCOPES[one['reaches']]}.")
+    lines.append(f"- Tried: {one['tried']}.")
+    if one["stands_for_it"] is not None:
+        lines.append(f"- Without it, `{one['stands_for_it']}` stands for it.")
+    if one["lasts"]:
+        lines.append(f"- `{name}` is once, `{name}/3` three times, `{name}/all` until the caller gives up.")
+    lines += ["", f'To leave it out: `@explore(exclude={{"SYSTEM.OPERATION={name}": "the reason"}})`.']
+    lines.append("All faults: `sagaproof list --faults`.")
+    return "\n".join(lines) + "\n"

@@ -10,16 +10,16 @@ from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 
-from sagaproof._cli.exit import Finished
-from sagaproof._cli.output import echo
+from sagaproof._cli.common import USAGE_ERROR, CommandExit, echo
+from sagaproof._report.files import write_atomically
+from sagaproof.errors import SagaproofError, UsageError
 
 if TYPE_CHECKING:
     from sagaproof._scaffold.project import Scaffold
 
-__all__ = ["INIT_EPILOG", "init_command"]
+__all__ = ["EPILOG", "init_command"]
 
-_WRONG_USE: Final = 3
-INIT_EPILOG: Final = (
+EPILOG: Final = (
     "Exit codes: 0 done, or nothing to do. 3 nothing was written: the folder is missing or read-only, "
     "there is no such saga, or the test cannot be explored."
 )
@@ -38,16 +38,18 @@ def init_command(
     ] = None,
     saga: Annotated[
         str,
-        typer.Option(metavar="NAME", help="This function, such as shop.orders.checkout.", show_default=False),
+        typer.Option(
+            metavar="NAME",
+            help="Write a skeleton for this function, such as shop.orders.checkout.",
+            show_default=False,
+        ),
     ] = "",
-    force: Annotated[bool, typer.Option("--force", help="Replace the test if it is there.")] = False,
+    force: Annotated[bool, typer.Option("--force", help="Replace an existing test.")] = False,
     dry_run: Annotated[
         bool, typer.Option("--dry-run", help="Print what would be written; write nothing.")
     ] = False,
 ) -> None:
-    """Write a first explored test: from a test that you have, or an example with skeletons."""
-    from sagaproof.errors import SagaproofError, UsageError  # noqa: PLC0415  # loaded when it is asked for
-
+    """Write a first explored test: from an existing test, or as an example with skeletons."""
     try:
         if not folder.is_dir():
             raise UsageError(f"there is no folder {folder}", advice="Make it, or name another one.")
@@ -59,11 +61,10 @@ def init_command(
             _init_from_test(folder, from_test, force=force, dry_run=dry_run)
     except SagaproofError as error:
         echo(f"error: {error}", err=True)
-        raise Finished(_WRONG_USE) from error
+        raise CommandExit(USAGE_ERROR) from error
 
 
 def _init_from_test(folder: Path, nodeid: str, *, force: bool, dry_run: bool) -> None:
-    from sagaproof._report.files import write_atomically  # noqa: PLC0415
     from sagaproof._scaffold.from_test import record_test, verify_test  # noqa: PLC0415
 
     root = folder.resolve()
@@ -87,7 +88,6 @@ def _init_from_test(folder: Path, nodeid: str, *, force: bool, dry_run: bool) ->
 
 
 def _init(folder: Path, saga: str, *, force: bool, dry_run: bool) -> None:
-    from sagaproof._report.files import write_atomically  # noqa: PLC0415
     from sagaproof._scaffold.project import scaffold_project  # noqa: PLC0415
 
     root = folder.resolve()

@@ -1,19 +1,32 @@
-"""`sagaproof keep`: a failing case as an ordinary test of pytest, with its script and plan pinned."""
+"""The `sagaproof keep` command: write a finding as an ordinary test, with its script and plan pinned."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Any
 
+import pytest
 import typer
 
-from sagaproof._cli.exit import Finished
-from sagaproof._cli.output import Output
-from sagaproof.errors import SagaproofError, UsageError
+from sagaproof._api.campaigns import Selection
+from sagaproof._api.exploration import Exploration, exploration_of
+from sagaproof._api.options import Options
+from sagaproof._api.registry import scenario
+from sagaproof._cli.common import Output
+from sagaproof._cli.run import IN_PROCESS_ARGUMENTS, is_test, replay_scenario, run_tests
+from sagaproof._input import REPORT_BYTES_MAX, parse_json, read_text
+from sagaproof._machine.codegen import as_replay, test_name
+from sagaproof._machine.profiles import saved_only
+from sagaproof._model.plan import Plan
+from sagaproof._model.script import OPAQUE, Script
+from sagaproof._plugin.regression_file import append_tests
+from sagaproof.errors import UsageError, suggest
 
-__all__ = ["KEEP_EPILOG", "keep_command"]
+__all__ = ["EPILOG", "keep_command", "regression_tests"]
 
-KEEP_EPILOG = "Exit codes: 0 kept, or there already. 3 nothing to keep, the name is taken, or wrong use."
+
+EPILOG = "Exit codes: 0 written, or already present. 3 no finding, the name is taken, or a usage error."
 
 _INTO = Path("test_kept.py")
 
@@ -23,36 +36,160 @@ def keep_command(
         str,
         typer.Argument(
             metavar="TARGET",
-            help="DIR/machines.json, the FILE::TEST of a machine (its saved examples), or with --plan "
+            help="DIR/machines.json; the FILE::TEST of a machine, for its saved examples; or, with --plan, "
             "a scenario or FILE::TEST.",
         ),
     ],
     *,
     plan: Annotated[
-        str | None, typer.Option(metavar="PLAN", help="Such as mail.send.1=503; '' is no fault.")
+        str | None, typer.Option(metavar="PLAN", help="Such as mail.send.1=503; '' means no fault.")
     ] = None,
-    script: Annotated[str | None, typer.Option(metavar="NAME", help="The script of the agent.")] = None,
-    into: Annotated[Path, typer.Option(metavar="FILE", help="Where the test is put, at the end.")] = _INTO,
-    name: Annotated[str, typer.Option(metavar="NAME", help="What the test is called.")] = "",
-    force: Annotated[bool, typer.Option("--force", help="Replace the test of that name.")] = False,
+    script: Annotated[str | None, typer.Option(metavar="NAME", help="The agent script to run.")] = None,
+    into: Annotated[Path, typer.Option(metavar="FILE", help="The file to append the test to.")] = _INTO,
+    name: Annotated[str, typer.Option(metavar="NAME", help="The name of the test function.")] = "",
+    force: Annotated[bool, typer.Option("--force", help="Replace a test of the same name.")] = False,
 ) -> None:
-    """Write a failing case as an ordinary test, after what is in the file already."""
-    from sagaproof._cli.keep_programs import programs_of  # noqa: PLC0415  # it loads pytest
-    from sagaproof._plugin.kept_tests import keep_in  # noqa: PLC0415
-
-    output = Output(as_json=True)  # what pytest prints is not what the command says
-    try:
+    """Append a regression test for a finding to a file."""
+    output = Output(as_json=True)  # sends the output of pytest to standard error
+    with output.exit_on_error():
         if name and not name.isidentifier():
             raise UsageError(f"--name {name!r} is no name of a function", advice="Such as test_lost_mail.")
-        with output.guarded():
-            programs = programs_of(target, plan, script)
+        with output.redirected():
+            programs = regression_tests(target, plan, script)
         if name and len(programs) > 1:
             raise UsageError(f"{len(programs)} findings cannot all be {name}", advice="Choose by --plan.")
-        names = keep_in(into, programs, name=name, force=force)
-    except SagaproofError as error:
-        output.err.print(f"error: {error}", soft_wrap=True)
-        raise Finished(3) from error
+        names = append_tests(into, programs, name=name, force=force)
     for one in names:
         output.out.print(f"kept: {into}::{one}", soft_wrap=True)
     if not names:
         output.out.print(f"it is in {into} already", soft_wrap=True)
+
+
+def regression_tests(target: str, plan: str | None, script: str | None) -> list[str]:
+    """Return the source of a test for each finding of saved results, a machine or a plan.
+
+    Saved examples and plans are run first, and only those that still fail count; results in JSON are taken as
+    they are. For saved results and machines, `plan` selects among the findings. Raises `UsageError` if there
+    is none.
+    """
+    path = Path(target)
+    if path.is_dir() or path.suffix == ".json":
+        return _from_results(path / "machines.json" if path.is_dir() else path, plan)
+    if is_test(target):
+        return _from_machines(target, plan) if plan is None else _from_test(target, plan, script)
+    if plan is None:
+        raise UsageError(f"which plan of {target}?", advice="Add --plan, as printed beside the finding.")
+    return [_from_scenario(target, plan, script)]
+
+
+def _from_results(file: Path, plan: str | None) -> list[str]:
+    """Return the tests in a machines.json that `--saga-report` wrote."""
+    try:
+        machines = parse_json(read_text(file, REPORT_BYTES_MAX))
+        return _select_tests(machines, plan, str(file))
+    except (OSError, ValueError, KeyError, TypeError) as error:
+        raise UsageError(
+            f"{file} holds no results of machines: {error}",
+            advice="Write them by pytest --saga-report=DIR, and name DIR/machines.json. "
+            "Of an explored test keep one plan: sagaproof keep FILE::TEST --plan PLAN.",
+        ) from error
+
+
+def _select_tests(machines: Sequence[Any], plan: str | None, where: str) -> list[str]:
+    plan = None if plan is None else str(Plan.parse(plan))
+    found = [one for machine in machines for one in machine["findings"]]
+    chosen = [one["program"] for one in found if plan in {None, one["plan"]}]
+    if not chosen:
+        plans = sorted({one["plan"] or "''" for one in found})
+        known = f"There are findings under {', '.join(plans)}." if plans else "Play it first: pytest."
+        raise UsageError(
+            "there is no finding to keep" + (f" under {plan}" if plan else ""), where=where, advice=known
+        )
+    return chosen
+
+
+class _Collector:
+    """A pytest plugin that records the collected tests and the results of machines."""
+
+    def __init__(self) -> None:
+        self.items: list[pytest.Item] = []
+        self.machines: list[Any] = []
+
+    def pytest_collection_finish(self, session: pytest.Session) -> None:
+        self.items = list(session.items)
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        self.machines += getattr(report, "sagaproof_machines", ())
+
+
+def _from_machines(target: str, plan: str | None) -> list[str]:
+    """Return the tests for the examples that Hypothesis has saved, without generating new ones."""
+    collector = _Collector()
+    with saved_only():
+        code = pytest.main([target, "-q", *IN_PROCESS_ARGUMENTS], plugins=[collector])
+    if not collector.items:
+        raise UsageError(f"pytest found no test in it (it ended with {int(code)})", where=target)
+    return _select_tests(collector.machines, plan, target)
+
+
+def _from_test(target: str, plan: str, script: str | None) -> list[str]:
+    collector = _Collector()
+    report = run_tests([target], {"plan": plan, "script": script}, plugins=[collector])
+    found = [one.check for part in report.scenarios for one in part.findings]
+    explored = [
+        (item, one) for item in collector.items if (one := exploration_of(getattr(item, "obj", None)))
+    ]
+    if not explored:
+        return _from_machines(target, plan)
+    if len(explored) > 1:
+        raise UsageError(
+            f"{len(explored)} tests know the plan {plan}", where=target, advice="Name one: FILE::TEST."
+        )
+    (item, exploration) = explored[0]
+    _require_findings(
+        found, plan, target, [*report.problems, *(e for part in report.scenarios for e in part.errors)]
+    )
+    return [_test_source(item, exploration, Plan.parse(plan), script, found[0])]
+
+
+def _test_source(item: Any, exploration: Exploration, plan: Plan, script: str | None, check: str) -> str:
+    body = exploration.body
+    if item.cls is not None or "[" in item.name:
+        raise UsageError(
+            "a test of a class, or one with parameters, cannot be called from another test",
+            where=item.nodeid,
+            advice="Write a function without parameters for this case, and keep that.",
+        )
+    fixtures = [one for one in item.fixturenames if one in _parameters(body)]
+    chosen = _find_script(exploration.scripts or (OPAQUE,), script)
+    name = test_name(item.name.removeprefix("test_"), check)
+    return as_replay(body.__name__, chosen, plan, name, module=item.module.__name__, fixtures=fixtures)
+
+
+def _parameters(body: Any) -> set[str]:
+    code = body.__code__
+    return set(code.co_varnames[: code.co_argcount + code.co_kwonlyargcount]) - {"world"}
+
+
+def _from_scenario(name: str, plan: str, script: str | None) -> str:
+    chosen = scenario(name)
+    campaign = replay_scenario(chosen, Selection(plan, script), Options()).campaign
+    found = [one.key.check for one in campaign.findings]
+    _require_findings(found, plan, name, campaign.errors)
+    scripted = _find_script(chosen.scripts, script)
+    return as_replay(name, scripted, Plan.parse(plan), test_name(name, found[0]))
+
+
+def _find_script(scripts: Sequence[Script], name: str | None) -> Script:
+    known = {one.name: one for script in scripts for one in script.endings()}
+    if name is not None and name not in known:
+        raise UsageError(f"there is no script {name!r}", advice=suggest(name, known))
+    return scripts[0] if name is None else known[name]
+
+
+def _require_findings(found: Sequence[str], plan: str, where: str, problems: Sequence[str]) -> None:
+    if not found:
+        why = problems[0] if problems else "no check is violated"
+        raise UsageError(
+            f"there is nothing to keep of {plan or 'the run without faults'}: {why}", where=where
+        )

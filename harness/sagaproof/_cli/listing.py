@@ -1,18 +1,23 @@
-"""What there is to run, and to run it with: scenarios, systems, checks, faults."""
+"""The `sagaproof list` command: scenarios, systems, checks and faults."""
 
 from __future__ import annotations
 
 import inspect
-from collections.abc import Iterator, Mapping
-from typing import Any
+import json
+import textwrap
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Annotated, Any
 
+import typer
 from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
 from sagaproof._api.registry import scenarios, systems
 from sagaproof._checks import catalogue
-from sagaproof._cli.list_faults import fault_data, fitting, print_faults
+from sagaproof._cli.common import JsonFlag, Output
+from sagaproof._model.fault import Fault, applicable
+from sagaproof._model.faults import FAULTS
 from sagaproof._model.operation import STORE_HOOKS, EffectClass, Operation, durable_write, event_source
 from sagaproof._model.point import Phase
 from sagaproof._search.scenario import Scenario
@@ -21,7 +26,8 @@ from sagaproof._sometimes.protocol import Sometimes
 from sagaproof._world.operation import Declared
 from sagaproof._world.system import System
 
-__all__ = ["inventory", "print_inventory"]
+__all__ = ["fault_data", "list_command"]
+
 
 _CLASSES = {
     EffectClass.READ: "read",
@@ -32,8 +38,23 @@ _CLASSES = {
 }
 
 
-def inventory(*, faults: bool) -> dict[str, Any]:
-    """All of it as data. With `faults`, each operation has the faults that fit it, by phase."""
+def list_command(
+    *,
+    faults: Annotated[bool, typer.Option("--faults", help="Also list the faults of each operation.")] = False,
+    as_json: JsonFlag = False,
+) -> None:
+    """List the scenarios, the systems with their operations, and the checks."""
+    output = Output(as_json=as_json)
+    with output.exit_on_error(), output.redirected():
+        data = _inventory(faults=faults)
+    if as_json:
+        output.write_json(json.dumps(data, indent=1, ensure_ascii=False) + "\n")
+    else:
+        _print_inventory(data, output.out)
+
+
+def _inventory(*, faults: bool) -> dict[str, Any]:
+    """Return the listing as JSON data. With `faults`, include the faults of each operation by phase."""
     found = systems()
     data: dict[str, Any] = {
         "schema": "sagaproof-list/1",
@@ -41,14 +62,17 @@ def inventory(*, faults: bool) -> dict[str, Any]:
         "systems": [_system(one, faults=faults) for one in found.values()],
         "checks": [{"check": check.slug, "says": _first_line(check)} for check in catalogue.ALL],
     }
-    data["sometimes"] = [_state(one) for one in states.sometimes()]
+    data["sometimes"] = [_sometimes(one) for one in states.sometimes()]
     if faults:
         data["faults"] = fault_data()
         write = durable_write("journal", "append", STORE_HOOKS)
-        data["writes"] = [{"operation": write.full, "faults": {"journal": fitting(write, Phase.JOURNAL)}}]
+        data["writes"] = [
+            {"operation": write.full, "faults": {"journal": _applicable_faults(write, Phase.JOURNAL)}}
+        ]
         sources = [event_source(system.name) for system in found.values() if system.sends]
         data["events"] = [
-            {"operation": one.full, "faults": {"event": fitting(one, Phase.EVENT)}} for one in sources
+            {"operation": one.full, "faults": {"event": _applicable_faults(one, Phase.EVENT)}}
+            for one in sources
         ]
     return data
 
@@ -83,12 +107,12 @@ def _operation(declared: Declared, *, faults: bool) -> dict[str, Any]:
         "escalates": operation.escalates,
     }
     if faults:
-        data["faults"] = {phase.value: fitting(operation, phase) for phase in _phases(operation)}
+        data["faults"] = {phase.value: _applicable_faults(operation, phase) for phase in _phases(operation)}
     return data
 
 
 def _phases(operation: Operation) -> Iterator[Phase]:
-    """The phases in which the operation can be called at all."""
+    """Yield the phases in which an operation can be called."""
     if operation.escalates:
         yield Phase.ESCALATE
     else:
@@ -99,31 +123,31 @@ def _phases(operation: Operation) -> Iterator[Phase]:
         yield Phase.QUERY
 
 
-def _state(one: Sometimes) -> dict[str, Any]:
+def _sometimes(one: Sometimes) -> dict[str, Any]:
     return {"sometimes": one.slug, "stages": list(one.words), "faults_needed": one.faults_needed}
 
 
 def _first_line(check: object) -> str:
-    """What its module says of it, after the slug."""
+    """Return the summary in the docstring of a check's module, without the slug."""
     module = inspect.getmodule(type(check))
     text = " ".join((inspect.getdoc(module) or "").partition("\n\n")[0].split())
     return text.partition("`: ")[2] or text
 
 
-def print_inventory(data: Mapping[str, Any], console: Console) -> None:
-    """The data for people."""
-    _print(console, "scenarios", ((one["name"], one["story"]) for one in data["scenarios"]))
+def _print_inventory(data: Mapping[str, Any], console: Console) -> None:
+    """Print the listing as tables."""
+    _print_table(console, "scenarios", ((one["name"], one["story"]) for one in data["scenarios"]))
     for system in data["systems"]:
         hosts = ", ".join(system["hosts"]) or "no host"
-        _print(console, f"system {system['name']} ({hosts})", map(_operation_row, system["operations"]))
+        _print_table(console, f"system {system['name']} ({hosts})", map(_operation_row, system["operations"]))
         if system["sends"]:
-            _print(console, f"events of {system['name']}", ((kind, "") for kind in system["sends"]))
-    _print(console, "checks", ((one["check"], one["says"]) for one in data["checks"]))
+            _print_table(console, f"events of {system['name']}", ((kind, "") for kind in system["sends"]))
+    _print_table(console, "checks", ((one["check"], one["says"]) for one in data["checks"]))
     reached = ((one["sometimes"], "; ".join(one["stages"])) for one in data["sometimes"])
-    _print(console, "sometimes (states that a campaign should reach)", reached)
+    _print_table(console, "sometimes (states that a campaign should reach)", reached)
     if "faults" in data:
         called = [one for system in data["systems"] for one in system["operations"]]
-        print_faults(data["faults"], [*called, *data["writes"], *data["events"]], console)
+        _print_faults(data["faults"], [*called, *data["writes"], *data["events"]], console)
 
 
 def _operation_row(operation: Mapping[str, Any]) -> tuple[str, str]:
@@ -134,7 +158,9 @@ def _operation_row(operation: Mapping[str, Any]) -> tuple[str, str]:
     return name, f"class {operation['class']}, {operation['means']}{undoes}{told}{route}"
 
 
-def _print(console: Console, title: str, rows: Iterator[tuple[str, str]] | map[tuple[str, str]]) -> None:
+def _print_table(
+    console: Console, title: str, rows: Iterator[tuple[str, str]] | map[tuple[str, str]]
+) -> None:
     table = Table(box=None, show_header=False, padding=(0, 2, 0, 0))
     table.add_column(no_wrap=True)
     table.add_column(overflow="fold")
@@ -143,3 +169,98 @@ def _print(console: Console, title: str, rows: Iterator[tuple[str, str]] | map[t
     console.print(Text(title, style="bold"))
     console.print(table if table.row_count else Text("  none"))
     console.print()
+
+
+def fault_data() -> list[dict[str, Any]]:
+    """Return each kind of fault as JSON data, simplest first."""
+    return [
+        {
+            "fault": fault.name,
+            "number": fault.number,
+            "family": fault.family,
+            "means": fault.meaning,
+            "lasts": fault.spans,
+            "reaches": fault.scope.value,
+            "stands_for_it": fault.representative,
+            "opt_in": fault.opt_in,
+            "tried": _when_tried(fault),
+        }
+        for fault in FAULTS.values()
+    ]
+
+
+def _applicable_faults(operation: Operation, phase: Phase) -> list[str]:
+    """Return the names of the faults that apply to an operation in a phase."""
+    return [name for name, fault in FAULTS.items() if applicable(fault, operation, phase)]
+
+
+def _when_tried(fault: Fault) -> str:
+    """Describe when a campaign injects a fault."""
+    if fault.opt_in:
+        return f'only with families=["{fault.family}"]'
+    if fault.may_kill and fault.representative is None:
+        return "with recover="
+    if fault.family == "cancel":
+        return "if the saga is asynchronous"
+    return "always" if fault.representative is None else "with statuses=all"
+
+
+def _print_faults(
+    faults: Sequence[Mapping[str, Any]], operations_data: Iterable[Mapping[str, Any]], out: Console
+) -> None:
+    """Print the fault families, then the operations grouped by the faults that apply to them."""
+    families: dict[str, list[Mapping[str, Any]]] = {}
+    for one in faults:
+        families.setdefault(one["family"], []).append(one)
+    for family, kinds in families.items():
+        _print_family(family, kinds, out)
+    for phase, groups in _group_by_faults(operations_data).items():
+        out.print(Text(f"which faults fit which operations, {phase}", style="bold"))
+        for fits, operations in groups.items():
+            out.print(_wrapped(", ".join(operations), 2, out.width))
+            out.print(_wrapped(", ".join(_abbreviate(fits, families)) or "none", 6, out.width))
+            out.print()
+
+
+def _print_family(family: str, kinds: Sequence[Mapping[str, Any]], out: Console) -> None:
+    """Print the faults of a family. A condition that they all share goes in the heading."""
+    tried = {one["tried"] for one in kinds}
+    common = tried.pop() if len(tried) == 1 else ""
+    rows = Table(box=None, show_header=False, padding=(0, 2, 0, 0))
+    rows.add_column(no_wrap=True)
+    rows.add_column(overflow="fold")
+    for one in kinds:
+        note = "" if common or one["tried"] == "always" else f" ({one['tried']})"
+        rows.add_row(Text(f"  {one['fault']}"), Text(one["means"] + note))
+    suffix = "" if common in {"", "always"} else f": {common}"
+    out.print(Text(f"faults, {family}{suffix}", style="bold"))
+    out.print(rows)
+    out.print()
+
+
+def _group_by_faults(
+    operations_data: Iterable[Mapping[str, Any]],
+) -> dict[str, dict[tuple[str, ...], list[str]]]:
+    """Group the operations of each phase by the faults that apply to them."""
+    found: dict[str, dict[tuple[str, ...], list[str]]] = {}
+    for one in operations_data:
+        for phase, names in one["faults"].items():
+            found.setdefault(phase, {}).setdefault(tuple(names), []).append(one["operation"])
+    return found
+
+
+def _wrapped(text: str, indent: int, width: int) -> Text:
+    margin = " " * indent
+    return Text(
+        textwrap.fill(text, width, initial_indent=margin, subsequent_indent=margin, break_on_hyphens=False)
+    )
+
+
+def _abbreviate(fits: Sequence[str], families: Mapping[str, Sequence[Mapping[str, Any]]]) -> Iterator[str]:
+    """Yield each family that applies, with the names of its faults if only some do."""
+    for family, kinds in families.items():
+        here = [one["fault"] for one in kinds if one["fault"] in fits]
+        if len(here) == len(kinds):
+            yield family
+        elif here:
+            yield f"{family} ({' '.join(here)})"

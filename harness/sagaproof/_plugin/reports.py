@@ -1,37 +1,204 @@
-"""The report of a run of pytest: parts by whichever process ran a test, put together by the first one."""
+"""Collect the results of explored tests, write the report of the session, and format the terminal summary."""
 
 from __future__ import annotations
 
 import shutil
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
+from typing import Any, Final, NamedTuple, TypedDict
 
-from sagaproof._report.files import merge_parts, write_part, write_reports
-from sagaproof._report.schema import Report
+from sagaproof._api.publish import Publisher
+from sagaproof._report.files import merge_parts, merge_reports, write_part, write_reports
+from sagaproof._report.formatting import group_by_message
+from sagaproof._report.gates import Gates
+from sagaproof._report.json_file import from_json
+from sagaproof._report.schema import CodePart, GatePart, Report, ScenarioPart
+from sagaproof._report.text.card import replay_lines
+from sagaproof._report.text.console import sometimes_lines
+from sagaproof._report.text.undo_coverage import code_lines
 
-__all__ = ["Reports"]
+__all__ = ["CampaignSummary", "ReportFolder", "SessionReport", "summarize_campaign", "summary_lines"]
 
 
-class Reports:
-    """The report folder. Parts lie in a hidden folder of it: a worker that dies loses only its own."""
+class ReportFolder:
+    """The report directory.
+
+    Each process writes a part for each test to a hidden subdirectory, so a worker that dies loses only its
+    own.
+    """
 
     def __init__(self, folder: Path) -> None:
-        self._folder = folder
+        self._path = folder
         self._parts = folder / ".parts"
 
     def begin(self) -> None:
-        """Forget the parts of an earlier run that did not come to its end."""
+        """Delete the parts that an aborted session left behind."""
         shutil.rmtree(self._parts, ignore_errors=True)
 
     def add(self, report: Report) -> None:
-        """Keep what one test came to."""
+        """Write the part of one test."""
         write_part(report, self._parts)
 
     def whole(self) -> Report:
-        """The report of all parts."""
+        """Return the merged parts."""
         return merge_parts(self._parts)
 
     def write(self, report: Report) -> list[Path]:
-        """Write it, and forget the parts. Raises `UsageError` if it cannot be written."""
-        written = write_reports(report, self._folder)
+        """Write the report and delete the parts. Raises `UsageError`."""
+        written = write_reports(report, self._path)
         shutil.rmtree(self._parts, ignore_errors=True)
         return written
+
+
+class Line(NamedTuple):
+    """A line of the terminal summary, and whether it fails the session."""
+
+    text: str
+    fails: bool = False
+
+
+class SessionReport:
+    """Merges and publishes the reports of all explored tests, including those that ran in workers.
+
+    `is_nested` is true if the `sagaproof` command started the session; it writes the step summary itself.
+    """
+
+    def __init__(self, publisher: Publisher, folder: ReportFolder | None) -> None:
+        self.publisher = publisher
+        self.is_nested = False
+        self.gates: tuple[GatePart, ...] = ()
+        self._folder = folder
+        self._parts: dict[str, Report] = {}
+
+    def record(self, name: str, whole: str) -> None:
+        """Record the report of a test. For a rerun test, the last one counts."""
+        if whole:
+            self._parts[name] = from_json(whole, where=name)
+
+    def finish(self, *, verbose: bool) -> Iterator[Line]:
+        """Evaluate the gates, write the files and yield the messages. Raises `UsageError`."""
+        report = merge_reports(list(self._parts.values())) if self._folder is None else self._folder.whole()
+        if not report.scenarios and not report.problems:
+            yield from self._lines_without_report()
+            return
+        report = self.publisher.judged(report)
+        self.gates = report.gates
+        if self._folder is not None:
+            yield from (Line(f"report: {_relative_path(path)}") for path in self._folder.write(report))
+        yield from map(Line, self.publisher.write(report))
+        yield from () if self.is_nested else map(Line, self.publisher.summarize(report))
+        for gate in report.gates:
+            if not gate.passed:
+                yield Line(f"gate not passed: {gate.text}", fails=True)
+            elif gate.gate == "baseline" or verbose:
+                yield Line(gate.text)
+
+    def _lines_without_report(self) -> Iterator[Line]:
+        if self.publisher.gates != Gates():
+            yield Line(
+                "gate not passed: no explored test ran to its end", fails=self.publisher.gates_are_explicit
+            )
+        elif self._folder is not None or self.publisher.files:
+            yield Line("no explored test ran to its end, so there is no report")
+
+
+def _relative_path(path: Path) -> str:
+    try:
+        return str(path.relative_to(Path.cwd()))
+    except ValueError:
+        return str(path)
+
+
+class CampaignSummary(TypedDict):
+    """The result of a campaign as attached to a test report. It is plain JSON for pytest-xdist."""
+
+    status: str
+    line: str
+    runs: int
+    findings: int
+    notes: list[str]
+    gaps: list[str]
+    calls: list[str]
+    sometimes: list[str]
+    code: dict[str, Any] | None
+    whole: str
+
+
+_NOTES_MAX: Final = 5
+_ALWAYS_LISTED: Final = ("incomplete", "empty")
+
+
+def summarize_campaign(part: ScenarioPart, line: str, whole: str = "") -> CampaignSummary:
+    """Return the summary of a campaign. `whole` is its report as JSON, if that is needed at the end."""
+    return {
+        "status": "known" if part.status == "findings" and not part.exit_code else part.status,
+        "line": line,
+        "runs": part.runs,
+        "findings": len(part.findings),
+        "notes": list(part.notes),
+        "gaps": list(part.unchecked),
+        "calls": [] if part.replayed is None or part.findings else replay_lines(part.replayed),
+        "sometimes": sometimes_lines(part),
+        "code": None if part.code is None else part.code.model_dump(mode="json"),
+        "whole": whole,
+    }
+
+
+def summary_lines(summaries: Mapping[str, CampaignSummary], *, verbose: bool) -> list[str]:
+    """Return a line for each test that is incomplete, has gaps or had no plan, then notes and totals.
+
+    With `verbose`, include every test, every note and the sometimes properties.
+    """
+    listed = [
+        (name, one)
+        for name, one in summaries.items()
+        if verbose or one["status"] in _ALWAYS_LISTED or one["gaps"]
+    ]
+    noted = group_by_message((name, note) for name, one in summaries.items() for note in one["notes"])
+    notes = [f"{names}  note: {note}" for names, note in noted]
+    if len(notes) > _NOTES_MAX and not verbose:
+        more = len(notes) - _NOTES_MAX
+        notes = [*notes[:_NOTES_MAX], f"{more} note{'' if more == 1 else 's'} more with -v"]
+    lines = [f"{name}  {line}" for name, one in listed for line in _test_lines(one, verbose=verbose)]
+    for name, one in summaries.items():
+        if one["calls"]:
+            lines += [f"{name}  {one['line']}", *one["calls"]]
+    return [*lines, *notes, *_coverage_lines(summaries.values()), _total_line(list(summaries.values()))]
+
+
+def _coverage_lines(summaries: Iterable[CampaignSummary]) -> list[str]:
+    """Return the compensation code that no fault reached in any test."""
+    measured = (one["code"] for one in summaries)
+    return code_lines(None if code is None else CodePart.model_validate(code) for code in measured)
+
+
+def _test_lines(one: CampaignSummary, *, verbose: bool) -> list[str]:
+    return [one["line"], *(one["sometimes"] if verbose else ())]
+
+
+def _total_line(summaries: Sequence[CampaignSummary]) -> str:
+    runs, findings = sum(one["runs"] for one in summaries), sum(one["findings"] for one in summaries)
+    counts = {
+        status: sum(one["status"] == status for one in summaries)
+        for status in ("clean", "known", "findings", "incomplete", "error", "empty")
+    }
+    parts = [f"{counts['clean']} clean"] if counts["clean"] or not counts["empty"] else []
+    if counts["empty"]:
+        parts.append(f"{counts['empty']} without a plan in this shard")
+    if counts["known"]:
+        parts.append(f"{counts['known']} with known findings")
+    if counts["findings"]:
+        parts.append(f"{counts['findings']} with findings")
+    if counts["incomplete"]:
+        parts.append(f"{counts['incomplete']} incomplete")
+    if counts["error"]:
+        parts.append(f"{counts['error']} with a harness error")
+    gaps = ", ".join(sorted({gap for one in summaries for gap in one["gaps"]}))
+    return (
+        f"{_plural(len(summaries), 'explored test')}: {', '.join(parts)}; "
+        f"{_plural(runs, 'run')}, {_plural(findings, 'finding')}{f'; gaps: {gaps}' if gaps else ''}"
+    )
+
+
+def _plural(count: int, word: str) -> str:
+    return f"{count} {word}" if count == 1 else f"{count} {word}s"

@@ -1,32 +1,43 @@
-"""The plugin of pytest once it is needed: the fixture `world`, campaigns in place of test bodies."""
+"""The pytest hooks that provide the `world` fixture and run a campaign in place of each explored test."""
 
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Callable, Generator, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
 from typing import Any
 
 import pytest
 
-from sagaproof._api.campaigns import broken, run
-from sagaproof._api.explored_test import Exploration, exploration_of
-from sagaproof._api.failure import CampaignFailed
-from sagaproof._api.failure_text import first_line, verdict
-from sagaproof._api.options import hosts_for
-from sagaproof._api.publish import Closing
-from sagaproof._api.pytest_items import ItemRuns, is_copy, per_test_fixtures, uses_our_world
+from sagaproof._api.campaigns import failed_campaign, plan_did_not_apply, run_campaign
+from sagaproof._api.exploration import Exploration, exploration_of
+from sagaproof._api.failure import CampaignFailed, failure_text, first_line
+from sagaproof._api.options import merge_hosts
+from sagaproof._api.progress import ProgressLine
+from sagaproof._api.publish import Publisher
+from sagaproof._api.pytest_compat import (
+    ItemRuns,
+    capture_disabled,
+    is_copy,
+    per_test_fixtures,
+    plain_failure,
+    uses_our_world,
+)
 from sagaproof._api.subjects import subject_of_test, systems_of_test
+from sagaproof._inject.gate import Gate
+from sagaproof._intercept.dispatcher import Dispatcher
 from sagaproof._intercept.handle import WorldHandle
-from sagaproof._plugin.failure_repr import as_it_is
-from sagaproof._plugin.progress import ticking
-from sagaproof._plugin.replay_selection import those_for
-from sagaproof._plugin.reports import Reports
-from sagaproof._plugin.session_end import End
-from sagaproof._plugin.settings import PytestSettings
-from sagaproof._plugin.summary import Heard, heard_of, summary
-from sagaproof._plugin.world_fixture import PlainWorld
+from sagaproof._intercept.leaks import LeakGuard
+from sagaproof._model.plan import EMPTY
+from sagaproof._plugin.options import PytestOptions, select_for_plan
+from sagaproof._plugin.reports import (
+    CampaignSummary,
+    ReportFolder,
+    SessionReport,
+    summarize_campaign,
+    summary_lines,
+)
 from sagaproof._printable import printable
 from sagaproof._report.build.scenario import build
 from sagaproof._report.json_file import as_json
@@ -36,19 +47,22 @@ from sagaproof._search.campaign import Campaign
 from sagaproof._search.collector import Collector
 from sagaproof._search.expected import Outcome
 from sagaproof._search.settings import Settings
-from sagaproof.errors import NotInjected, SagaproofError, UsageError
+from sagaproof._world.system import System
+from sagaproof.errors import SagaproofError, UsageError
 
-__all__ = ["PytestSession", "session_of"]
+__all__ = ["PytestSession", "session_of", "show_progress"]
+
 
 _NAME = "sagaproof-session"
 _WIDTH_MAX = 110
+_CALLS_MAX = 1_000_000
 _REDACTOR = pytest.StashKey[Redactor]()
 
 
 def session_of(config: pytest.Config) -> PytestSession:
-    """The one of this run of pytest, made and registered with the first call.
+    """Return the plugin of a session, and register it on first use.
 
-    Raises `pytest.UsageError` for settings that cannot be read.
+    Raises `pytest.UsageError` for invalid options.
     """
     found = config.pluginmanager.get_plugin(_NAME)
     if found is None:
@@ -59,62 +73,64 @@ def session_of(config: pytest.Config) -> PytestSession:
 
 
 class PytestSession:
-    """What sagaproof does in one run of pytest."""
+    """The state of sagaproof in one pytest session."""
 
     def __init__(self, config: pytest.Config) -> None:
         self._config = config
         self._is_worker = hasattr(config, "workerinput")
         self._error: SagaproofError | None = None
-        self._reports: Reports | None = None
-        self._worlds: dict[str, PlainWorld] = {}
+        self._folder: ReportFolder | None = None
+        self._worlds: dict[str, FaultFreeWorld] = {}
         self._running: WorldHandle | None = None
-        self._made: dict[str, Heard] = {}
-        self._heard: dict[str, Heard] = {}
+        self._unreported: dict[str, CampaignSummary] = {}
+        self._summaries: dict[str, CampaignSummary] = {}
         self._replayed_in = 0
         self.listeners: list[Callable[[Report], object]] = []
-        """What is handed the report of each campaign that this process ran."""
-        self._closing: list[str] = []
-        self._settings = self._read_settings()
-        self.end = End(Closing() if self._settings is None else self._settings.closing, self._reports)
+        """Called with the report of each campaign that this process runs."""
+        self._final_lines: list[str] = []
+        self._options = self._read_options()
+        self.session_report = SessionReport(
+            Publisher() if self._options is None else self._options.publisher, self._folder
+        )
 
-    def _read_settings(self) -> PytestSettings | None:
-        """The settings. A worker of pytest-xdist cannot say what is wrong with them: its tests will."""
+    def _read_options(self) -> PytestOptions | None:
+        """Read the options. A pytest-xdist worker cannot report a usage error, so its tests fail with it."""
         try:
-            settings = PytestSettings(self._config)
+            settings = PytestOptions(self._config)
         except UsageError as error:
-            self._refuse(error)
+            self._reject(error)
             return None
         if settings.report is not None:
-            self._reports = Reports(settings.report)
-            self.listeners.append(self._reports.add)
+            self._folder = ReportFolder(settings.report)
+            self.listeners.append(self._folder.add)
             if not self._is_worker:
-                self._reports.begin()
+                self._folder.begin()
         return settings
 
-    def _refuse(self, error: UsageError) -> None:
+    def _reject(self, error: UsageError) -> None:
         if not self._is_worker:
             raise pytest.UsageError(str(error)) from error
         self._error = error
 
     @property
-    def _known(self) -> PytestSettings:
-        if self._settings is None or self._error is not None:
+    def _valid_options(self) -> PytestOptions:
+        if self._options is None or self._error is not None:
             assert self._error is not None
             raise self._error
-        return self._settings
+        return self._options
 
     @property
     def _plan(self) -> str | None:
-        return None if self._settings is None else self._settings.wanted.plan
+        return None if self._options is None else self._options.selection.plan
 
     def select(self, items: list[pytest.Item]) -> None:
-        """Keep the tests that a plan to replay belongs to."""
-        if self._settings is None or self._settings.wanted.plan is None:
+        """For a replay, deselect the tests that the plan does not fit."""
+        if self._options is None or self._options.selection.plan is None:
             return
         try:
-            kept = those_for(self._settings.wanted.plan, items, self._settings.file)
+            kept = select_for_plan(self._options.selection.plan, items, self._options.project)
         except UsageError as error:
-            self._refuse(error)
+            self._reject(error)
             return
         self._replayed_in = len(kept)
         dropped = [item for item in items if item not in kept]
@@ -126,7 +142,10 @@ class PytestSession:
 
     @contextmanager
     def world(self, item: pytest.Item) -> Iterator[WorldHandle | None]:
-        """The world of a test. Of an explored one, None if it cannot be made: its campaign will tell why."""
+        """Yield the world of a test.
+
+        For an explored test whose world cannot be built, yield None; its campaign reports the error.
+        """
         if is_copy(item):
             yield self._running
             return
@@ -135,9 +154,9 @@ class PytestSession:
             yield self._explored_world(exploration)
             return
         try:
-            file = self._known.file
-            systems = systems_of_test(None, file)
-            plain = PlainWorld(systems, hosts_for(systems, file.hosts), file.allow_hosts)
+            project = self._valid_options.project
+            systems = systems_of_test(None, project)
+            plain = FaultFreeWorld(systems, merge_hosts(systems, project.hosts), project.allow_hosts)
         except SagaproofError as error:
             pytest.fail(f"harness error: {error.slug}: {error}", pytrace=False)
         self._worlds[item.nodeid] = plain
@@ -146,7 +165,7 @@ class PytestSession:
 
     def _explored_world(self, exploration: Exploration) -> WorldHandle | None:
         try:
-            return WorldHandle(systems_of_test(exploration, self._known.file))
+            return WorldHandle(systems_of_test(exploration, self._valid_options.project))
         except SagaproofError:
             return None
 
@@ -172,9 +191,9 @@ class PytestSession:
             runs.take_over(partial(self._explore, item, exploration, runs))
 
     def _rebuilds(self, item: pytest.Function, exploration: Exploration, fixtures: set[str]) -> bool:
-        """Whether a test without `saga=` has anything to rebuild for each run."""
-        if self._settings is not None and self._settings.of(exploration).executor:
-            # Other machines cannot run pytest's fixtures, so those that come unasked are shared.
+        """Return whether a test without `saga=` must be set up again for each run."""
+        if self._options is not None and self._options.settings_for(exploration).executor:
+            # Other machines cannot run pytest's fixtures, so autouse fixtures are shared.
             return not fixtures.isdisjoint(inspect.signature(exploration.body).parameters)
         if getattr(item.obj, "__wrapped__", exploration.body) is not exploration.body:
             return True  # a decorator above `@explore`, such as `freeze_time`, applies to each run
@@ -196,7 +215,7 @@ class PytestSession:
         finally:
             if runs is not None and (campaign is None or self._plan is not None):
                 runs.show_output()  # the test itself failed, or one plan was replayed
-        if self._replayed_in > 1 and _did_not_fit(campaign):
+        if self._replayed_in > 1 and plan_did_not_apply(campaign):
             pytest.skip(f"the plan does not fit: {campaign.errors[0]}")
         if self._plan is not None:  # a replay shows what the saga prints and logs
             item.stash[_REDACTOR] = Redactor.of(campaign)
@@ -205,8 +224,8 @@ class PytestSession:
     def _campaign(self, item: pytest.Function, exploration: Exploration, runs: ItemRuns | None) -> Campaign:
         settings = Settings()
         try:
-            known = self._known
-            settings = known.of(exploration)
+            options = self._valid_options
+            settings = options.settings_for(exploration)
             if runs is not None and settings.executor:
                 raise UsageError(
                     "an executor cannot rebuild the fixtures of a test",
@@ -217,21 +236,23 @@ class PytestSession:
             arguments = {name: value for name, value in item.funcargs.items() if name in names}
             world = item.funcargs.get("world")
             if not isinstance(world, WorldHandle):
-                world = WorldHandle(systems_of_test(exploration, known.file))
+                world = WorldHandle(systems_of_test(exploration, options.project))
             body = (
                 exploration.body.__get__(item.obj.__self__)
                 if inspect.ismethod(item.obj) and runs is None
                 else exploration.body
             )
             subject = subject_of_test(
-                exploration, item.nodeid, arguments, world, known.file, body=body, runs=runs
+                exploration, item.nodeid, arguments, world, options.project, body=body, runs=runs
             )
         except SagaproofError as error:
-            return broken(item.nodeid, settings, error)
+            return failed_campaign(item.nodeid, settings, error)
         self._running = world
         try:
-            with ticking(self._config) as ticker:
-                campaign = run(subject, settings, known.wanted, world=world, on_progress=ticker)
+            with show_progress(self._config) as progress_line:
+                campaign = run_campaign(
+                    subject, settings, options.selection, world=world, on_progress=progress_line
+                )
         finally:
             self._running = None
             world.close()
@@ -239,12 +260,12 @@ class PytestSession:
         return campaign
 
     def _conclude(self, item: pytest.Function, campaign: Campaign) -> None:
-        """Keep what the campaign came to, and fail the test unless that is clean."""
-        report = build([Outcome(campaign)], stable=self._settings is not None and self._settings.stable)
-        report = self.end.closing.marked(report)
+        """Record the result of a campaign, and fail the test unless it is clean."""
+        report = build([Outcome(campaign)], stable=self._options is not None and self._options.stable)
+        report = self.session_report.publisher.mark_known(report)
         part, plan = report.scenarios[0], self._plan
-        whole = as_json(report) if self.end.closing.wants_report() else ""
-        self._made[item.nodeid] = heard_of(part, first_line(part, replayed=plan), whole)
+        whole = as_json(report) if self.session_report.publisher.wants_report() else ""
+        self._unreported[item.nodeid] = summarize_campaign(part, first_line(part, replayed=plan), whole)
         try:
             for listener in self.listeners:
                 listener(report)
@@ -255,7 +276,7 @@ class PytestSession:
         if part.exit_code:
             width = min(self._config.get_terminal_writer().fullwidth, _WIDTH_MAX)
             in_full = self._config.option.verbose > 1
-            raise CampaignFailed(verdict(part, replayed=plan, width=width, in_full=in_full), campaign)
+            raise CampaignFailed(failure_text(part, replayed=plan, width=width, in_full=in_full), campaign)
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_makereport(
@@ -263,45 +284,45 @@ class PytestSession:
     ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
         report = yield
         if report.sections and not is_copy(item) and exploration_of(getattr(item, "obj", None)):
-            names = None if self._settings is None else self._settings.file.redact
+            names = None if self._options is None else self._options.project.redact
             redactor = item.stash.get(_REDACTOR, None) or Redactor(names or ())
             report.sections = [(title, redactor.text(text)) for title, text in report.sections]
-        if call.when != "call" or is_copy(item) or item.nodeid not in self._made:
+        if call.when != "call" or is_copy(item) or item.nodeid not in self._unreported:
             return report
-        report.sagaproof = self._made.pop(item.nodeid)  # type: ignore[attr-defined]  # travels with the report
+        report.sagaproof = self._unreported.pop(item.nodeid)  # type: ignore[attr-defined]  # travels with the report
         error = None if call.excinfo is None else call.excinfo.value
         exploration = exploration_of(getattr(item, "obj", None))
         if isinstance(error, CampaignFailed) and exploration is not None:
-            report.longrepr = as_it_is(error.text, *exploration.site)
+            report.longrepr = plain_failure(error.text, *exploration.site)
         return report
 
-    def hear(self, report: pytest.TestReport) -> None:
-        """Take in the report of an explored test, from this process or a worker."""
-        heard: Heard = report.sagaproof  # see makereport
-        self._heard[report.nodeid] = heard
-        self.end.hear(report.nodeid, heard["whole"])
+    def record(self, report: pytest.TestReport) -> None:
+        """Record the result of an explored test that ran in this process or in a worker."""
+        summaries: CampaignSummary = report.sagaproof  # see makereport
+        self._summaries[report.nodeid] = summaries
+        self.session_report.record(report.nodeid, summaries["whole"])
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
         if self._is_worker or self._config.getoption("collectonly"):
             return
-        if self._plan is not None and not self._heard and session.exitstatus in _RAN:
-            self._close(session, f"harness error: {self._plan!r} was replayed in no test")
+        if self._plan is not None and not self._summaries and session.exitstatus in _COMPLETED:
+            self._add_final_line(session, f"harness error: {self._plan!r} was replayed in no test")
         try:
-            for line, fails in self.end.lines(verbose=self._config.option.verbose > 0):
-                self._close(session, line, fails=fails)
+            for line, fails in self.session_report.finish(verbose=self._config.option.verbose > 0):
+                self._add_final_line(session, line, fails=fails)
         except SagaproofError as error:
-            self._close(session, f"harness error: {error.slug}: {error}")
+            self._add_final_line(session, f"harness error: {error.slug}: {error}")
 
-    def _close(self, session: pytest.Session, line: str, *, fails: bool = True) -> None:
-        self._closing.append(line)
-        if fails and session.exitstatus in _RAN:
+    def _add_final_line(self, session: pytest.Session, line: str, *, fails: bool = True) -> None:
+        self._final_lines.append(line)
+        if fails and session.exitstatus in _COMPLETED:
             session.exitstatus = pytest.ExitCode.TESTS_FAILED
 
     def pytest_terminal_summary(self, terminalreporter: Any) -> None:
-        lines = [*self._closing]
-        if self._heard:
-            lines = [*summary(self._heard, verbose=self._config.option.verbose > 0), *lines]
+        lines = [*self._final_lines]
+        if self._summaries:
+            lines = [*summary_lines(self._summaries, verbose=self._config.option.verbose > 0), *lines]
         if not lines or self._config.option.verbose < -1:
             return
         terminalreporter.section("sagaproof", sep="-")
@@ -309,10 +330,66 @@ class PytestSession:
             terminalreporter.write_line(printable(line))
 
 
-_RAN = {pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED, pytest.ExitCode.NO_TESTS_COLLECTED}
+_COMPLETED = {pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED, pytest.ExitCode.NO_TESTS_COLLECTED}
 
 
-def _did_not_fit(campaign: Campaign) -> bool:
-    return bool(campaign.errors) and all(
-        error.startswith(f"{NotInjected.slug}:") for error in campaign.errors
-    )
+class FaultFreeWorld:
+    """The world of a test that is not explored: systems are reachable, and other hosts are blocked."""
+
+    def __init__(
+        self,
+        systems: Mapping[str, System],
+        hosts: Mapping[str, tuple[str, ...]],
+        allow_hosts: tuple[str, ...],
+    ) -> None:
+        self.handle = WorldHandle(systems)
+        self._dispatcher = Dispatcher(self.handle.state.systems, lambda: self.handle.gate, hosts, allow_hosts)
+        self._guard = LeakGuard(
+            allow_hosts=allow_hosts, sites=self._dispatcher.passed, faked=self._dispatcher.faked
+        )
+
+    @contextmanager
+    def active(self) -> Iterator[WorldHandle]:
+        """Install the interceptors and the leak guard."""
+        with self._dispatcher, self._guard:
+            self.handle.begin(Gate(self.handle.state, EMPTY, calls_max=_CALLS_MAX))
+            try:
+                yield self.handle
+            finally:
+                self.handle.close()
+
+    def fail_on_leaks(self) -> None:
+        """Fail the test if its code swallowed the error of a blocked connection."""
+        __tracebackhide__ = True
+        for leak in self._guard.leaks:
+            pytest.fail(
+                f"leak: the test tried to reach {leak.host} ({leak.site or 'in a library'}) and caught the "
+                f"error. {self._guard.advice(leak)}",
+                pytrace=False,
+            )
+
+
+@contextmanager
+def show_progress(config: pytest.Config) -> Iterator[ProgressLine | None]:
+    """Yield a progress callback, or None without a terminal. Erase the line on exit."""
+    terminal: Any = config.pluginmanager.get_plugin("terminalreporter")
+    if terminal is None or not terminal.isatty:
+        yield None
+        return
+
+    def show(line: str) -> None:
+        with capture_disabled(config):
+            if not progress_line.shown:
+                terminal.write("\n")
+            terminal.rewrite(line[:width], erase=True)
+            if not line:
+                terminal.write("\r")
+            terminal.flush()
+
+    width = config.get_terminal_writer().fullwidth - 1
+    progress_line = ProgressLine(lambda line: show(f"sagaproof: {line}"))
+    try:
+        yield progress_line
+    finally:
+        if progress_line.shown:
+            show("")

@@ -19,6 +19,7 @@ from urllib.parse import unquote
 import pytest
 from greenlet import getcurrent
 
+from sagaproof._api.pytest_compat import fixture_caller_name
 from sagaproof._drivers.entry_point import address_of, request_line, watching_test_clients
 from sagaproof._intercept.interceptors import intercepting
 from sagaproof._sandbox.stacks import is_foreign
@@ -35,7 +36,7 @@ __all__ = [
     "safe_route",
 ]
 
-_FIXTURE_CALLS: Final = frozenset({"call_fixture_func", "_callSetUp", "_callTearDown", "_callCleanup"})
+_FIXTURE_CALLS: Final = frozenset({fixture_caller_name(), "_callSetUp", "_callTearDown", "_callCleanup"})
 _READ_PATH: Final = re.compile(
     r"[/:_](search|query|lookup|token|validate|quotes?|preview|estimate|completions|embeddings)/?$"
 )

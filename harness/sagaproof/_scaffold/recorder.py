@@ -10,9 +10,8 @@ from functools import partial
 from typing import Any, Final, NamedTuple
 
 import pytest
-from _pytest.runner import runtestprotocol
 
-from sagaproof._api.pytest_items import copy_of
+from sagaproof._api.pytest_compat import run_copy
 from sagaproof._drivers.entry_point import EntryPoint
 from sagaproof._intercept.audit_targets import is_loopback
 from sagaproof._intercept.forwarding import forward
@@ -137,8 +136,7 @@ class Recorder:
 
     def _run(self, around_call: AbstractContextManager[None]) -> list[pytest.TestReport]:
         self._around_call = around_call
-        parent: Any = self._item.parent  # a collector as the next item keeps the wider scopes set up
-        return runtestprotocol(copy_of(self._item), log=False, nextitem=parent)
+        return run_copy(self._item)
 
     def _require_pass(self, reports: list[pytest.TestReport], *, is_repeat: bool = False) -> None:
         for leak in self._guard.leaks:

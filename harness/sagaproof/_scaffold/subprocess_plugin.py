@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from sagaproof._api.pytest_items import uses_our_world
+from sagaproof._api.pytest_compat import uses_our_world
 from sagaproof._plugin.scan import relative_nodeid
 from sagaproof._scaffold.explored_file import ExploredFile, path_for
 from sagaproof._scaffold.guesses import guess_claim, guess_services

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from statistics import median
 from typing import Final, NamedTuple
 
-from sagaproof._api.planted import Planted
+from sagaproof._api.registry import Planted
 from sagaproof._checks.protocol import RunCheck
 from sagaproof._model.fault import Applied, Fault, Learnt
 from sagaproof._model.faults import FAULTS

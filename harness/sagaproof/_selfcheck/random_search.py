@@ -14,7 +14,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 from hypothesis import HealthCheck, Phase, Verbosity, given, seed, settings
 from hypothesis import strategies as st
 
-from sagaproof._api.planted import Planted
+from sagaproof._api.registry import Planted
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.script import Script

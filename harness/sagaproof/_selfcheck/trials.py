@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
-from sagaproof._api.planted import Planted
+from sagaproof._api.registry import Planted
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._search.campaign import Campaign

@@ -1,23 +1,33 @@
-"""Layers of options: what is set nearer wins, exclusions add up, slips are named."""
+"""Validating and merging options, and the conditions of `when=`."""
 
 from __future__ import annotations
 
 from pathlib import Path
+from typing import Any
 
 import pytest
 
-from sagaproof._api.options import FileOptions, Options, file_options, hosts_for, read, settings_of
+from sagaproof import explore
+from sagaproof._api.failure import CampaignFailed
+from sagaproof._api.options import (
+    Options,
+    ProjectOptions,
+    merge_hosts,
+    merge_settings,
+    read_project_options,
+    validate,
+)
 from sagaproof._model.plan import ALL
 from sagaproof._search.settings import DURATIONS, Exclusion, Settings
 from sagaproof.errors import UsageError
 
 
 def test_without_options_the_settings_are_the_usual_ones() -> None:
-    assert settings_of([Options(), FileOptions()]) == Settings()
+    assert merge_settings([Options(), ProjectOptions()]) == Settings()
 
 
 def test_later_layers_win_and_unset_ones_do_not() -> None:
-    found = settings_of([Options(faults=1, runs=7), Options(faults=3), Options(seconds=2.5)])
+    found = merge_settings([Options(faults=1, runs=7), Options(faults=3), Options(seconds=2.5)])
 
     assert (found.faults, found.runs_max, found.seconds_max) == (3, 7, 2.5)
 
@@ -25,7 +35,7 @@ def test_later_layers_win_and_unset_ones_do_not() -> None:
 def test_options_lie_over_the_settings_of_a_scenario() -> None:
     base = Settings(faults=1, audit=0.5, exclude=(Exclusion("a.b", "503", "known"),))
 
-    found = settings_of([Options(seed=4, exclude={"c.d": "later"})], base=base)
+    found = merge_settings([Options(seed=4, exclude={"c.d": "later"})], base=base)
 
     assert (found.faults, found.audit, found.seed) == (1, 0.5, 4)
     assert found.exclude == (*base.exclude, Exclusion("c.d", "*", "later"))
@@ -36,11 +46,11 @@ def test_options_lie_over_the_settings_of_a_scenario() -> None:
     [("mail.send=503", "mail.send", "503"), ("mail.*", "mail.*", "*"), ("=late*", "*", "late*")],
 )
 def test_an_exclusion_is_an_operation_a_fault_or_both(cell: str, operation: str, fault: str) -> None:
-    assert settings_of([Options(exclude={cell: "why"})]).exclude == (Exclusion(operation, fault, "why"),)
+    assert merge_settings([Options(exclude={cell: "why"})]).exclude == (Exclusion(operation, fault, "why"),)
 
 
 def test_durations_may_be_a_list_as_in_toml() -> None:
-    found: Options = read(Options, {"durations": ["once", "all"]}, "here")
+    found: Options = validate({"durations": ["once", "all"]}, "here")
 
     assert [DURATIONS[name] for name in found.durations or ()] == [1, ALL]
 
@@ -48,21 +58,88 @@ def test_durations_may_be_a_list_as_in_toml() -> None:
 @pytest.mark.parametrize("value", [True, "2", 1.5, 99])
 def test_a_number_of_faults_is_a_small_whole_number(value: object) -> None:
     with pytest.raises(UsageError, match=r"faults = .* will not do \(here\)"):
-        read(Options, {"faults": value}, "here")
+        validate({"faults": value}, "here")
 
 
 def test_a_folder_without_pyproject_has_no_options(tmp_path: Path) -> None:
-    assert file_options(tmp_path) == FileOptions()
+    assert read_project_options(tmp_path) == ProjectOptions()
 
 
 def test_toml_that_cannot_be_read_is_named(tmp_path: Path) -> None:
     (tmp_path / "pyproject.toml").write_text("[tool", encoding="utf-8")
 
     with pytest.raises(UsageError, match="cannot be read"):
-        file_options(tmp_path)
+        read_project_options(tmp_path)
 
 
 def test_hosts_are_those_of_systems_that_are_there_and_later_layers_win() -> None:
-    found = hosts_for(["crm", "mail"], {"crm": "a.test", "ledger": "b.test"}, {"crm": ["c.test", "d.test"]})
+    found = merge_hosts(["crm", "mail"], {"crm": "a.test", "ledger": "b.test"}, {"crm": ["c.test", "d.test"]})
 
     assert found == {"crm": ("c.test", "d.test")}
+
+
+class _Seen:
+    """A body that notes how its calls ended."""
+
+    def __init__(self) -> None:
+        self.failed: set[int] = set()
+
+    def body(self, world: Any) -> None:
+        """Two credits; a fault on either is noted and goes no further."""
+        world.billing.add_customer("cus_1", name="Kim", email="kim@example.test")
+        for amount in (50, 500):
+            try:
+                world.direct.billing.issue_credit(customer="cus_1", amount=amount, currency="usd")
+            except Exception:  # noqa: BLE001  # whatever the fault makes of it
+                self.failed.add(amount)
+                return
+
+
+def _explored(seen: _Seen, **options: Any) -> None:
+    @explore(faults=1, families=["outage"], durations=["once"], systems=["billing"], **options)
+    def body(world: Any) -> None:
+        seen.body(world)
+
+    saga: Any = body
+    saga()
+
+
+def test_a_fault_is_put_on_the_calls_that_fulfil_its_condition() -> None:
+    seen = _Seen()
+    with pytest.raises(CampaignFailed):
+        _explored(seen, when={"billing.*=*": lambda call: call.args.get("amount", 0) > 100})
+    assert seen.failed == {500}
+
+
+def test_a_fault_without_a_condition_is_put_everywhere() -> None:
+    seen = _Seen()
+    with pytest.raises(CampaignFailed):
+        _explored(seen, when={"billing.*=refused": lambda call: call.args.get("amount", 0) > 100})
+    assert seen.failed == {50, 500}
+
+
+def test_a_condition_that_no_call_fulfils_is_told() -> None:
+    with pytest.raises(CampaignFailed, match=r"when='billing\.\*=503' held for no call"):
+        _explored(_Seen(), when={"billing.*=503": lambda _call: False})
+
+
+def test_a_condition_that_breaks_names_the_call_it_broke_on() -> None:
+    with pytest.raises(CampaignFailed, match=r"broke on billing\.issue_credit\.1: KeyError"):
+        _explored(_Seen(), when={"billing.*=503": lambda call: call.args["no such argument"]})
+
+
+def test_a_condition_on_an_operation_that_does_not_exist_is_refused() -> None:
+    with pytest.raises(CampaignFailed, match=r"when= names 'billing\.chargee'.* Did you mean"):
+        _explored(_Seen(), when={"billing.chargee=503": lambda _: True})
+
+
+@pytest.mark.parametrize(
+    ("cell", "holds", "says"),
+    [
+        ("billing.*=50", lambda _: True, "no condition on a known fault"),
+        ("billing.*=503", True, "cannot be called"),
+    ],
+)
+def test_a_condition_that_cannot_work_is_refused_at_once(cell: str, holds: Any, says: str) -> None:
+    with pytest.raises(UsageError, match=says):
+        _explored(_Seen(), when={cell: holds})

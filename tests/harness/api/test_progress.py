@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from sagaproof._api.progress import Ticker
+from sagaproof._api.progress import ProgressLine
 from sagaproof._search.explorer import Progress
 
 
@@ -18,7 +18,7 @@ class Watch:
 
 def test_a_quick_campaign_shows_nothing() -> None:
     watch, lines = Watch(), list[str]()
-    ticker = Ticker(lines.append, after_s=5, now=watch)
+    ticker = ProgressLine(lines.append, after_s=5, now=watch)
     for runs in range(0, 500, 50):
         watch.at += 0.4
         ticker(Progress(2, runs, 1000, 0))
@@ -29,7 +29,7 @@ def test_a_quick_campaign_shows_nothing() -> None:
 
 def test_a_slow_one_shows_at_most_two_lines_a_second_with_the_time_left() -> None:
     watch, lines = Watch(), list[str]()
-    ticker = Ticker(lines.append, after_s=5, now=watch)
+    ticker = ProgressLine(lines.append, after_s=5, now=watch)
     for step in range(61):
         watch.at = 100.0 + step / 5
         ticker(Progress(2, 100 + 10 * step, 1000 - 10 * step, 1))
@@ -41,7 +41,7 @@ def test_a_slow_one_shows_at_most_two_lines_a_second_with_the_time_left() -> Non
 
 def test_the_pace_of_smaller_plans_says_nothing_of_larger_ones() -> None:
     watch, lines = Watch(), list[str]()
-    ticker = Ticker(lines.append, after_s=0, now=watch)
+    ticker = ProgressLine(lines.append, after_s=0, now=watch)
     ticker(Progress(1, 1, 10, 0))
     watch.at += 10
     ticker(Progress(2, 50, 400, 0))

@@ -13,7 +13,7 @@ from sagaproof import ToolError, World, explore
 from sagaproof._api.failure import CampaignFailed
 from sagaproof._checks import catalogue
 from sagaproof._cli import main as cli
-from sagaproof._cli.explain import page_of, print_explained
+from sagaproof._cli.explain import explanation_page, print_explanation
 from sagaproof._model.faults import FAULTS
 from sagaproof._report.build.scenario import build
 from sagaproof._report.check_docs import effect_of, explain_command, explanations
@@ -29,14 +29,14 @@ SLUG = "truthful-claim"
 def test_a_page_is_plain_where_nobody_sees_it(capsys: pytest.CaptureFixture[str]) -> None:
     assert cli.main(["explain", SLUG]) == 0
     out, err = capsys.readouterr()
-    assert out == page_of(SLUG)
+    assert out == explanation_page(SLUG)
     assert err == ""
     assert all(f"\n## {head}\n" in out for head in ("Meaning", "The bug", "The fix", "Exactly"))
 
 
 def test_a_page_is_laid_out_on_a_terminal() -> None:
     seen = StringIO()
-    print_explained(SLUG, Console(file=seen, force_terminal=True, width=100))
+    print_explanation(SLUG, Console(file=seen, force_terminal=True, width=100))
     assert "\x1b[" in seen.getvalue()
     assert "## Meaning" not in seen.getvalue()
     assert "```" not in seen.getvalue()
@@ -74,13 +74,13 @@ def test_a_fault_is_explained_by_its_name_and_as_it_stands_in_a_plan(
 
 
 def test_each_fault_of_a_plan_is_explained_once() -> None:
-    page = page_of("mail.send.1=lost,crm.add_note.1=503,mail.send.2=lost")
+    page = explanation_page("mail.send.1=lost,crm.add_note.1=503,mail.send.2=lost")
     assert [line for line in page.splitlines() if line.startswith("# ")] == ["# lost", "# 503"]
 
 
 def test_every_fault_has_a_page_that_says_when_it_is_tried() -> None:
     for name, fault in FAULTS.items():
-        page = page_of(name)
+        page = explanation_page(name)
         assert fault.meaning in page, name
         assert "- Tried: " in page, name
 
@@ -88,7 +88,7 @@ def test_every_fault_has_a_page_that_says_when_it_is_tried() -> None:
 @pytest.mark.parametrize("written", ["lots", "mail.send.1=", "mail.send.1=lost,mail.send.2=lots"])
 def test_what_is_no_fault_is_not_explained(written: str) -> None:
     with pytest.raises(UsageError, match="and no error or fault"):
-        page_of(written)
+        explanation_page(written)
 
 
 def test_each_check_is_explained_in_words() -> None:

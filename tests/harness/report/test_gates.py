@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from sagaproof._api.publish import Closing
+from sagaproof._api.publish import Publisher
 from sagaproof._report.baseline import Known, apply_baseline, still_needed
 from sagaproof._report.gates import Gates, apply_gates
 from sagaproof._report.known_file import read_known, write_known
@@ -340,9 +340,11 @@ def test_the_last_day_is_over_when_it_is_over_here_and_not_in_the_middle_of_a_se
     monkeypatch.setattr(real_time, "time", lambda: half_past_ten)
     time.tzset()
     try:
-        closing = Closing(baseline=Path("known.toml"), known=(known(expires=date(2030, 6, 14)),))
+        closing = Publisher(baseline=Path("known.toml"), known=(known(expires=date(2030, 6, 14)),))
         monkeypatch.setattr(real_time, "time", lambda: half_past_ten + 24 * 3600)
-        report = closing.judged(closing.marked(Report(scenarios=(scenario_of(findings=(finding_of(),)),))))
+        report = closing.judged(
+            closing.mark_known(Report(scenarios=(scenario_of(findings=(finding_of(),)),)))
+        )
     finally:
         monkeypatch.undo()
         time.tzset()

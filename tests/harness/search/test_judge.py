@@ -10,7 +10,7 @@ import pytest
 from sagaproof import HELD, NOT_REACHED, CampaignCheck, Facts, History, RunCheck, Verdict, violated
 from sagaproof import explore as explored
 from sagaproof._api.failure import CampaignFailed
-from sagaproof._api.user_checks import of_user
+from sagaproof._api.subjects import guard_user_check
 from sagaproof._checks.campaign_check import Check, Fold
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._intercept.direct import ToolError
@@ -236,7 +236,7 @@ def test_one_that_breaks_is_an_error_and_the_findings_are_kept(
 
 @pytest.mark.parametrize("check", [SameAttempts(), Both()])
 def test_what_is_put_around_one_of_the_user_is_of_the_same_kind(check: Check) -> None:
-    wrapped = of_user(check)
+    wrapped = guard_user_check(check)
 
     assert isinstance(wrapped, CampaignCheck)
     assert isinstance(wrapped, RunCheck) == isinstance(check, RunCheck)

@@ -14,12 +14,11 @@ import pytest
 from rich.console import Console
 
 from sagaproof import Scenario, World
-from sagaproof._api.planted import Planted
-from sagaproof._api.registry import planted
+from sagaproof._api.registry import Planted, planted
 from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._cli import main as cli
-from sagaproof._cli.output import Output
-from sagaproof._cli.selfcheck_comparison import comparison
+from sagaproof._cli.common import Output
+from sagaproof._cli.selfcheck import compare_methods
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.plan import Injection, Plan
 from sagaproof._model.point import Point
@@ -257,7 +256,7 @@ def test_without_the_option_there_is_no_baseline(capsys: pytest.CaptureFixture[s
 def test_a_false_alarm_of_the_machine_fails_the_self_check(
     monkeypatch: pytest.MonkeyPatch, result: Comparison
 ) -> None:
-    monkeypatch.setattr(cli, "comparison", lambda *_: result)
+    monkeypatch.setattr("sagaproof._cli.selfcheck.compare_methods", lambda *_: result)
 
     assert cli.main(["selfcheck", "M61", "--no-ablation", "--baseline", "--json"]) == 1
 
@@ -266,7 +265,7 @@ def test_what_could_not_be_tried_is_not_compared() -> None:
     one, _ = wrong_control()
     broken = Trial(one, TrialStatus.BROKEN, {}, problem="a check broke")
 
-    result = comparison(SelfCheck([broken]), [10], 1, Output(as_json=True))
+    result = compare_methods(SelfCheck([broken]), [10], 1, Output(as_json=True))
 
     assert (result.rows, result.left_out) == ([], ("REF-wrong",))
 

@@ -9,8 +9,7 @@ import pytest
 from rich.console import Console
 
 from sagaproof import HELD, Facts, History, Scenario, Verdict, World, violated
-from sagaproof._api.planted import Planted
-from sagaproof._api.registry import planted
+from sagaproof._api.registry import Planted, planted
 from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._cli import main as cli
 from sagaproof._search.subject import Subject

@@ -8,7 +8,6 @@ from typing import Any
 import pytest
 
 from sagaproof import Scenario
-from sagaproof._api.options import required_as_text, required_sometimes
 from sagaproof._cli import main as cli
 from sagaproof._search.settings import Settings
 from sagaproof.sometimes import Sometimes
@@ -30,7 +29,7 @@ OWN = Sometimes("looked-twice", (("a look", bool), ("another", lambda history: l
 @pytest.fixture(autouse=True)
 def scenario(monkeypatch: pytest.MonkeyPatch) -> None:
     one = Scenario("looks", "Looks.", ("crm",), body=look, sometimes=(OWN,), settings=Settings(faults=1))
-    monkeypatch.setattr(cli, "scenario", lambda _: one)
+    monkeypatch.setattr("sagaproof._cli.run.find_scenario", lambda _: one)
 
 
 @pytest.mark.parametrize(
@@ -68,9 +67,3 @@ def test_json_has_stages_and_the_best_partial(capsys: pytest.CaptureFixture[str]
         "plan": "",
         "number": 1,
     }
-
-
-@pytest.mark.parametrize(("text", "means"), [("all", True), ("none", False), ("a, b", ("a", "b"))])
-def test_what_is_required_reads_back(text: str, means: object) -> None:
-    assert required_sometimes(text) == means
-    assert required_sometimes(required_as_text(means)) == means

@@ -7,8 +7,7 @@ import json
 
 import pytest
 
-from sagaproof._cli.saga_print import in_full, one_line
-from sagaproof._cli.saga_work import shown
+from sagaproof._cli.saga import format_details, format_summary, read_overview
 from sagaproof.saga import (
     AsyncRuntime,
     CallableDesk,
@@ -64,8 +63,8 @@ def start(journal, cases):
 
 
 def printed(journal):
-    standing = shown(journal.path, "s")
-    return in_full(standing) + one_line(standing) + json.dumps(standing.to_json())
+    standing = read_overview(journal.path, "s")
+    return format_details(standing) + format_summary(standing) + json.dumps(standing.to_json())
 
 
 def test_undo_gets_the_credentials_and_nobody_else(start, cases, journal):

@@ -1,6 +1,6 @@
-"""A file of tests that keeps what was found: tests are put at its end, what they import at its head.
+"""Append regression tests to a Python file, and add the imports that they need.
 
-What stands in the file already is left as it is, unless the replacing of one test is asked for by its name.
+Existing code is left unchanged, unless a test is replaced by name.
 """
 
 from __future__ import annotations
@@ -14,16 +14,16 @@ from sagaproof._input import read_text, reason
 from sagaproof._report.files import write_atomically
 from sagaproof.errors import UsageError
 
-__all__ = ["keep_in", "with_test"]
+__all__ = ["add_test", "append_tests"]
 
 Function = ast.FunctionDef | ast.AsyncFunctionDef
 
 
-def keep_in(file: Path, programs: Iterable[str], *, name: str = "", force: bool = False) -> list[str]:
-    """Put the test of each program into a file, made if it is not there; the names that they got.
+def append_tests(file: Path, programs: Iterable[str], *, name: str = "", force: bool = False) -> list[str]:
+    """Append the test of each program to a file, which may be new, and return the names of those added.
 
-    A test that is in it already, by whatever name, is left out. Raises `UsageError`, and writes nothing, if
-    the file is no Python, or has a test called `name` and `force` is not given.
+    A test whose body is already present is skipped. Raises `UsageError`, and writes nothing, if the file is
+    not valid Python or if `name` is taken and `force` is false.
     """
     try:
         text = read_text(file).replace("\r\n", "\n") if file.exists() else ""
@@ -32,37 +32,37 @@ def keep_in(file: Path, programs: Iterable[str], *, name: str = "", force: bool 
         raise UsageError(f"{file} cannot be read: {reason(error)}", advice=advice) from error
     names = []
     for program in programs:
-        text, kept = with_test(text, program, where=str(file), name=name, force=force)
-        names += [kept] if kept else []
+        text, added = add_test(text, program, where=str(file), name=name, force=force)
+        names += [added] if added else []
     if names:
         write_atomically({file: text}, "Name another file with --into, or make this one writable.")
     return names
 
 
-def with_test(
+def add_test(
     text: str, program: str, *, where: str = "", name: str = "", force: bool = False
 ) -> tuple[str, str]:
-    """The text of a file with the one test of a program in it, and its name there; empty if it was there."""
-    there = _parsed(text, where)
+    """Return `text` with the single test of `program` added, and its name, which is empty if skipped."""
+    module = _parse(text, where)
     (test,) = _functions(ast.parse(program))
-    known = {one.name: one for one in _functions(there)}
-    if any(_does_the_same(test, one) for one in known.values()):
+    known = {one.name: one for one in _functions(module)}
+    if any(_same_body(test, one) for one in known.values()):
         return text, ""
-    wanted = name or _free(test.name, known)
-    if wanted in known and not force:
+    new_name = name or _unused_name(test.name, known)
+    if new_name in known and not force:
         raise UsageError(
-            f"there is a test {wanted} already",
+            f"there is a test {new_name} already",
             where=where,
             advice="Give another --name, or --force to replace it.",
         )
-    if wanted in known:
-        text = _without(text, known[wanted])
-    source = (ast.get_source_segment(program, test) or "").replace(f"def {test.name}(", f"def {wanted}(", 1)
+    if new_name in known:
+        text = _remove_test(text, known[new_name])
+    source = (ast.get_source_segment(program, test) or "").replace(f"def {test.name}(", f"def {new_name}(", 1)
     text = _with_imports(text, _imports(program))
-    return f"{text.rstrip()}\n\n\n{source.rstrip()}\n", wanted
+    return f"{text.rstrip()}\n\n\n{source.rstrip()}\n", new_name
 
 
-def _parsed(text: str, where: str) -> ast.Module:
+def _parse(text: str, where: str) -> ast.Module:
     try:
         return ast.parse(text)
     except SyntaxError as error:
@@ -80,16 +80,16 @@ def _functions(module: ast.Module) -> Iterator[Function]:
     return (one for one in module.body if isinstance(one, Function))
 
 
-def _does_the_same(one: Function, other: Function) -> bool:
+def _same_body(one: Function, other: Function) -> bool:
     return list(map(ast.dump, one.body)) == list(map(ast.dump, other.body))
 
 
-def _free(name: str, known: Iterable[str]) -> str:
+def _unused_name(name: str, known: Iterable[str]) -> str:
     taken = set(known)
     return next(one for n in count(1) if (one := name if n == 1 else f"{name}_{n}") not in taken)
 
 
-def _without(text: str, test: Function) -> str:
+def _remove_test(text: str, test: Function) -> str:
     first = min([test.lineno, *(one.lineno for one in test.decorator_list)])
     lines = text.splitlines(keepends=True)
     return "".join(lines[: first - 1]).rstrip() + "\n\n\n" + "".join(lines[test.end_lineno :]).lstrip("\n")
@@ -101,7 +101,7 @@ def _imports(program: str) -> list[str]:
 
 
 def _with_imports(text: str, imports: Iterable[str]) -> str:
-    """The text with what it does not import yet, behind the imports at its head, or its docstring."""
+    """Return `text` with the missing imports added after its docstring and leading imports."""
     body = ast.parse(text).body
     head = 0
     known = set()
@@ -110,8 +110,8 @@ def _with_imports(text: str, imports: Iterable[str]) -> str:
         if not is_docstring and not isinstance(one, ast.Import | ast.ImportFrom):
             break
         head = one.end_lineno or head
-        known |= _names(one)
-    new = [line for line in imports if not _names(ast.parse(line).body[0]) <= known]
+        known |= _imported_names(one)
+    new = [line for line in imports if not _imported_names(ast.parse(line).body[0]) <= known]
     if not new:
         return text
     lines = text.splitlines()
@@ -119,8 +119,8 @@ def _with_imports(text: str, imports: Iterable[str]) -> str:
     return "\n".join([*lines[:head], *gap, *new, *lines[head:]])
 
 
-def _names(statement: ast.stmt) -> set[tuple[str, str, str | None]]:
-    """What a statement imports: module, name in it, and what it is called."""
+def _imported_names(statement: ast.stmt) -> set[tuple[str, str, str | None]]:
+    """Return the module, name and alias of everything that a statement imports."""
     if isinstance(statement, ast.Import):
         return {("", one.name, one.asname) for one in statement.names}
     if isinstance(statement, ast.ImportFrom):

@@ -1,6 +1,6 @@
-"""Rebuild the function-scoped fixtures of a test by running a fresh copy of its pytest item.
+"""Everything that needs private parts of pytest, chiefly running fresh copies of a test item.
 
-pytest has no public API for this, so the private names that it takes are all in this module.
+Each private name is fetched with `require`, which raises if a release of pytest has changed it.
 """
 
 from __future__ import annotations
@@ -11,8 +11,9 @@ import shutil
 import unittest
 import warnings
 from collections.abc import Callable, Collection, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from functools import partial
+from importlib import import_module
 from typing import Any, Final
 
 import pytest
@@ -21,7 +22,17 @@ from sagaproof._drivers.existing_test import TestCall
 from sagaproof._sandbox.patching import require
 from sagaproof.errors import UsageError
 
-__all__ = ["ItemRuns", "copy_of", "current_call", "is_copy", "per_test_fixtures", "uses_our_world"]
+__all__ = [
+    "ItemRuns",
+    "capture_disabled",
+    "current_call",
+    "fixture_caller_name",
+    "is_copy",
+    "per_test_fixtures",
+    "plain_failure",
+    "run_copy",
+    "uses_our_world",
+]
 
 _OUTPUT_FIXTURES: Final = frozenset({"capsys", "capsysbinary", "capteesys", "capfd", "capfdbinary", "caplog"})
 _COPY: Final = pytest.StashKey[bool]()
@@ -29,12 +40,50 @@ _COPY: Final = pytest.StashKey[bool]()
 _calls: Final[dict[object, TestCall]] = {}
 
 
+def _private(module: str, name: str, *parameters: str) -> Any:
+    """Return a name from a module of `_pytest`."""
+    owner = import_module("_pytest")
+    for part in module.split("."):
+        owner = require(owner, part)
+    return require(owner, name, *parameters)
+
+
+def plain_failure(text: str, path: str, line: int) -> Any:
+    """Return a `longrepr` that prints `text` without a traceback, and its first line in the short summary.
+
+    pytest-xdist can serialize it.
+    """
+    entry = _private("_code.code", "ReprEntryNative")([f"{row}\n" for row in text.split("\n")])
+    return _private("_code.code", "ReprExceptionInfo", "reprcrash", "reprtraceback")(
+        reprcrash=_private("_code.code", "ReprFileLocation")(path, line, text.partition("\n")[0]),
+        reprtraceback=_private("_code.code", "ReprTraceback", "style")([entry], None, style="native"),
+    )
+
+
+def capture_disabled(config: pytest.Config) -> AbstractContextManager[None]:
+    """Return a context in which output reaches the terminal although a test is running."""
+    capture = config.pluginmanager.get_plugin("capturemanager")
+    return nullcontext() if capture is None else require(capture, "global_and_fixture_disabled")()
+
+
+def fixture_caller_name() -> str:
+    """Return the name of the function that is on the stack while pytest sets up a fixture."""
+    return str(_private("fixtures", "call_fixture_func").__name__)
+
+
+def run_copy(item: pytest.Function) -> list[pytest.TestReport]:
+    """Set up, call and tear down a copy of an item without logging, and return the reports."""
+    protocol = _private("runner", "runtestprotocol", "log", "nextitem")
+    # A collector as the next item keeps the wider scopes set up.
+    return list(protocol(_copy_of(item), log=False, nextitem=item.parent))
+
+
 def current_call(body: object) -> TestCall | None:
     """Return what to call in place of a test body while a copy of its item runs."""
     return _calls.get(body)
 
 
-def copy_of(item: pytest.Function) -> Any:
+def _copy_of(item: pytest.Function) -> Any:
     """Return a new item for the same test, with a new class instance and no fixtures set up."""
     copy = type(item).from_parent(
         item.parent,
@@ -70,8 +119,12 @@ def uses_our_world(item: pytest.Function) -> bool:
 
 
 def _definitions(item: pytest.Function) -> dict[str, Any]:
-    by_name = require(item, "_fixtureinfo").name2fixturedefs
+    by_name = require(require(item, "_fixtureinfo"), "name2fixturedefs")
     return {name: by_name[name][-1] for name in item.fixturenames if by_name.get(name)}
+
+
+def _active_fixtures(item: pytest.Function) -> Any:
+    return require(require(item, "_request"), "_fixture_defs")
 
 
 class ItemRuns:
@@ -143,12 +196,12 @@ class ItemRuns:
 
     def _copied(self) -> Any:
         item: Any = self._item
-        copy = copy_of(item)
+        copy = _copy_of(item)
         copy.stash[_COPY] = True
-        require(copy._request, "_fixture_defs").update(require(item._request, "_fixture_defs"))  # noqa: SLF001
+        _active_fixtures(copy).update(_active_fixtures(item))
         if not issubclass(item.cls or object, unittest.TestCase):
             # Async plugins would warn that the function is not async; it runs its body itself.
-            names = item._fixtureinfo.argnames  # noqa: SLF001
+            names = require(require(item, "_fixtureinfo"), "argnames")
             copy.runtest = lambda: copy.obj(**{name: copy.funcargs[name] for name in names})
         return copy
 
@@ -171,21 +224,21 @@ class ItemRuns:
         copy, self._copy = self._copy, None
         if "tmp_path" in copy.funcargs and "tmp_path" not in self._item.funcargs:
             shutil.rmtree(copy.funcargs["tmp_path"], ignore_errors=True)
-        for definition in copy._request._fixture_defs.values():  # noqa: SLF001
+        for definition in _active_fixtures(copy).values():
             finalizers = require(definition, "_finalizers")
             finalizers[:] = [one for one in finalizers if not _belongs_to(one, copy)]
-        self._sections = copy._report_sections  # noqa: SLF001
+        self._sections = require(copy, "_report_sections")
         vars(copy).clear()
 
     def show_output(self) -> None:
         """Add what the last run printed and logged to the report of the item."""
-        self._item._report_sections += self._sections  # noqa: SLF001
+        require(self._item, "_report_sections").extend(self._sections)
 
     def fixture(self, name: str) -> Any:
         """Return the value of a fixture in the current run; `name` may go on with attributes."""
         first, *attributes = name.split(".")
         try:
-            value = self._copy._request.getfixturevalue(first)  # noqa: SLF001
+            value = require(self._copy, "_request").getfixturevalue(first)
             for attribute in attributes:
                 value = getattr(value, attribute)
         except (pytest.FixtureLookupError, AttributeError) as error:

@@ -11,7 +11,7 @@ import pytest
 from sagaproof._api.failure import CampaignFailed
 from sagaproof._api.registry import scenario
 from sagaproof._cli import main as cli
-from sagaproof._plugin.kept_tests import keep_in, with_test
+from sagaproof._plugin.regression_file import add_test, append_tests
 from sagaproof.errors import UsageError
 from sagaproof.machine import replay
 
@@ -21,8 +21,8 @@ OWN = '"""Mine."""\n\nimport os\n\nX = os.sep\n\n\ndef test_found() -> None:\n  
 
 
 def test_a_new_test_comes_after_all_that_was_there_and_imports_once() -> None:
-    text, name = with_test(OWN, ONE)
-    text, other = with_test(text, OTHER)
+    text, name = add_test(OWN, ONE)
+    text, other = add_test(text, OTHER)
     assert (name, other) == ("test_found_2", "test_found_3")
     assert text.count("from a import A") == 1
     assert text.startswith('"""Mine."""\n\nimport os\nfrom a import A\nfrom b import B\n\nX = os.sep\n')
@@ -31,17 +31,17 @@ def test_a_new_test_comes_after_all_that_was_there_and_imports_once() -> None:
 
 
 def test_what_is_kept_already_is_not_kept_twice() -> None:
-    text, _ = with_test("", ONE)
-    assert with_test(text, ONE.replace("test_found", "test_renamed")) == (text, "")
+    text, _ = add_test("", ONE)
+    assert add_test(text, ONE.replace("test_found", "test_renamed")) == (text, "")
 
 
 def test_a_name_that_is_taken_is_replaced_by_force_alone(tmp_path: Path) -> None:
     file = tmp_path / "test_kept.py"
     file.write_text(OWN)
     with pytest.raises(UsageError, match="test_found already"):
-        keep_in(file, [ONE], name="test_found")
+        append_tests(file, [ONE], name="test_found")
     assert file.read_text() == OWN
-    assert keep_in(file, [ONE], name="test_found", force=True) == ["test_found"]
+    assert append_tests(file, [ONE], name="test_found", force=True) == ["test_found"]
     assert "assert X" not in file.read_text()
     assert "X = os.sep" in file.read_text()
 
@@ -50,7 +50,7 @@ def test_a_file_that_is_no_python_is_left_alone(tmp_path: Path) -> None:
     file = tmp_path / "notes.py"
     file.write_text("not python at all")
     with pytest.raises(UsageError, match="no Python, from line 1"):
-        keep_in(file, [ONE])
+        append_tests(file, [ONE])
     assert file.read_text() == "not python at all"
 
 

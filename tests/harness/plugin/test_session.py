@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from sagaproof._api import progress
-from sagaproof._plugin.progress import ticking
+from sagaproof._plugin.session import show_progress
 from sagaproof._search.explorer import Progress
 
 
@@ -47,15 +47,17 @@ def config(terminal: Terminal | None) -> Any:
 
 @pytest.fixture(autouse=True)
 def _at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(progress.Ticker.__init__, "__kwdefaults__", {"after_s": 0.0, "now": lambda: 1.0})
+    monkeypatch.setattr(
+        progress.ProgressLine.__init__, "__kwdefaults__", {"after_s": 0.0, "now": lambda: 1.0}
+    )
 
 
 def test_the_line_is_written_past_the_capture_and_wiped() -> None:
     terminal = Terminal(isatty=True)
 
-    with ticking(config(terminal)) as ticker:
-        assert ticker is not None
-        ticker(Progress(1, 50, 10, 0))
+    with show_progress(config(terminal)) as progress_line:
+        assert progress_line is not None
+        progress_line(Progress(1, 50, 10, 0))
 
     assert terminal.written == [
         ("\n", False),
@@ -67,5 +69,5 @@ def test_the_line_is_written_past_the_capture_and_wiped() -> None:
 
 @pytest.mark.parametrize("terminal", [None, Terminal(isatty=False)], ids=["a worker", "no terminal"])
 def test_where_nobody_watches_nothing_is_written(terminal: Terminal | None) -> None:
-    with ticking(config(terminal)) as ticker:
-        assert ticker is None
+    with show_progress(config(terminal)) as progress_line:
+        assert progress_line is None

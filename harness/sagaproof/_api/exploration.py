@@ -1,4 +1,4 @@
-"""What `@explore` keeps of a test: its body and the options that stand in its decorator."""
+"""The test function and arguments that `@explore` stores on a test."""
 
 from __future__ import annotations
 
@@ -8,8 +8,7 @@ from dataclasses import dataclass, field, replace
 from types import FunctionType
 from typing import Any
 
-from sagaproof._api.conditions import conditions_of
-from sagaproof._api.options import Options, settings_of
+from sagaproof._api.options import Options, merge_settings, parse_conditions
 from sagaproof._api.registry import SystemSpec
 from sagaproof._checks.builtin.retry_budgets import RetryBudgets
 from sagaproof._checks.campaign_check import CampaignCheck, Check
@@ -26,12 +25,12 @@ from sagaproof.errors import UsageError
 __all__ = ["MARK", "Exploration", "exploration_of"]
 
 MARK = "sagaproof_exploration"
-"""The attribute by which the plugin knows an explored test without importing anything."""
+"""The attribute by which the plugin recognizes an explored test without importing sagaproof."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Exploration:
-    """A body and its options; see `explore` for what they mean."""
+    """A test body and the arguments of `explore`, which documents them."""
 
     body: Callable[..., Any]
     saga: FunctionType | Route | None = None
@@ -86,40 +85,43 @@ class Exploration:
                     where=self.name,
                     advice="Make it with sagaproof.sometimes.Sometimes.",
                 )
-        self.conditioned(settings_of([self.options]))  # whatever is wrong with them shows here
+        self.with_conditions(merge_settings([self.options]))  # validates the options
         RetryBudgets(self.attempts)
 
     @property
     def name(self) -> str:
-        """The module and name of the body."""
+        """The qualified name of the body."""
         return f"{self.body.__module__}::{self.body.__qualname__}"
 
     def settings(self, *, below: Sequence[Options] = (), above: Sequence[Options] = ()) -> Settings:
-        """The settings of the test between other layers of options. `saga=` starts with one passing fault."""
+        """Return the settings of the test, with its options applied after `below` and before `above`.
+
+        With `saga=`, the defaults are a single transient fault and no cancellation.
+        """
         layers = [*below, self.options, *above]
         if self.saga is not None:
             cancels = any(name.endswith("cancel") for layer in layers for name in layer.families or ())
             exclude = {} if cancels else {"*=cancel*": 'pass families=["+cancel"] to cancel the saga'}
             layers.insert(0, Options(faults=1, durations=("once",), exclude=exclude))
-        return self.conditioned(settings_of(layers))
+        return self.with_conditions(merge_settings(layers))
 
-    def conditioned(self, settings: Settings) -> Settings:
-        """These settings, with faults on certain calls only as `when=` says."""
-        return replace(settings, when=conditions_of(self.when)) if self.when else settings
+    def with_conditions(self, settings: Settings) -> Settings:
+        """Return the settings with the conditions of `when=`."""
+        return replace(settings, when=parse_conditions(self.when)) if self.when else settings
 
     @property
     def notes(self) -> list[str]:
-        """What a report must not keep to itself: the checks that are left out."""
+        """A note for the report on each skipped check."""
         return [f"check {slug} is skipped: {reason}" for slug, reason in self.skip_checks.items()]
 
     @property
     def site(self) -> tuple[str, int]:
-        """The file and line (from 1) of the body."""
+        """The file and the 1-based line of the body."""
         code = self.body.__code__
         return code.co_filename, code.co_firstlineno
 
 
 def exploration_of(function: object) -> Exploration | None:
-    """What `@explore` kept of a test, a bound one too; None for any other."""
+    """Return the exploration of a function or bound method, or None if it has none."""
     found = getattr(function, MARK, None)
     return found if isinstance(found, Exploration) else None

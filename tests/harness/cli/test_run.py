@@ -1,110 +1,18 @@
-"""The command `sagaproof` on scenarios, which a test registers for itself."""
+"""`sagaproof run` on scenarios."""
 
 from __future__ import annotations
 
 import json
 import os
-import re
 import signal
-import sys
-from collections.abc import Callable
 from dataclasses import replace
-from importlib.metadata import EntryPoint
 from pathlib import Path
-from types import SimpleNamespace
-from typing import Any
 
 import pytest
+from tests.harness.cli.till import FED, ONE, RIGHT, WRONG, Register, sell_two
 
-from sagaproof import Answer, Scenario, Script, System, Table, ToolCall, World, operation
-from sagaproof._api import registry
+from sagaproof import Scenario, World
 from sagaproof._cli import main as cli
-from sagaproof._model.faults import FAULTS
-from sagaproof._search.settings import Settings
-
-
-class Till(System):
-    name = "till"
-    hosts = ("till.test",)
-    sales = Table(gone={"status": ("void",)})
-
-    @operation(cls=4, ref="id", amount="amount")
-    def sell(self, *, amount: int) -> dict[str, Any]:
-        key = self.ids.next("sale")
-        return dict(self.sales.put(key, {"id": key, "amount": amount, "status": "open"}))
-
-    @operation(cls=4, undoes="sell", ref="id")
-    def void(self, *, id: str) -> dict[str, Any]:  # noqa: A002
-        return dict(self.sales.patch(id, status="void"))
-
-    @operation(cls=1)
-    def look(self) -> dict[str, Any]:
-        return {"count": len(self.sales)}
-
-
-def look(world: World) -> str | None:
-    """Right under every fault."""
-    os.write(1, b"noise of the saga")
-    answer = world.direct.till.look()
-    return None if answer.get("count") == 0 else "refused"
-
-
-def sell_two(world: World) -> str | None:
-    """Forgets that an answer may be lost."""
-    first = world.direct.till.sell(amount=100)
-    try:
-        world.direct.till.sell(amount=200)
-    except Exception:  # noqa: BLE001
-        world.direct.till.void(id=first["id"])
-        return "compensated"
-    return None
-
-
-class Seller:
-    """Fed with calls; never undoes."""
-
-    def __init__(self, world: World) -> None:
-        self._world = world
-
-    def call(self, tool: str, args: dict[str, Any], _call_id: str) -> Any:
-        return getattr(self._world.direct.till, tool)(**args)
-
-    def give_up(self) -> str:
-        return "compensated"
-
-    def finish(self) -> str:
-        return "completed"
-
-
-SCRIPT = Script("sell, void", (ToolCall("sell", {"amount": 5}), ToolCall("void", {"id": Answer(1, "id")})))
-ONE = Settings(faults=1)
-RIGHT = Scenario("till-right", "Looks into the till.", ("till",), body=look, settings=ONE)
-WRONG = Scenario("till-wrong", "Sells twice.", ("till",), body=sell_two, settings=ONE)
-FED = Scenario("till-fed", "Sells by order.", ("till",), agent=Seller, scripts=(SCRIPT,), settings=ONE)
-
-Register = Callable[..., None]
-
-
-@pytest.fixture
-def register(monkeypatch: pytest.MonkeyPatch) -> Register:
-    """Make these scenarios, and the till, all that is registered."""
-
-    def make(*scenarios: object, systems: dict[str, str] | None = None) -> None:
-        home = SimpleNamespace(Till=Till, scenarios=lambda: list(scenarios))
-        monkeypatch.setitem(sys.modules, "till_stories", home)
-        points = {
-            registry.SYSTEMS: systems if systems is not None else {"till": "till_stories:Till"},
-            registry.SCENARIOS: {"till": "till_stories:scenarios"},
-        }
-
-        def entry_points(*, group: str) -> list[EntryPoint]:
-            return [EntryPoint(name, value, group) for name, value in points[group].items()]
-
-        monkeypatch.setattr(registry, "entry_points", entry_points)
-
-    monkeypatch.setenv("COLUMNS", "80")
-    monkeypatch.delenv("GITHUB_STEP_SUMMARY", raising=False)
-    return make
 
 
 def test_all_scenarios_run_and_the_worst_one_decides(
@@ -168,25 +76,6 @@ def test_wrong_use_ends_with_3_and_says_what_to_do(
     assert cli.main(arguments) == 3
     captured = capsys.readouterr()
     assert says in captured.out + captured.err
-
-
-def test_a_replay_shows_the_finding_and_a_right_one_ends_with_0(
-    register: Register, capsys: pytest.CaptureFixture[str]
-) -> None:
-    register(RIGHT, WRONG)
-
-    assert cli.main(["replay", "till-wrong", "till.sell.2=lost"]) == 1
-    assert "compensated-is-clean" in capsys.readouterr().out
-    assert cli.main(["replay", "till-wrong", "till.sell.2=503"]) == 0
-
-
-def test_a_script_can_be_chosen_by_name(register: Register, capsys: pytest.CaptureFixture[str]) -> None:
-    register(FED)
-
-    assert (
-        cli.main(["replay", "till-fed", "till.sell.1=lost", "--script", "sell, void, given up after 1"]) == 1
-    )
-    assert "--script 'sell, void, given up after 1'" in capsys.readouterr().out
 
 
 def test_a_budget_that_is_used_up_ends_with_2(register: Register, capsys: pytest.CaptureFixture[str]) -> None:
@@ -299,102 +188,6 @@ def test_a_broken_registration_of_scenarios_ends_with_3(
 
     assert cli.main(["run"]) == 3
     assert "entry point" in capsys.readouterr().err
-
-
-def test_list_shows_scenarios_systems_and_checks_with_their_meaning(
-    register: Register, capsys: pytest.CaptureFixture[str]
-) -> None:
-    register(RIGHT)
-
-    assert cli.main(["list"]) == 0
-    out = capsys.readouterr().out
-    for text in (
-        "till-right",
-        "Looks into the till.",
-        "system till (till.test)",
-        "class 4, compensable; undoes sell",
-    ):
-        assert text in out
-    assert "compensated-is-clean" in out
-    assert max(map(len, out.splitlines())) <= 80
-
-
-def test_list_of_faults_is_data_too(register: Register, capsys: pytest.CaptureFixture[str]) -> None:
-    register(RIGHT)
-
-    assert cli.main(["list", "--faults", "--json"]) == 0
-    found = json.loads(capsys.readouterr().out)
-    by_name = {one["operation"]: one for one in found["systems"][0]["operations"]}
-    assert "lost" in by_name["till.sell"]["faults"]["forward"]
-    assert "lost" not in by_name["till.look"]["faults"]["forward"]
-    assert "again" in by_name["till.void"]["faults"]["undo"]
-    (journal,) = found["writes"]
-    assert journal["operation"] == "journal.append"
-    assert {"crash-before", "crash-after", "disk-full", "lost-record"} < set(journal["faults"]["journal"])
-    assert not {"lost", "crash-late"} & set(journal["faults"]["journal"])
-    assert found["systems"][0]["sends"] == found["events"] == []
-
-
-def test_list_of_faults_says_when_each_is_tried(
-    register: Register, capsys: pytest.CaptureFixture[str]
-) -> None:
-    register(RIGHT)
-
-    assert cli.main(["list", "--faults", "--json"]) == 0
-    found = {one["fault"]: one for one in json.loads(capsys.readouterr().out)["faults"]}
-    assert found.keys() == FAULTS.keys()
-    assert {name: one["tried"] for name, one in found.items() if name in TRIED} == TRIED
-    assert {one["family"] for one in found.values() if one["opt_in"]} == {"lie", "pause", "redirect"}
-    assert (found["auth-expired"]["reaches"], found["removed"]["reaches"]) == ("system", "operation")
-    assert found["500"]["stands_for_it"] == "503"
-
-
-TRIED = {
-    "503": "always",
-    "500": "with statuses=all",
-    "rounded": 'only with families=["lie"]',
-    "crash-late": "with recover=",
-    "disk-full": "with recover=",
-    "read-only": "with statuses=all",
-    "cancel-next": "if the saga is asynchronous",
-}
-
-
-def test_list_of_faults_is_by_family_and_has_operations_that_are_alike_together(
-    register: Register, capsys: pytest.CaptureFixture[str]
-) -> None:
-    register(RIGHT)
-
-    assert cli.main(["list", "--faults"]) == 0
-    out = capsys.readouterr().out
-    assert max(map(len, out.splitlines())) <= 80
-    for title in {fault.family for fault in FAULTS.values()}:
-        assert f"\nfaults, {title}" in out
-    assert '\nfaults, lie: only with families=["lie"]\n' in out
-    assert "\nfaults, cancel: if the saga is asynchronous\n" in out
-    assert re.search(r"\n  500 +not applied, 500 \(with statuses=all\) *\n", out)
-    forward = out.partition("which faults fit which operations, forward\n")[2].partition("\nwhich faults")[0]
-    fits = {
-        name: " ".join(said.split())
-        for group in forward.strip().split("\n\n")
-        for names, _, said in [group.partition("\n      ")]
-        for name in names.replace("\n", " ").replace(",", " ").split()
-    }
-    assert "silence, lost answer, soft failure" in fits["till.sell"]
-    assert "silence, lost answer (garbage empty), soft failure" in fits["till.look"]
-    assert (
-        "operations, journal\n  journal.append\n      crash (crash-before crash-after), pause, store\n" in out
-    )
-
-
-def test_list_of_faults_has_the_events_that_systems_send(capsys: pytest.CaptureFixture[str]) -> None:
-    assert cli.main(["list", "--faults", "--json"]) == 0
-    found = json.loads(capsys.readouterr().out)
-    sends = {one["name"]: one["sends"] for one in found["systems"]}
-    assert sends["desk"] == ["case.resolved"]
-    at_events = {one["operation"]: one["faults"] for one in found["events"]}
-    assert at_events.keys() == {f"{name}.events" for name, types in sends.items() if types}
-    assert all(name.startswith("event-") for faults in at_events.values() for name in faults["event"])
 
 
 # Gates and other forms of the report ----------------------------------------------------------------------

@@ -1,0 +1,40 @@
+"""The `sagaproof replay` command: run one plan of a scenario or a test."""
+
+from __future__ import annotations
+
+from typing import Annotated, Any
+
+import typer
+
+from _sagaproof_options import REPLAY, parse_arguments
+from sagaproof._api.campaigns import Selection
+from sagaproof._api.options import campaign_options
+from sagaproof._api.registry import scenario
+from sagaproof._cli.common import CommandExit, JsonFlag, Output, table_options
+from sagaproof._cli.run import AllFlag, is_test, produce_report, replay_scenario, run_tests
+from sagaproof._report.build.scenario import build
+from sagaproof._report.schema import Report
+
+__all__ = ["replay_command"]
+
+
+@table_options(REPLAY)
+def replay_command(
+    target: Annotated[str, typer.Argument(metavar="TARGET", help="The name of a scenario, or FILE::TEST.")],
+    plan: Annotated[str, typer.Argument(metavar="PLAN", help="Such as mail.send.1=503; '' means no fault.")],
+    *,
+    show_all: AllFlag = False,
+    as_json: JsonFlag = False,
+    **options: Any,
+) -> None:
+    """Run and check one plan, as printed with a finding."""
+    output, given = Output(as_json=as_json, show_all=show_all), parse_arguments(options)
+
+    def replay() -> Report:
+        campaign = campaign_options(given, "on the command line")
+        if is_test(target):
+            return run_tests([target], {**given, "plan": plan}, show_all=show_all)
+        selection = Selection(plan, given.get("script"), given.get("beside"))
+        return build([replay_scenario(scenario(target), selection, campaign)], stable="stable" in given)
+
+    raise CommandExit(produce_report(replay, output, given.get("report"), in_full=True))

@@ -1,0 +1,21 @@
+"""A change in pytest's private API is reported by name."""
+
+import pytest
+
+from sagaproof._api import pytest_compat
+from sagaproof.errors import InternalError
+
+
+@pytest.mark.parametrize(
+    ("name", "use"),
+    [
+        ("_pytest._code.code.ReprEntryNative", lambda: pytest_compat.plain_failure("text", "test_a.py", 1)),
+        ("_pytest.fixtures.call_fixture_func", pytest_compat.fixture_caller_name),
+        ("_pytest.runner.runtestprotocol", lambda: pytest_compat.run_copy(None)),
+    ],
+)
+def test_a_missing_name_is_an_internal_error(name, use):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.delattr(name)
+        with pytest.raises(InternalError, match=f"pytest .* is not supported: {name} has changed"):
+            use()

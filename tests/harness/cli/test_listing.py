@@ -1,0 +1,108 @@
+"""`sagaproof list`."""
+
+from __future__ import annotations
+
+import json
+import re
+
+import pytest
+from tests.harness.cli.till import RIGHT, Register
+
+from sagaproof._cli import main as cli
+from sagaproof._model.faults import FAULTS
+
+
+def test_list_shows_scenarios_systems_and_checks_with_their_meaning(
+    register: Register, capsys: pytest.CaptureFixture[str]
+) -> None:
+    register(RIGHT)
+
+    assert cli.main(["list"]) == 0
+    out = capsys.readouterr().out
+    for text in (
+        "till-right",
+        "Looks into the till.",
+        "system till (till.test)",
+        "class 4, compensable; undoes sell",
+    ):
+        assert text in out
+    assert "compensated-is-clean" in out
+    assert max(map(len, out.splitlines())) <= 80
+
+
+def test_list_of_faults_is_data_too(register: Register, capsys: pytest.CaptureFixture[str]) -> None:
+    register(RIGHT)
+
+    assert cli.main(["list", "--faults", "--json"]) == 0
+    found = json.loads(capsys.readouterr().out)
+    by_name = {one["operation"]: one for one in found["systems"][0]["operations"]}
+    assert "lost" in by_name["till.sell"]["faults"]["forward"]
+    assert "lost" not in by_name["till.look"]["faults"]["forward"]
+    assert "again" in by_name["till.void"]["faults"]["undo"]
+    (journal,) = found["writes"]
+    assert journal["operation"] == "journal.append"
+    assert {"crash-before", "crash-after", "disk-full", "lost-record"} < set(journal["faults"]["journal"])
+    assert not {"lost", "crash-late"} & set(journal["faults"]["journal"])
+    assert found["systems"][0]["sends"] == found["events"] == []
+
+
+def test_list_of_faults_says_when_each_is_tried(
+    register: Register, capsys: pytest.CaptureFixture[str]
+) -> None:
+    register(RIGHT)
+
+    assert cli.main(["list", "--faults", "--json"]) == 0
+    found = {one["fault"]: one for one in json.loads(capsys.readouterr().out)["faults"]}
+    assert found.keys() == FAULTS.keys()
+    assert {name: one["tried"] for name, one in found.items() if name in TRIED} == TRIED
+    assert {one["family"] for one in found.values() if one["opt_in"]} == {"lie", "pause", "redirect"}
+    assert (found["auth-expired"]["reaches"], found["removed"]["reaches"]) == ("system", "operation")
+    assert found["500"]["stands_for_it"] == "503"
+
+
+TRIED = {
+    "503": "always",
+    "500": "with statuses=all",
+    "rounded": 'only with families=["lie"]',
+    "crash-late": "with recover=",
+    "disk-full": "with recover=",
+    "read-only": "with statuses=all",
+    "cancel-next": "if the saga is asynchronous",
+}
+
+
+def test_list_of_faults_is_by_family_and_has_operations_that_are_alike_together(
+    register: Register, capsys: pytest.CaptureFixture[str]
+) -> None:
+    register(RIGHT)
+
+    assert cli.main(["list", "--faults"]) == 0
+    out = capsys.readouterr().out
+    assert max(map(len, out.splitlines())) <= 80
+    for title in {fault.family for fault in FAULTS.values()}:
+        assert f"\nfaults, {title}" in out
+    assert '\nfaults, lie: only with families=["lie"]\n' in out
+    assert "\nfaults, cancel: if the saga is asynchronous\n" in out
+    assert re.search(r"\n  500 +not applied, 500 \(with statuses=all\) *\n", out)
+    forward = out.partition("which faults fit which operations, forward\n")[2].partition("\nwhich faults")[0]
+    fits = {
+        name: " ".join(said.split())
+        for group in forward.strip().split("\n\n")
+        for names, _, said in [group.partition("\n      ")]
+        for name in names.replace("\n", " ").replace(",", " ").split()
+    }
+    assert "silence, lost answer, soft failure" in fits["till.sell"]
+    assert "silence, lost answer (garbage empty), soft failure" in fits["till.look"]
+    assert (
+        "operations, journal\n  journal.append\n      crash (crash-before crash-after), pause, store\n" in out
+    )
+
+
+def test_list_of_faults_has_the_events_that_systems_send(capsys: pytest.CaptureFixture[str]) -> None:
+    assert cli.main(["list", "--faults", "--json"]) == 0
+    found = json.loads(capsys.readouterr().out)
+    sends = {one["name"]: one["sends"] for one in found["systems"]}
+    assert sends["desk"] == ["case.resolved"]
+    at_events = {one["operation"]: one["faults"] for one in found["events"]}
+    assert at_events.keys() == {f"{name}.events" for name, types in sends.items() if types}
+    assert all(name.startswith("event-") for faults in at_events.values() for name in faults["event"])

@@ -1,0 +1,121 @@
+"""The option table, and that one row is enough to add an option."""
+
+import dataclasses
+import inspect
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+import typer.main
+
+import _sagaproof_options
+from _sagaproof_options import CAMPAIGN_OPTIONS, EXPLORE, OPTIONS, PYPROJECT, ExploreOptions, options_for
+from sagaproof import explore
+from sagaproof._cli.main import app
+from sagaproof._cli.run import IN_PROCESS_ARGUMENTS
+from sagaproof.settings import Settings
+
+
+def test_the_typed_keywords_of_explore_are_the_campaign_options():
+    assert list(ExploreOptions.__annotations__) == [one.name for one in CAMPAIGN_OPTIONS]
+    assert options_for(EXPLORE) == list(CAMPAIGN_OPTIONS)
+    assert all(PYPROJECT in one.sources for one in CAMPAIGN_OPTIONS)
+
+
+def test_explore_documents_each_parameter():
+    assert [
+        name for name in inspect.signature(explore).parameters if f"{name}: " not in explore.__doc__
+    ] == []
+
+
+def test_settings_keeps_the_order_of_its_released_fields():
+    released = (
+        "faults statuses durations families exclude when runs_max seconds_max reduce audit seed "
+        "require_sometimes crash shard coverage workers executor limits redact"
+    )
+    assert " ".join(one.name for one in dataclasses.fields(Settings)).startswith(released)
+
+
+@pytest.mark.parametrize("name", ["run", "replay", "report"])
+def test_a_command_has_its_options(name):
+    flags = {flag for one in typer.main.get_command(app).commands[name].params for flag in one.opts}
+    assert flags & {one.flag for one in OPTIONS.values()} == {one.flag for one in options_for(name)}
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "value"),
+    [
+        ("require_sometimes", "all", True),
+        ("require_sometimes", "none", False),
+        ("require_sometimes", "a, b", ("a", "b")),
+        ("durations", "all", ("all",)),
+        ("crash", "real", "real"),
+    ],
+)
+def test_a_value_survives_being_passed_on_to_pytest(name, text, value):
+    option = OPTIONS[name]
+    assert option.parse(text) == value
+    (argument,) = option.pytest_arguments(value)
+    assert option.parse(argument.removeprefix(f"{option.pytest_flag}=")) == value
+
+
+NEW_ROW = '    patience: int = option(7, "N", "A new option.", ge=1)\n'
+
+USES_THE_NEW_OPTION = """
+from pathlib import Path
+
+import pytest
+from sagaproof._api import campaigns
+from sagaproof._cli.main import main
+
+seen, original = [], campaigns.explore
+campaigns.explore = lambda subject, settings, *rest: (
+    seen.append(settings.patience) or original(subject, settings, *rest)
+)
+Path("test_it.py").write_text('''
+from sagaproof import explore
+
+@explore(faults=0)
+def test_plain(world):
+    world.direct.desk.open_case(title="x", package={})
+
+@explore(faults=0, patience=2)
+def test_decorated(world):
+    world.direct.desk.open_case(title="x", package={})
+''')
+pytest.main(["test_it.py"])
+Path("pyproject.toml").write_text("[tool.sagaproof]\\npatience = 1")
+pytest.main(["test_it.py"])
+pytest.main(["test_it.py", "--saga-patience=3"])
+main(["run", "test_it.py", "--patience=4"])
+main(["run", "order-by-hand", "--faults=0", "--patience=5"])
+assert main(["run", "order-by-hand", "--patience=0"]) == 3
+assert seen == [7, 2, 1, 2, 3, 3, 4, 4, 5], seen
+"""
+
+
+@pytest.mark.slow
+def test_a_new_row_reaches_the_settings_from_every_source(tmp_path):
+    table = Path(_sagaproof_options.__file__).read_text(encoding="utf-8")
+    extended = table.replace("\n\nclass ExploreOptions", f"{NEW_ROW}\n\nclass ExploreOptions")
+    (tmp_path / "_sagaproof_options.py").write_text(extended, encoding="utf-8")
+    plugins = {
+        "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
+        "PYTEST_ADDOPTS": "",
+        "PYTEST_PLUGINS": "_sagaproof_pytest",
+    }
+    if "-n0" in IN_PROCESS_ARGUMENTS:
+        plugins["PYTEST_PLUGINS"] += ",xdist.plugin"
+
+    done = subprocess.run(
+        [sys.executable, "-c", USES_THE_NEW_OPTION],
+        cwd=tmp_path,
+        env={**os.environ, **plugins, "PYTHONPATH": str(tmp_path)},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+
+    assert done.returncode == 0, done.stdout + done.stderr
