@@ -41,7 +41,7 @@ class LeakGuard:
     allowed name must be resolved through `socket.getaddrinfo`, as clients written in Python do. `sites`
     tells, by host, the place of a connection that a thread of a library makes, where none of the user's
     code is at work (`Dispatcher.passed` is such a mapping). `faked` are the hosts for which a system answers:
-    whoever connects to one of them all the same is no client that the taps see.
+    a connection to one of them comes from a client that is not intercepted.
 
     `leaks` keeps each attempt, so that one whose error was swallowed is not lost. One guard at a time:
     entering a second one raises `UsageError`.

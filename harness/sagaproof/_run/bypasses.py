@@ -1,4 +1,4 @@
-"""Notice writes that no tap sees: to a database, or over a socket that is not intercepted.
+"""Notice writes that no interceptor sees: to a database, or over a socket that is not intercepted.
 
 Connections are often older than the run, so calls are watched with a profile function. That is too slow for
 every run; one fault-free run of each script is watched.
@@ -40,7 +40,7 @@ _ACCOUNTED_FOR: Final = (
     *("sagaproof._intercept.forwarding", "sagaproof._drivers.journal", "dbos"),
     *("socketserver", "logging", "http.client", "httpcore", "aiohttp"),
 )
-"""Modules whose I/O is tapped, is a server's response or a log line, or is judged by the dispatcher."""
+"""Modules whose I/O is intercepted, is a server's response or a log line, or is judged by the dispatcher."""
 
 _RUN_MODULES: Final = ("sagaproof._run.supervisor", "sagaproof._run.runner")
 

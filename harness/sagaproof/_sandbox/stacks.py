@@ -88,7 +88,8 @@ _places: Final = _Places()
 
 def is_foreign(filename: str) -> bool:
     """Whether a source file belongs to the standard library, an installed package or sagaproof itself."""
-    return filename.startswith((*_FOREIGN, "<"))
+    # A layered environment, as from `uv run --with` or Nix, has more such folders than sysconfig knows.
+    return filename.startswith((*_FOREIGN, "<")) or "/site-packages/" in filename
 
 
 _is_foreign = lru_cache(maxsize=4096)(is_foreign)

@@ -1,4 +1,4 @@
-"""What a request carries besides its path: headers that count, and arguments from query and body."""
+"""Read the idempotency key, If-Match header and arguments of a request."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Which system answers for which host, port and path prefix, and in which dialect."""
+"""Map a host, port and path prefix to a system and its dialect."""
 
 from __future__ import annotations
 

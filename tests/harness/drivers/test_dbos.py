@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import random
 import subprocess
 import sys
@@ -245,3 +246,22 @@ def test_a_private_name_that_dbos_has_moved_is_an_error(world, monkeypatch, owne
         Dbos().launched(world),
     ):
         pass
+    world.close()
+
+
+@pytest.mark.soak
+def test_these_tests_pass_with_the_newest_dbos(tmp_path):
+    target = tmp_path / "site-packages"  # by this name, frames of DBOS count as those of a library
+    install = ["pip", "install", "--quiet", "--no-deps", "--target", str(target), "dbos>=3.4,<4"]
+    subprocess.run([sys.executable, "-m", *install], check=True)
+
+    done = subprocess.run(
+        [sys.executable, "-m", "pytest", __file__, "-m", "not soak", "-q", "-p", "no:cacheprovider"],
+        env={**os.environ, "PYTHONPATH": str(target)},
+        check=False,
+        capture_output=True,
+        text=True,
+    )
+
+    assert done.returncode == 0, done.stdout
+    assert "skipped" not in done.stdout

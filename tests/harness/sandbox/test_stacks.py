@@ -51,3 +51,8 @@ def test_standard_library_and_packages_are_foreign() -> None:
     assert is_foreign(json.__file__)
     assert is_foreign("<string>")
     assert not is_foreign(__file__)
+
+
+def test_a_library_in_another_layer_of_the_environment_is_foreign():
+    assert is_foreign("/elsewhere/lib/python3.12/site-packages/dbos/_core.py")
+    assert not is_foreign("/elsewhere/my-site-packages/saga.py")
