@@ -25,3 +25,10 @@ from sagaproof.saga.advice import NO_LAST_WORD, NOTHING_WRITTEN, ONE_SYSTEM, ONL
 )
 def test_advice(tools: list[tuple[int, str | None]], said: list[str]) -> None:
     assert advice(iter(tools)) == said
+
+
+def test_effect_classes_may_be_given_by_name():
+    assert advice([("read", None), ("convergent", None)]) == advice([(1, None), (2, None)]) != []
+    assert advice([("compensable", "a"), ("irreversible", "b")]) == []
+    with pytest.raises(ValueError, match=r"'final' is not an effect class.*'irreversible'"):
+        advice([("final", None)])

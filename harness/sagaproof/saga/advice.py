@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
+from sagaproof.saga.tool import EffectClass
+
 __all__ = ["NOTHING_WRITTEN", "NO_LAST_WORD", "ONE_SYSTEM", "ONLY_CONVERGENT", "advice"]
 
 NOTHING_WRITTEN: Final = (
@@ -29,13 +31,15 @@ NO_LAST_WORD: Final = (
 )
 
 
-def advice(tools: Iterable[tuple[int, str | None]]) -> list[str]:
+def advice(tools: Iterable[tuple[int | str, str | None]]) -> list[str]:
     """Return the reasons not to use a saga for these tools; empty if there are none.
 
     Args:
-        tools: For each tool, its effect class and the name of the system that it writes to (None if unknown).
+        tools: For each tool, its effect class (by name or number) and the name of the system that it
+            writes to (None if unknown).
     """
-    writes = [(int(cls), system) for cls, system in tools if cls > 1]
+    classes = [(_number(effect), system) for effect, system in tools]
+    writes = [(cls, system) for cls, system in classes if cls > 1]
     systems = {system for _, system in writes}
     said = []
     if not writes:
@@ -47,3 +51,12 @@ def advice(tools: Iterable[tuple[int, str | None]]) -> list[str]:
     if len(writes) > 1 and len(systems) == 1 and (system := next(iter(systems))) is not None:
         said.append(ONE_SYSTEM.format(system=system))
     return said
+
+
+def _number(effect: int | str) -> int:
+    if not isinstance(effect, str):
+        return int(effect)
+    numbers = {member.name.lower(): member.value for member in EffectClass}
+    if effect not in numbers:
+        raise ValueError(f"{effect!r} is not an effect class. Use one of {', '.join(map(repr, numbers))}")
+    return numbers[effect]
