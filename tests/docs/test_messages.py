@@ -11,7 +11,7 @@ import pytest
 from tests.snapshot import FOLDER, require_kept
 
 from sagaproof import System, errors, operation
-from sagaproof._report.build.tally import TallyRow, total
+from sagaproof._report.build.tally import COUNTS, tally_row
 from sagaproof._run import environment as surroundings
 from sagaproof.testing import check_system
 
@@ -64,7 +64,14 @@ class Mute(System):
 
 RAISED: dict[str, Callable[[], object]] = {
     "contract": lambda: check_system(Mute, examples={"look": {}}),
-    "internal": lambda: total((TallyRow(1, 47, "exact", 46, 0, 0, 0, 0, complete=True, attempted=True),)),
+    "internal": lambda: tally_row(
+        {},
+        k=1,
+        bound="exact",
+        complete=True,
+        attempted=True,
+        **dict.fromkeys(COUNTS, 0) | {"reachable": 47, "run": 46},
+    ),
 }
 
 

@@ -22,7 +22,7 @@ from sagaproof._model.script import (
     calls_of,
 )
 
-__all__ = ["as_replay", "as_test", "imports_for", "imports_of", "source_of", "test_name", "value_text"]
+__all__ = ["as_replay", "as_test", "imports_of", "source_of", "test_name"]
 
 
 def value_text(value: Any) -> str:

@@ -24,7 +24,7 @@ _METADATA: Final = frozenset({*_TOOL, *_ID, "type", "index", "time", "timestamp"
 
 _ACTIONS: Final = frozenset({"AgentAction", "AgentActionMessageLog", "ToolAgentAction"})
 _CALLS: Final = _ACTIONS | {
-    *("", "call", "tool", "function", "function_call", "tool_call", "tool_use", "mcp_call", "mcp_tool_use"),
+    *("", "call", "tool", "function", "function_call", "tool_call", "tool_use", "mcp_call", "mcp_tool_use")
 }
 # Text, results, and tools that the provider runs without reaching the user's systems.
 _NO_CALLS: Final = frozenset(

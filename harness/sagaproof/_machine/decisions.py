@@ -13,7 +13,7 @@ from sagaproof._machine.draft import Draft
 from sagaproof._machine.rules import RULES, Rule, Rules, swarm
 from sagaproof._machine.vocabulary import Choices
 
-__all__ = ["Decision", "Decisions", "Number"]
+__all__ = ["Decisions", "Number"]
 
 T = TypeVar("T")
 

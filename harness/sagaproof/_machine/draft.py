@@ -26,7 +26,7 @@ from sagaproof._model.script import (
     calls_of,
 )
 
-__all__ = ["ARMS_MAX", "THE_END", "UNKNOWN", "AnswerOf", "Arm", "Asking", "Draft", "bound"]
+__all__ = ["THE_END", "UNKNOWN", "AnswerOf", "Asking", "Draft", "bound"]
 
 
 ARMS_MAX = 2

@@ -17,7 +17,7 @@ from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Injection
 from sagaproof._model.script import Script
 
-__all__ = ["RUNS_MAX", "Promotion", "promote"]
+__all__ = ["Promotion", "promote"]
 
 RUNS_MAX: Final = 4000
 """So many runs at most, each under one fault."""

@@ -19,7 +19,7 @@ from typing import Any, Final, TypeVar
 from sagaproof._machine.draft import THE_END, Asking, Draft
 from sagaproof._model.script import AfterRestart, IfFailed
 
-__all__ = ["RULES", "Rule", "Rules", "rule", "swarm"]
+__all__ = ["RULES", "Rule", "Rules", "swarm"]
 
 
 Apply = TypeVar("Apply", bound=Callable[..., None])

@@ -23,7 +23,7 @@ from sagaproof._machine.rules import Rules
 from sagaproof._machine.session import Session
 from sagaproof._machine.trials import Found
 
-__all__ = ["FurtherPlays", "Player", "played"]
+__all__ = ["Player", "played"]
 
 
 class FurtherPlays(ExampleDatabase):

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from sagaproof._machine.trials import Trial, classes_by_point
 from sagaproof._model.event import Answered, Asked, Rejected
 
-__all__ = ["RuleCount", "StepCount", "Tables"]
+__all__ = ["Tables"]
 
 
 @dataclass(slots=True)

@@ -23,7 +23,7 @@ from sagaproof._model.script import Answer, Script, ToolCall, calls_of
 from sagaproof._world.operation import Declared
 from sagaproof.errors import UsageError
 
-__all__ = ["Choices", "Vocabulary", "Words", "found_out"]
+__all__ = ["Choices", "Vocabulary", "found_out"]
 
 
 EDGES: Final = (1, 0, -1, 10**9)

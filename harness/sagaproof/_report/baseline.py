@@ -1,4 +1,4 @@
-"""The baseline: findings that are known and let pass for a while, each with a reason and a last day."""
+"""Apply a baseline: a list of known findings, each accepted with a reason until an expiry date."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from fnmatch import fnmatchcase
 from typing import Any, NamedTuple
 
 from sagaproof._model.plan import Plan
-from sagaproof._report.findings import finding_key, new_findings
+from sagaproof._report.findings import exit_code, finding_key
 from sagaproof._report.schema import FindingPart, GatePart, Report, ScenarioPart
 from sagaproof.errors import PlanError
 
@@ -17,10 +17,9 @@ __all__ = ["Known", "apply_baseline", "still_needed"]
 
 
 class Known(NamedTuple):
-    """An entry of a baseline: what is not given there fits every finding.
+    """A baseline entry. An omitted field matches every finding.
 
-    `scenario` is a name or a pattern of names, `where` the classes of points as in `FindingPart`, joined by
-    " + ", `expires` the last day on which it holds.
+    `scenario` is a name or a glob, `where` the point classes joined by " + ", `expires` the last valid day.
     """
 
     check: str
@@ -31,15 +30,18 @@ class Known(NamedTuple):
     where: str | None = None
     claim: str | None = None
 
-    def is_of(self, name: str) -> bool:
-        """Whether it is about the scenario of that name. Names of tests may look like patterns."""
+    def covers(self, name: str) -> bool:
+        """Return whether the entry applies to a scenario.
+
+        Test names can look like globs, so equality counts too.
+        """
         return self.scenario is None or self.scenario == name or fnmatchcase(name, self.scenario)
 
     def fits(self, finding: FindingPart, name: str) -> bool:
-        """Whether it is this finding of the scenario `name`."""
+        """Return whether the entry matches a finding of the scenario `name`."""
         return (
             self.check == finding.check
-            and self.is_of(name)
+            and self.covers(name)
             and self.claim in {None, finding.claim or ""}
             and (self.where is None or _classes(self.where) == _classes(" + ".join(finding.where)))
             and (self.plan is None or _canonical(self.plan) == finding.plan)
@@ -60,15 +62,15 @@ def _classes(where: str) -> list[str]:
 def _canonical(plan: str) -> str:
     try:
         return str(Plan.parse(plan))
-    except PlanError:  # reported with the entry, which then fits nothing
+    except PlanError:  # the entry then matches nothing, and is reported as stale
         return plan
 
 
 def apply_baseline(report: Report, baseline: Iterable[Known], today: date) -> Report:
-    """The report with the findings of the baseline marked as known: they no longer count.
+    """Mark the findings that the baseline lists as known, so that they do not fail the run.
 
-    An entry counts up to its last day. One that has expired and still fits a finding fails the gate
-    `baseline`; one that fits none, although what it speaks of was run to its end, is told.
+    An expired entry that still matches fails the `baseline` gate. An entry that matches nothing although its
+    scenarios ran to completion is reported without failing.
     """
     known = list(baseline)
     scenarios = tuple(_mark_known(scenario, known, today) for scenario in report.scenarios)
@@ -77,12 +79,12 @@ def apply_baseline(report: Report, baseline: Iterable[Known], today: date) -> Re
 
 
 def still_needed(baseline: Iterable[Known], report: Report, today: date) -> list[Known]:
-    """The entries without those that have expired or fit nothing, although what they speak of was run."""
+    """Drop the entries that have expired, or match nothing although their scenarios ran to completion."""
     return [one for one in baseline if not _is_obsolete(one, report.scenarios, today)]
 
 
 def _is_obsolete(known: Known, scenarios: tuple[ScenarioPart, ...], today: date) -> bool:
-    about = [scenario for scenario in scenarios if known.is_of(scenario.name)]
+    about = [scenario for scenario in scenarios if known.covers(scenario.name)]
     if any(known.fits(finding, part.name) for part in about for finding in part.findings):
         return known.expires < today
     return bool(about) and all(map(_is_exhaustive, about))
@@ -91,15 +93,15 @@ def _is_obsolete(known: Known, scenarios: tuple[ScenarioPart, ...], today: date)
 def _mark_known(scenario: ScenarioPart, known: list[Known], today: date) -> ScenarioPart:
     valid = [one for one in known if one.expires >= today]
     findings = tuple(_with_reason(finding, scenario.name, valid) for finding in scenario.findings)
-    advance_time = {finding_key(finding) for finding in findings if finding.known is not None}
-    if not advance_time:
+    known_keys = {finding_key(finding) for finding in findings if finding.known is not None}
+    if not known_keys:
         return scenario
     values: dict[str, Any] = {"findings": findings}
-    values["surplus"] = tuple(text for text in scenario.surplus if text not in advance_time)
+    values["surplus"] = tuple(text for text in scenario.surplus if text not in known_keys)
     if scenario.expected_met is not None:
         values["expected_met"] = not values["surplus"] and not scenario.missing
     marked = scenario.model_copy(update=values)
-    return marked.model_copy(update={"exit_code": _exit_code(marked)})
+    return marked.model_copy(update={"exit_code": exit_code(marked)})
 
 
 def _with_reason(finding: FindingPart, name: str, known: list[Known]) -> FindingPart:
@@ -107,19 +109,11 @@ def _with_reason(finding: FindingPart, name: str, known: list[Known]) -> Finding
     return finding if entry is None else finding.model_copy(update={"known": entry.reason})
 
 
-def _exit_code(scenario: ScenarioPart) -> int:
-    if scenario.errors or scenario.status == "error":
-        return 3
-    if new_findings(scenario) or scenario.missing:
-        return 1
-    return 2 if scenario.incomplete else 0
-
-
 def _baseline_gates(
     known: list[Known], scenarios: tuple[ScenarioPart, ...], today: date
 ) -> Iterator[GatePart]:
     for one in known:
-        about = [scenario for scenario in scenarios if one.is_of(scenario.name)]
+        about = [scenario for scenario in scenarios if one.covers(scenario.name)]
         found = any(one.fits(finding, part.name) for part in about for finding in part.findings)
         if found and one.expires < today:
             text = f"baseline: {one} expired on {one.expires} and is still found. Mend it, or look at it anew"
@@ -130,7 +124,7 @@ def _baseline_gates(
 
 
 def _stale_entry_advice(known: Known, about: list[ScenarioPart]) -> str:
-    """What becomes of an entry that fits nothing: its check or its plan may just be misspelt."""
+    """Advise on an entry that matches nothing. Its check or plan may only be misspelt."""
     try:
         Plan.parse(known.plan or "")
     except PlanError as error:
@@ -142,6 +136,6 @@ def _stale_entry_advice(known: Known, about: list[ScenarioPart]) -> str:
 
 
 def _is_exhaustive(scenario: ScenarioPart) -> bool:
-    """Whether what a scenario does not show is not there."""
+    """Return whether the absence of a finding from this scenario is conclusive."""
     cut = scenario.replayed is not None or scenario.shard is not None
     return not cut and not scenario.errors and not any(row.skipped for row in scenario.tally if row.attempted)

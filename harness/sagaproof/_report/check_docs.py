@@ -1,4 +1,4 @@
-"""What there is to say of a built-in check, or of an error: in a sentence, exactly, and on a page."""
+"""Load the documentation of built-in checks and errors."""
 
 from __future__ import annotations
 
@@ -12,18 +12,16 @@ from sagaproof._checks import catalogue
 from sagaproof._checks.campaign_check import CampaignCheck, Check
 from sagaproof._checks.protocol import RunCheck
 
-__all__ = ["Explanation", "effect_of", "error_pages", "explain_command", "explanation", "explanations"]
+__all__ = ["Explanation", "effect_of", "error_pages", "explain_command", "explanations"]
 
 _WIDTH = 110
 
 
 class Explanation(NamedTuple):
-    """A check in words.
+    """The documentation of a check.
 
-    `effect` is one sentence, `exactly` the definition, `applies` what it says of whom it applies to,
-    `judged` over what it is judged.
-    It takes at least `faults_needed` faults to reach. `page` is written by hand, in Markdown, from the
-    heading "Meaning" on; empty if there is none.
+    `effect` is a one-sentence summary, `exactly` the definition, `applies` the precondition, and `judged`
+    whether it evaluates single runs or all runs. `page` is its Markdown page, or "" if it has none.
     """
 
     slug: str
@@ -36,7 +34,7 @@ class Explanation(NamedTuple):
 
 
 def explanation(check: Check) -> Explanation:
-    """All that is known of a check."""
+    """Collect the documentation of a check from its docstrings and its page."""
     words = inspect.getdoc(type(check)) or ""
     first, _, rest = words.partition("\n\n")
     applies = " ".join((inspect.getdoc(type(check).applies) or "").split())
@@ -53,19 +51,19 @@ def explanation(check: Check) -> Explanation:
 
 @cache
 def explanations() -> dict[str, Explanation]:
-    """Every built-in check by its slug, in the order of reports."""
+    """Return the documentation of every built-in check by slug, in report order."""
     return {check.slug: explanation(check) for check in catalogue.ALL}
 
 
 def effect_of(slug: str) -> str:
-    """The one sentence on a built-in check; empty for one that a user brought."""
+    """Return the one-sentence summary of a built-in check, or "" for a custom check."""
     found = explanations().get(slug)
     return "" if found is None else found.effect
 
 
 @cache
 def error_pages() -> dict[str, str]:
-    """What there is to say of each error, in Markdown, by its slug."""
+    """Return the Markdown page of each error by slug."""
     folder = files("sagaproof") / "_explain_errors"
     pages = (page for page in folder.iterdir() if page.name.endswith(".md"))
     return {
@@ -74,12 +72,12 @@ def error_pages() -> dict[str, str]:
 
 
 def explain_command(slug: str) -> str:
-    """What to call to read the page of a check or an error; empty for a check that a user brought."""
+    """Return the command that explains a check or an error, or "" for a custom check."""
     return f"sagaproof explain {slug}" if slug in explanations() or slug in error_pages() else ""
 
 
 def _effect(check: Check) -> str:
-    """What its module says of it, after the slug."""
+    """Return the text after the slug in the docstring of the check's module."""
     words = " ".join((inspect.getdoc(inspect.getmodule(type(check))) or "").partition("\n\n")[0].split())
     says = words.partition("`: ")[2]
     return says[:1].upper() + says[1:]

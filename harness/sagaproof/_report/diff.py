@@ -1,4 +1,4 @@
-"""The difference of two reports as text: what got worse first."""
+"""Compare two reports by their grid cells and findings, and render the difference as text."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ from sagaproof._report.build.cells import COVERED
 from sagaproof._report.findings import finding_key
 from sagaproof._report.schema import FindingPart, GridCellPart, Part, Report, ScenarioPart
 
-__all__ = ["DIFF_SCHEMA", "CellChange", "Diff", "FindingChange", "diff_lines", "difference"]
+__all__ = ["Diff", "diff_lines", "difference"]
 
 
 DIFF_SCHEMA: Final = "sagaproof-diff/1"
 
 
 class CellChange(Part):
-    """A cell that changed its state; None where the report does not have it. `plan` shows the new one."""
+    """A cell whose state changed. A state is None if that report lacks the cell; `plan` shows the new one."""
 
     scenario: str
     operation: str
@@ -33,7 +33,7 @@ class CellChange(Part):
 
 
 class FindingChange(Part):
-    """A finding that only one of the reports has. `known`: the baseline lets it pass."""
+    """A finding that is in only one of the reports. `known` is true if the baseline lists it."""
 
     scenario: str
     check: str
@@ -46,12 +46,11 @@ class FindingChange(Part):
 
 
 class Diff(Part):
-    """What is otherwise in the newer of two reports.
+    """The changes from an older report to a newer one.
 
-    A cell is newly violated where it was not before, whether it was there or not; newly covered or
-    uncovered where runs, or plans that stand for them, now show what comes of it, or no longer do although
-    the step is still there; and gone if the newer report does not have it. A finding is fixed if it was
-    looked for again. `apart` says where the two were not made of the same: shards, settings.
+    A cell is newly violated even if it did not exist before. It is newly uncovered if its step still exists,
+    and gone otherwise. A finding counts as fixed only if it was searched for again. `apart` lists differences
+    in shards and settings.
     """
 
     model_config = ConfigDict(frozen=True, extra="forbid", populate_by_name=True)
@@ -70,7 +69,7 @@ class Diff(Part):
 
     @property
     def exit_code(self) -> int:
-        """1 if something is newly violated or uncovered, or found that no baseline lets pass; else 0."""
+        """1 if a cell is newly violated or uncovered, or a new finding is not in the baseline; else 0."""
         found = any(not finding.known for finding in self.new_findings)
         return int(bool(self.newly_violated or self.newly_uncovered or found))
 
@@ -85,8 +84,8 @@ class _CellKey(NamedTuple):
 
 
 def difference(old: Report, new: Report) -> Diff:
-    """What is otherwise in the newer report. Scenarios are told apart by their names."""
-    was, now = _by_name(old), _by_name(new)
+    """Compare two reports, matching scenarios by name."""
+    was, now = ({one.name: one for one in report.scenarios} for report in (old, new))
     cells, others = _cells(was.values()), _cells(now.values())
     pairs = {place: (cells.get(place), others.get(place)) for place in dict.fromkeys((*cells, *others))}
     bad = {place: (_is_violated(one), _is_violated(other)) for place, (one, other) in pairs.items()}
@@ -113,10 +112,6 @@ def difference(old: Report, new: Report) -> Diff:
         gone_scenarios=tuple(name for name in was if name not in now),
         apart=tuple(text for name in was if name in now for text in _setup_differences(was[name], now[name])),
     )
-
-
-def _by_name(report: Report) -> dict[str, ScenarioPart]:
-    return {scenario.name: scenario for scenario in report.scenarios}
 
 
 def _cells(scenarios: Iterable[ScenarioPart]) -> dict[_CellKey, GridCellPart]:
@@ -148,7 +143,7 @@ def _change(place: _CellKey, before: GridCellPart | None, after: GridCellPart | 
 
 
 def _findings(was: Mapping[str, ScenarioPart], now: Mapping[str, ScenarioPart]) -> tuple[FindingChange, ...]:
-    """The findings that are there now and were not before, in scenarios that both have or only now."""
+    """Return the findings that are in `now` but not in `was`."""
     return tuple(
         _finding(name, finding)
         for name, scenario in now.items()
@@ -158,7 +153,7 @@ def _findings(was: Mapping[str, ScenarioPart], now: Mapping[str, ScenarioPart]) 
 
 
 def _is_fixed(gone: FindingChange, now: Mapping[str, ScenarioPart], uncovered: Container[_CellKey]) -> bool:
-    """Whether a finding that is not there any more was looked for: with as many faults, and with the same."""
+    """Return whether a vanished finding was searched for again, with the same number and kinds of faults."""
     scenario = now.get(gone.scenario)
     faults = [one.rpartition("=")[2].partition("/")[0] for one in gone.plan.split(",") if one]
     if scenario is None or not any(row.k == len(faults) and row.complete for row in scenario.tally):
@@ -170,20 +165,12 @@ def _is_fixed(gone: FindingChange, now: Mapping[str, ScenarioPart], uncovered: C
 
 
 def _finding(name: str, finding: FindingPart) -> FindingChange:
-    return FindingChange(
-        scenario=name,
-        check=finding.check,
-        claim=finding.claim,
-        where=finding.where,
-        says=finding.says,
-        plan=finding.plan,
-        replay=finding.replay,
-        known=finding.known is not None,
-    )
+    shared = finding.model_dump(include={"check", "claim", "where", "says", "plan", "replay"})
+    return FindingChange(scenario=name, known=finding.known is not None, **shared)
 
 
 def _setup_differences(old: ScenarioPart, new: ScenarioPart) -> Iterator[str]:
-    """Why a difference may come of how the two were made, and not of the saga."""
+    """Yield the differences in how the reports were produced, which may explain other changes."""
     for when, part in (("old", old), ("new", new)):
         if part.shard is not None:
             numbers = ", ".join(map(str, part.shard.parts))
@@ -199,7 +186,7 @@ def _setup_differences(old: ScenarioPart, new: ScenarioPart) -> Iterator[str]:
 
 
 def diff_lines(diff: Diff) -> Iterator[str]:
-    """The lines, without any for what did not change."""
+    """Render a diff, regressions first."""
     yield from _finding_lines("new findings", diff.new_findings)
     yield from _cell_lines("newly violated", diff.newly_violated)
     yield from _cell_lines("newly uncovered", diff.newly_uncovered)
@@ -239,7 +226,7 @@ def _finding_lines(title: str, found: tuple[FindingChange, ...]) -> Iterator[str
 
 
 def _cell_lines(title: str, found: tuple[CellChange, ...]) -> Iterator[str]:
-    """One line for each row of a grid, with all faults that share a change."""
+    """Yield one line per grid row and change, listing the faults that share it."""
     if not found:
         return
     yield f"{title}: {len(found)}"

@@ -1,4 +1,4 @@
-"""The summary of a step on GitHub: a file that all commands of the step append Markdown to."""
+"""Write report files atomically, and collect the partial reports of several processes."""
 
 from __future__ import annotations
 
@@ -33,16 +33,15 @@ _RENDERERS: Final[Mapping[str, tuple[str, Callable[[Report], str]]]] = {
     "text": ("console.txt", as_text),
 }
 FORMATS: Final = tuple(_RENDERERS)
-"""The formats that can be written."""
 
 _ANOTHER_FOLDER: Final = "Choose another folder, or make this one writable."
 
 
 def write_reports(report: Report, folder: Path, formats: Iterable[str] = FORMATS) -> list[Path]:
-    """Write the report into the folder, which is made, and give the paths in the order of `formats`.
+    """Write the report into `folder`, creating it, and return the paths in the order of `formats`.
 
-    All formats are made before the first is put in its place. Raises `UsageError` for an unknown format or
-    a folder that cannot be written to; files that were there before are then as they were.
+    All formats are rendered before any file is replaced. Raises `UsageError` for an unknown format or an
+    unwritable folder, leaving existing files unchanged.
     """
     texts: dict[Path, str] = {}
     for name in formats:
@@ -55,27 +54,26 @@ def write_reports(report: Report, folder: Path, formats: Iterable[str] = FORMATS
 
 
 def write_atomically(texts: Mapping[Path, str], advice: str = _ANOTHER_FOLDER) -> None:
-    """Write each text to its path: first all beside their places, then each into its place at once.
+    """Write all texts to temporary files, then rename each into place.
 
-    Raises `UsageError` with that advice if it cannot be done. Nothing half written stays behind, after an
-    interruption neither.
+    Raises `UsageError` with `advice` on failure. No partial file remains, even after an interrupt.
     """
     path = Path()
-    with ExitStack() as left_over:
+    with ExitStack() as cleanup:
         try:
             drafts = {}
             for path, text in texts.items():
-                drafts[path] = _write_temporary(path, text, left_over)
+                drafts[path] = _write_temporary(path, text, cleanup)
             for path, draft in drafts.items():
                 draft.replace(path)
         except OSError as error:
             raise UsageError(f"{path} cannot be written: {error.strerror}", advice=advice) from error
 
 
-def _write_temporary(path: Path, text: str, left_over: ExitStack) -> Path:
+def _write_temporary(path: Path, text: str, cleanup: ExitStack) -> Path:
     path.parent.mkdir(parents=True, exist_ok=True)
     draft = path.with_name(f".{path.name}.{os.getpid()}.part")
-    left_over.callback(draft.unlink, missing_ok=True)
+    cleanup.callback(draft.unlink, missing_ok=True)
     with draft.open("w", encoding="utf-8", newline="\n") as file:
         file.write(text)
         file.flush()
@@ -87,10 +85,7 @@ _SUFFIX = ".part.json"
 
 
 def write_part(report: Report, folder: Path) -> Path:
-    """Write a report as a part into the folder, which is made; the same scenarios again replace it.
-
-    Safe among processes: a part is whole or absent.
-    """
+    """Atomically write one process's partial report, replacing an earlier one of the same scenarios."""
     names = (scenario.name for scenario in report.scenarios)
     digest = hashlib.sha256("\0".join(names).encode()).hexdigest()[:16]
     path = folder / f"{digest}{_SUFFIX}"
@@ -99,10 +94,7 @@ def write_part(report: Report, folder: Path) -> Path:
 
 
 def merge_parts(folder: Path) -> Report:
-    """All parts of the folder as one report. A part that is torn or cannot be read becomes a problem of it.
-
-    So does a draft that its writer never finished. A folder that is not there gives an empty report.
-    """
+    """Combine the partial reports in `folder`, if any. Unreadable and unfinished ones become `problems`."""
     reports: list[Report] = []
     problems: list[str] = []
     for path in sorted(folder.glob(f"*{_SUFFIX}")):
@@ -118,7 +110,7 @@ def merge_parts(folder: Path) -> Report:
 
 
 def merge_reports(reports: list[Report], problems: list[str] | None = None) -> Report:
-    """The scenarios of all reports, by name; two of the same name stay in the order of their reports."""
+    """Concatenate reports, with the scenarios stably sorted by name."""
     scenarios = [scenario for report in reports for scenario in report.scenarios]
     known = [problem for report in reports for problem in report.problems]
     return Report(
@@ -129,17 +121,17 @@ def merge_reports(reports: list[Report], problems: list[str] | None = None) -> R
 
 
 _BYTES_MAX: Final = 1024 * 1024
-"""GitHub shows nothing of a larger file."""
+"""GitHub does not show a larger step summary."""
 
 
 def append_summary(path: Path, text: str) -> str:
-    """Append a text whole, or leave the file as it is; then what stands in the way, else an empty text."""
+    """Append to a GitHub step summary, entirely or not at all. Return the reason for a failure, or ""."""
     data = (text.rstrip("\n") + "\n\n").encode()
     try:
         there = path.stat().st_size if path.exists() else 0
         if there + len(data) > _BYTES_MAX:
             return f"{path} has no room for {len(data)} bytes more, nothing was written"
-        with path.open("ab", buffering=0) as file:  # one write: others append as well
+        with path.open("ab", buffering=0) as file:  # a single write, as other processes append too
             written = file.write(data)
             if written < len(data):  # a full disk
                 file.truncate(file.tell() - written)

@@ -1,4 +1,4 @@
-"""What to harden first: the steps that the smallest failing plans break, those in most of them first."""
+"""Classify findings as new or accepted, group them by run, and rank them."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ __all__ = [
     "Group",
     "WeakStep",
     "distinct_checks_first",
+    "exit_code",
     "finding_key",
     "group_by_run",
     "is_new",
@@ -23,25 +24,34 @@ __all__ = [
 
 
 def finding_key(finding: FindingPart) -> str:
-    """What tells findings apart, as in the lists of expected ones: `check [where] claim`."""
+    """Return the identity of a finding as used in lists of expected findings: `check [where] claim`."""
     where = " + ".join(finding.where) or "no fault"
     return f"{finding.check} [{where}] {finding.claim or 'no claim'}"
 
 
 def is_new(finding: FindingPart, scenario: ScenarioPart) -> bool:
-    """Whether a finding is neither in the baseline nor expected of its scenario."""
+    """Return whether a finding is neither in the baseline nor expected by its scenario."""
     if finding.known is not None:
         return False
     return scenario.expected_met is None or finding_key(finding) in scenario.surplus
 
 
 def new_findings(scenario: ScenarioPart) -> tuple[FindingPart, ...]:
-    """The findings that count."""
+    """Return the findings that fail the scenario."""
     return tuple(finding for finding in scenario.findings if is_new(finding, scenario))
 
 
+def exit_code(scenario: ScenarioPart) -> int:
+    """Return the exit code: 3 for a harness error, 1 for new or missing findings, 2 if incomplete, else 0."""
+    if scenario.errors or scenario.status == "error":
+        return 3
+    if new_findings(scenario) or scenario.missing:
+        return 1
+    return 2 if scenario.incomplete else 0
+
+
 def unmet_expectations(scenario: ScenarioPart) -> list[str]:
-    """The expected findings that a scenario lacks, each as a sentence."""
+    """Return a message for each expected finding that was not found."""
     return [f"expected and not found: {text}" for text in scenario.missing]
 
 
@@ -76,32 +86,33 @@ _PRIORITY: Final = (
     "no-silent-residue",
     "books-balance",
 )
-"""What names the fault in the saga comes before what names its consequence; others come last."""
+"""Checks that name a cause come before those that name a consequence. Unlisted checks come last."""
 
 
 class Group(NamedTuple):
-    """A finding and the other checks that the same run violates."""
+    """The findings of one run, led by the most informative check."""
 
     lead: FindingPart
     also: tuple[FindingPart, ...] = ()
 
     @property
     def replays(self) -> tuple[str, ...]:
-        """The commands that show all of them. That of a comparison shows the findings of its run too."""
+        """The commands that reproduce all findings. A cross-run replay also shows the single-run ones."""
         compared = dict.fromkeys(one.replay for one in (self.lead, *self.also) if one.over_runs)
         return tuple(compared) or (self.lead.replay,)
 
 
 def group_by_run(findings: Iterable[FindingPart]) -> tuple[Group, ...]:
-    """The findings by plan and script, in the order in which the first of each came."""
+    """Group findings by plan and script, in order of first appearance."""
     together: dict[tuple[str, str], list[FindingPart]] = {}
     for finding in findings:
         together.setdefault((finding.plan, finding.script), []).append(finding)
-    return tuple(_group(some) for some in together.values())
+    ranked = (sorted(some, key=rank) for some in together.values())
+    return tuple(Group(lead, tuple(also)) for lead, *also in ranked)
 
 
 def distinct_checks_first(groups: tuple[Group, ...]) -> tuple[Group, ...]:
-    """The groups with a new leading check first: few cards then show many kinds of fault."""
+    """Move the first group of each leading check to the front, so that a few cards show many kinds of bug."""
     seen: set[str] = set()
     fresh: list[Group] = []
     known: list[Group] = []
@@ -111,19 +122,14 @@ def distinct_checks_first(groups: tuple[Group, ...]) -> tuple[Group, ...]:
     return (*fresh, *known)
 
 
-def _group(findings: list[FindingPart]) -> Group:
-    lead, *also = sorted(findings, key=rank)
-    return Group(lead, tuple(also))
-
-
 def rank(finding: FindingPart) -> tuple[int, str]:
-    """What sorts findings by how much their check tells, the most telling first."""
+    """Return the sort key that puts the most informative check first."""
     known = finding.check in _PRIORITY
     return (_PRIORITY.index(finding.check) if known else len(_PRIORITY), finding.check)
 
 
 class WeakStep(NamedTuple):
-    """An operation, and in how many of all smallest failing plans a fault is put into it."""
+    """An operation that is faulted in `plans` out of `of` minimal failing plans."""
 
     operation: str
     plans: int
@@ -131,10 +137,7 @@ class WeakStep(NamedTuple):
 
 
 def weak_steps(findings: Mapping[str, Iterable[FindingPart]]) -> tuple[WeakStep, ...]:
-    """The operations by the number of plans; those with the same number by name.
-
-    `findings` are by scenario. Those that one plan of one script shows count once.
-    """
+    """Rank operations by how many minimal failing plans fault them. `findings` is keyed by scenario."""
     plans: dict[tuple[str, str, str], set[str]] = {}
     for name, some in findings.items():
         for one in some:

@@ -1,4 +1,4 @@
-"""What came again, under other plans or of other sagas, told once."""
+"""Format values, paths and repeated messages for display. Arbitrary user values never make it raise."""
 
 from __future__ import annotations
 
@@ -20,6 +20,7 @@ __all__ = [
     "collapse_errors",
     "group_by_message",
     "one_line",
+    "plural",
     "printable",
     "round_time",
     "shorten",
@@ -33,7 +34,10 @@ _ADDRESS: Final = re.compile(r" at 0x[0-9a-fA-F]+")
 
 
 def to_json_value(value: object, *, depth: int = 0) -> JsonValue:
-    """The value in JSON's terms: unknown objects by their repr, without addresses, so that runs compare."""
+    """Convert any value to JSON.
+
+    Unknown objects become their repr without addresses, so that runs compare.
+    """
     if isinstance(value, Enum):
         value = value.value
     if value is None or isinstance(value, bool | int | float | str):
@@ -46,28 +50,33 @@ def to_json_value(value: object, *, depth: int = 0) -> JsonValue:
 
 
 def show(value: object) -> str:
-    """The value as compact JSON on one line; a text stands without quotes."""
+    """Format a value as compact JSON on one line, or a string without quotes."""
     found = to_json_value(value)
     return one_line(found if isinstance(found, str) else json.dumps(found, ensure_ascii=False))
 
 
 def one_line(text: str) -> str:
-    """The text as one printable line."""
+    """Collapse whitespace and escape control characters."""
     return printable(" ".join(text.split()))
 
 
 def round_time(seconds: float) -> float:
-    """Virtual time without the dust of binary fractions."""
+    """Round away floating-point noise in virtual time."""
     return round(seconds, 6)
 
 
+def plural(count: int, noun: str) -> str:
+    """Return `1 run` or `2 runs`."""
+    return f"{count} {noun}{'' if count == 1 else 's'}"
+
+
 def shorten(text: str, width: int) -> str:
-    """The text, cut to `width` characters with an ellipsis where it is longer."""
+    """Truncate `text` to `width` characters, with an ellipsis."""
     return text if len(text) <= width else text[: max(0, width - 3)].rstrip() + "..."
 
 
 def _scalar(value: float | str | None) -> JsonValue:
-    """Subclasses lose their own ways here: an `IntEnum` or a `str` with a colour is a number or a text."""
+    """Convert to the built-in type, bypassing anything a subclass overrides."""
     if value is None or isinstance(value, bool):
         return value
     if isinstance(value, int):
@@ -83,7 +92,7 @@ def _container(value: object, depth: int) -> JsonValue:
             return {_key(key): to_json_value(inner, depth=depth + 1) for key, inner in value.items()}
         assert isinstance(value, list | tuple | set | frozenset)
         found = [to_json_value(inner, depth=depth + 1) for inner in value]
-    except Exception:  # noqa: BLE001  # the value is the user's: whatever its iteration does, the report goes on
+    except Exception:  # noqa: BLE001  # iterating a user's value can raise anything
         return _encodable(_repr(value))
     return found if isinstance(value, list | tuple) else sorted(found, key=repr)
 
@@ -95,7 +104,7 @@ def _key(key: object) -> str:
 def _repr(value: object) -> str:
     try:
         return _ADDRESS.sub("", repr(value))
-    except Exception:  # noqa: BLE001  # the value is the user's: so is its repr
+    except Exception:  # noqa: BLE001  # a user's repr can raise anything
         return f"<{type(value).__name__} without a repr>"
 
 
@@ -104,13 +113,13 @@ def _encodable(text: str) -> str:
 
 
 _ROOTED: Final = re.compile(r"(?<![\w./:-])(?:[A-Za-z]:)?[/\\](?:[^:<>\"'\n]*[/\\])?(?=[\w.@+-]+\.py\b)")
-"""An absolute folder, which may have blanks in it, before the name of a source file."""
+"""An absolute directory, possibly with spaces, before the name of a source file."""
 
 _FOLDERS: Final = re.compile(r"(?<![\w./-])(?:[A-Za-z]:)?(?:[\w.@+~-]*[/\\])+(?=[\w.@+-]+\.py\b)")
 
 
 class PathShortener:
-    """Shortens the paths of a report. With `stable` only file names are left: the same on every machine."""
+    """Makes paths relative to the working directory or, with `stable`, reduces them to file names."""
 
     def __init__(self, *, stable: bool, folder: str | None = None) -> None:
         self._stable = stable
@@ -118,7 +127,6 @@ class PathShortener:
         self.short = lru_cache(maxsize=4096)(self._short)
 
     def _short(self, text: str) -> str:
-        """The text with each path in it shortened."""
         if self._stable:
             return _FOLDERS.sub("", _ROOTED.sub("", text))
         return text.replace(self._folder, "") if self._folder != os.sep else text
@@ -129,33 +137,27 @@ _UNDER: Final = re.compile(r"under plan '[^']*'")
 
 
 def collapse_errors(errors: Iterable[str], replays: Mapping[str, str]) -> list[str]:
-    """The first of the errors that differ only in the plan, with how many more there are, and its replay."""
+    """Keep the first of the errors that differ only in their plan, with a count and its replay command."""
     same: dict[str, list[str]] = {}
     for error in errors:
         same.setdefault(_UNDER.sub("", error, count=1), []).append(error)
-    return [f"{first}{_more(len(rest))}{_replay(replays.get(first))}" for first, *rest in same.values()]
+    lines = []
+    for first, *rest in same.values():
+        more = f" (and under {len(rest)} more {'plan' if len(rest) == 1 else 'plans'})" if rest else ""
+        replay = f"\n  replay  {replays[first]}" if first in replays else ""
+        lines.append(f"{first}{more}{replay}")
+    return lines
 
 
-def _replay(line: str | None) -> str:
-    return "" if line is None else f"\n  replay  {line}"
-
-
-def group_by_message(told: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
-    """Pairs of a name and what is said of it: each text once, with the names that it is said of."""
+def group_by_message(messages: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
+    """Merge (name, message) pairs that have the same message, joining their names."""
     names: dict[str, list[str]] = {}
-    for name, text in told:
+    for name, text in messages:
         names.setdefault(text, []).append(name)
     return [(_names(list(dict.fromkeys(found))), text) for text, found in names.items()]
 
 
 def _names(names: list[str]) -> str:
-    """All of a few names, the first of many."""
     if len(names) <= _NAMES_MAX:
         return " and ".join(filter(None, (", ".join(names[:-1]), names[-1])))
     return f"{', '.join(names[: _NAMES_MAX - 1])} and {len(names) - _NAMES_MAX + 1} more"
-
-
-def _more(count: int) -> str:
-    if not count:
-        return ""
-    return f" (and under {count} more {'plan' if count == 1 else 'plans'})"

@@ -1,4 +1,4 @@
-"""What can be asked of a report as a whole: so many cells covered, these phases and families covered."""
+"""Evaluate coverage gates: a minimum share of covered cells, and required phases or fault families."""
 
 from __future__ import annotations
 
@@ -23,10 +23,10 @@ _WIDTH: Final = 100
 
 @dataclass(frozen=True, slots=True)
 class Gates:
-    """`fail_under` is the least share of covered cells, in per cent; None asks for none.
+    """The gates to apply. Raises `UsageError` for an invalid percentage or an unknown name.
 
-    Of each phase or family in `require` a cell must be covered, and none skipped. Raises `UsageError` for a
-    share that is none, and for a name that is neither.
+    `fail_under` is the minimum percentage of covered cells. Each phase or family in `require` must have a
+    covered cell and no skipped one.
     """
 
     fail_under: float | None = None
@@ -55,17 +55,15 @@ class _Cell(NamedTuple):
         return self.state in COVERED
 
     @property
-    def can_be(self) -> bool:
-        """Whether it is covered or could have been."""
+    def is_coverable(self) -> bool:
         return self.is_covered or self.state is CellState.SKIPPED
 
-    def is_of(self, name: str) -> bool:
-        """Whether it is of that phase or family."""
+    def belongs_to(self, name: str) -> bool:
         return name in {self.phase, _family(self.fault)}
 
 
 def apply_gates(report: Report, gates: Gates) -> Report:
-    """The report with what each gate came to. The cells of all its scenarios are counted together."""
+    """Add the result of each gate to the report, counting the cells of all scenarios together."""
     cells = list(_cells(report))
     parts = [*report.gates]
     if gates.fail_under is not None:
@@ -83,7 +81,7 @@ def _cells(report: Report) -> Iterator[_Cell]:
 
 
 def _fail_under(cells: Iterable[_Cell], least: float) -> GatePart:
-    asked = [cell for cell in cells if cell.can_be]
+    asked = [cell for cell in cells if cell.is_coverable]
     covered = sum(cell.is_covered for cell in asked)
     # Not rounded: 94.96 per cent is not 95.
     passed = bool(asked) and 100 * covered >= least * len(asked)
@@ -93,8 +91,8 @@ def _fail_under(cells: Iterable[_Cell], least: float) -> GatePart:
 
 
 def _required(name: str, cells: Iterable[_Cell], report: Report) -> GatePart:
-    of_it = [cell for cell in cells if cell.is_of(_spaced(name))]
-    asked = [cell for cell in of_it if cell.can_be]
+    of_it = [cell for cell in cells if cell.belongs_to(_spaced(name))]
+    asked = [cell for cell in of_it if cell.is_coverable]
     covered = sum(cell.is_covered for cell in asked)
     passed = bool(covered) and covered == len(asked)
     text = f"require {name}: {covered} of {len(asked)} cells are covered{_skipped_text(asked)}"
@@ -104,7 +102,6 @@ def _required(name: str, cells: Iterable[_Cell], report: Report) -> GatePart:
 
 
 def _why_uncoverable(name: str, of_it: list[_Cell], report: Report) -> str:
-    """Why there is nothing that could be covered, by the first reason that is known."""
     reasons = [f"{cell.state.value}: {cell.reason}" for cell in of_it if cell.reason]
     reasons += [
         f"left out: {left.reason}"
@@ -118,7 +115,6 @@ def _why_uncoverable(name: str, of_it: list[_Cell], report: Report) -> str:
 
 
 def _skipped_text(cells: Iterable[_Cell]) -> str:
-    """The first cells that are not covered."""
     left = [shorten(cell.where, _WIDTH) for cell in cells if not cell.is_covered]
     if not left:
         return ""
@@ -131,16 +127,15 @@ def _family(fault: str) -> str:
 
 
 def _families(pattern: str) -> set[str]:
-    """The families of the faults that an exclusion speaks of."""
+    """Return the fault families that an exclusion pattern matches."""
     kind = pattern.partition("/")[0]
     return {one.family for one in FAULTS.values() if fnmatchcase(one.name, kind) or one.family == kind}
 
 
 def _spaced(name: str) -> str:
-    """The name of a family as it is in the table, where a command line has a dash for a blank."""
+    """Convert a family name from its command-line spelling, which has dashes for spaces."""
     return name.replace("-", " ")
 
 
 def _floor_percent(share: float) -> str:
-    """Per cent with one digit, never rounded up."""
     return f"{int(share * 10) / 10:.1f}"

@@ -1,4 +1,4 @@
-"""Why a text cannot be read as a report: it is none, it breaks off, it is damaged, or of another version."""
+"""Serialize a report as JSON, and parse it with a diagnosis of truncated, damaged or foreign files."""
 
 from __future__ import annotations
 
@@ -12,23 +12,23 @@ from sagaproof._input import parse_json
 from sagaproof._report.schema import SCHEMA, Report
 from sagaproof.errors import UsageError
 
-__all__ = ["_schema_error", "_syntax_error", "as_json", "from_json", "json_schema"]
+__all__ = ["as_json", "from_json", "json_schema"]
 
 
 def as_json(report: Report) -> str:
-    """The report as text, one field a line, so that two of them can be compared by lines."""
+    """Serialize a report with one field per line, so that reports can be diffed."""
     return json.dumps(report.model_dump(mode="json", by_alias=True), indent=1, ensure_ascii=False) + "\n"
 
 
 def json_schema() -> dict[str, Any]:
-    """The JSON schema of a report, as it is published beside this module in `report.schema.json`."""
+    """Return the JSON schema that is published as `report.schema.json`."""
     found = Report.model_json_schema(by_alias=True, mode="serialization")
     return {"$schema": "https://json-schema.org/draft/2020-12/schema", "$id": SCHEMA, **found}
 
 
 def from_json(text: str, *, where: str = "") -> Report:
-    """Read a report back; `where` names its file in errors. Raises `UsageError` on any other text."""
-    text = text.removeprefix("\ufeff")  # some editors and shells put it there
+    """Parse a report or raise `UsageError`. `where` names the file in errors."""
+    text = text.removeprefix("\ufeff")  # some editors and shells add a byte order mark
     try:
         found: Any = parse_json(text)
     except ValueError as error:
@@ -54,7 +54,7 @@ _NOT_A_REPORT_ADVICE: Final = "Name the report.json that a run has written, or i
 
 
 def _syntax_error(text: str, error: ValueError, where: str) -> UsageError:
-    """What to raise for a text that a JSON reader gave up at. Only a report can be torn or damaged."""
+    """Diagnose invalid JSON. Only text that looks like a report is called truncated or damaged."""
     if not _looks_like_report(text):
         why = "it is not JSON" if isinstance(error, json.JSONDecodeError) else str(error)
         why = why if text.strip() else "it is empty"
@@ -70,7 +70,6 @@ def _syntax_error(text: str, error: ValueError, where: str) -> UsageError:
 
 
 def _schema_error(schema: object, current: str, where: str) -> UsageError:
-    """What to raise for JSON with another schema than the `current` one, or with none (None)."""
     if not isinstance(schema, str) or not schema.startswith(_FAMILY):
         why = "its JSON names no schema" if schema is None else f"its schema is {schema!r}"
         return UsageError(f"this is no report of sagaproof: {why}", where=where, advice=_NOT_A_REPORT_ADVICE)
@@ -80,13 +79,12 @@ def _schema_error(schema: object, current: str, where: str) -> UsageError:
 
 
 def _looks_like_report(text: str) -> bool:
-    """Whether a report of any version begins like this, or names its schema further down."""
+    """Return whether the text starts like a report of any version, or names its schema later."""
     begins = "".join(text[: 2 * len(_PREFIX)].split())[: len(_PREFIX)]
     return bool(begins) and (_PREFIX.startswith(begins) or f'"{_FAMILY}' in text)
 
 
 def _is_truncated(text: str, error: json.JSONDecodeError) -> bool:
-    """Whether what was expected is missing because the text is at its end."""
     rest = text[error.pos :].strip()
     return (
         not rest
@@ -98,6 +96,5 @@ def _is_truncated(text: str, error: json.JSONDecodeError) -> bool:
 
 
 def _schema_version(schema: str) -> int:
-    """The version in the name of a schema; -1 in any other text."""
     number = schema.removeprefix(_FAMILY)
     return int(number) if number.isdecimal() else -1

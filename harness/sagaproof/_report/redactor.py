@@ -1,7 +1,7 @@
-"""Remove credentials from what a campaign shows. Every form of a report is made from the result.
+"""Remove credentials from campaign results before any report is rendered.
 
-Histories are redacted before they are put into words, which shorten values and drop their names. The texts of
-the finished report are redacted as well, because checks and errors quote what they have seen.
+Histories are redacted before formatting, which truncates values and drops their names. The finished texts are
+redacted too, because checks and errors quote values.
 """
 
 from __future__ import annotations
@@ -56,9 +56,9 @@ class _Hidden(str):  # noqa: SLOT000  # a subclass of str cannot have slots of i
 
 
 class Redactor:
-    """Redacts the fields with a usual name or one of `names`, and their values in `histories` anywhere.
+    """Redacts fields with a well-known name or one of `names`, and their values in `histories` anywhere.
 
-    `subject` is the name of the test, which replay lines need as it is.
+    `subject` is the test name, which replay commands need unchanged.
     """
 
     def __init__(self, names: Collection[str], histories: Iterable[History] = (), subject: str = "") -> None:
@@ -147,7 +147,6 @@ class Redactor:
 
 
 def _data_of(event: Any) -> list[Any]:
-    """Collect the user's data in an event."""
     if not isinstance(event, tuple):
         return []
     if not hasattr(event, "_fields"):

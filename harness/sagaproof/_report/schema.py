@@ -1,4 +1,4 @@
-"""The report as data: versioned, frozen, JSON all the way down. How it is made stands in `build`."""
+"""The versioned, immutable data model of a report. Class docstrings are published in `report.schema.json`."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ __all__ = [
     "Case",
     "CellsPart",
     "CheckPart",
+    "CheckState",
     "CodePart",
     "ConflictPart",
     "ErrorPart",
@@ -44,6 +45,7 @@ __all__ = [
 
 
 SCHEMA: Final = "sagaproof-report/2"
+CheckState = Literal["held", "violated", "not reached", "not applicable"]
 
 
 class Part(BaseModel):
@@ -53,10 +55,7 @@ class Part(BaseModel):
 
 
 class UndoLinePart(Part):
-    """A line that ran: in how many runs, with which kinds of fault in them, and their smallest plan.
-
-    No faults: it only ran where nothing failed.
-    """
+    """An executed line with its number of runs, the kinds of fault in them, and their smallest plan."""
 
     line: int
     runs: int
@@ -65,7 +64,7 @@ class UndoLinePart(Part):
 
 
 class UndoBranchPart(Part):
-    """A branch that was taken, told of as a line is. A negative `to` is the way out of what begins there."""
+    """A branch that was taken, counted like a line. A negative `to` is an exit from the code at that line."""
 
     line: int
     to: int
@@ -75,9 +74,9 @@ class UndoBranchPart(Part):
 
 
 class UndoCodePart(Part):
-    """The undo code in one function: the whole of it, or the blocks from which nothing but undos is called.
+    """The compensation code in one function: all of it, or the blocks that call only compensations.
 
-    `missing` are the lines and branches that no run has come to.
+    `missing` and `missing_branches` were not reached by any run.
     """
 
     file: str
@@ -89,9 +88,9 @@ class UndoCodePart(Part):
 
 
 class CodePart(Part):
-    """The undo code of a scenario, as far as it was seen: called by a run, or registered as an undo.
+    """Coverage of the compensation code that was called by a run or registered as an undo.
 
-    `branch` says whether branches were measured, `unmeasured` names files that the measurement leaves out.
+    `branch` is true if branches were measured. `unmeasured` lists the files that coverage.py omits.
     """
 
     branch: bool
@@ -100,7 +99,7 @@ class CodePart(Part):
 
 
 class PrunedPart(Part):
-    """How many plans a rule left out, and whether it is known, or only likely, that they show nothing new."""
+    """The number of plans that a rule pruned, and whether the rule is sound or a heuristic."""
 
     rule: str
     plans: int
@@ -108,7 +107,10 @@ class PrunedPart(Part):
 
 
 class TallyPart(Part):
-    """The plans with k faults: reachable = run + pruned + skipped; `text` is the same as one line."""
+    """The plans with k faults: reachable = run + pruned + skipped. `text` is the row as one line.
+
+    `bound` qualifies `reachable`: exact, by_rule (counted through representatives) or lower (at least).
+    """
 
     k: int
     reachable: int
@@ -125,13 +127,13 @@ class TallyPart(Part):
 
 
 class CheckPart(Part):
-    """A check over all runs: in how many it held, was violated, or was not reached.
+    """The number of runs in which a check passed, was violated or was not reached.
 
-    One that compares runs is judged, and counted, once for all of them: `over_runs` is that verdict.
+    A cross-run check is evaluated and counted once. `over_runs` is that verdict.
     """
 
     check: str
-    state: Literal["held", "violated", "not reached", "not applicable"]
+    state: CheckState
     held: int
     violated: int
     not_reached: int
@@ -139,10 +141,10 @@ class CheckPart(Part):
 
 
 class SometimesPart(Part):
-    """A state that a campaign should reach: in how many runs, and how far the best of them got.
+    """A state that some run should reach: how many runs did, and how far the best one got.
 
-    `best` of the `stages` were met by the run of `script` under `plan`, the first that got as far; the two
-    are None if no run met any. It was the `number`-th plan of the campaign.
+    The run of `script` under `plan`, the campaign's `number`-th, was the first to meet `best` of the
+    `stages`. Both are None if no run met any stage.
     """
 
     sometimes: str
@@ -156,24 +158,16 @@ class SometimesPart(Part):
 
 
 class GridCellPart(Part):
-    """A kind of fault at a class of points, in exactly one state; "not applicable" is room between cells.
+    """One kind of fault at one class of points. The state "not applicable" is a blank in the grid.
 
-    `runs` had the fault there, of which `violated` violated a check and `inert` were as without it;
-    `pruned` plans were left out, of which `suspect` were taken for one that violates a check. `reason` says
-    why a cell is excluded, unreachable or skipped. `plan`, of `script`, is the smallest plan counted of the
-    state; of a pruned one `rule` says why it was left out, and `representative` is the plan that was run in
-    its stead.
+    Of the `runs` with this fault here, `violated` violated a check and in `inert` it had no effect. Of the
+    `pruned` plans, `suspect` have a representative that violates a check. `reason` explains an excluded,
+    unreachable or skipped cell. `plan` and `script` are the smallest example of the state. For a pruned cell,
+    `rule` is the pruning rule and `representative` the plan that ran instead.
     """
 
     state: Literal[
-        "held",
-        "violated",
-        "pruned",
-        "inert",
-        "excluded",
-        "unreachable",
-        "skipped",
-        "not applicable",
+        "held", "violated", "pruned", "inert", "excluded", "unreachable", "skipped", "not applicable"
     ]
     glyph: str
     runs: int
@@ -189,9 +183,9 @@ class GridCellPart(Part):
 
 
 class CellsPart(Part):
-    """How many cells of the grid are in each state: total = the sum of all states.
+    """The number of grid cells in each state.
 
-    `covered` = held + violated + inert + pruned, of `coverable` = covered + skipped.
+    `total` sums all states, `covered` = held + violated + inert + pruned, `coverable` = covered + skipped.
     """
 
     total: int = 0
@@ -209,7 +203,7 @@ class CellsPart(Part):
 class GridRowPart(Part):
     """A class of points, with one cell for each fault of the grid.
 
-    `step` is the place of its operation among those of the fault-free run; those that are not in it are last.
+    `step` is the position of its operation in the fault-free run. Other operations come last.
     """
 
     operation: str
@@ -221,14 +215,14 @@ class GridRowPart(Part):
 
 
 class GridPart(Part):
-    """Steps and phases down, kinds of fault across."""
+    """The coverage grid: a row for each step and phase, a column for each kind of fault."""
 
     faults: tuple[str, ...]
     rows: tuple[GridRowPart, ...]
 
 
 class ExclusionPart(Part):
-    """A fault that was left out at an operation, and why."""
+    """A fault that was excluded at an operation, and the reason."""
 
     operation: str
     fault: str
@@ -236,7 +230,7 @@ class ExclusionPart(Part):
 
 
 class FaultPart(Part):
-    """A fault of a plan: its number in the plan from 1, where it is put, what it does in words."""
+    """A fault of a plan: its 1-based number, its injection point and a description."""
 
     number: int
     point: str
@@ -245,19 +239,17 @@ class FaultPart(Part):
 
 
 class Step(Part):
-    """A row of a timeline.
+    """A row of a timeline. `at` is virtual time in seconds.
 
-    `kind` is call, landed (late), slept, wrote (by no call), broke (an invariant) or ended. A call carries
-    those attempts that came in a row; `attempt` is the first of them, `number` counts logical calls from 1.
-    `told` is what its client saw, `happened` what became of the effect, `remark` the same in a word or two.
-    `undoes` is the number of the call that it means to take back, `faults` the numbers of the faults that it
-    met, `about` whether the finding speaks of it. `at` is virtual time in seconds.
+    A "call" covers consecutive attempts, starting at `attempt`, of the 1-based logical call `number`. `told`
+    is what the client received, `happened` the effect, and `remark` a short form of it. `undoes` is the call
+    that it compensates, `faults` the numbers of the faults it met, and `about` whether the finding refers to
+    it.
 
-    Of a saga that can be killed there are also noted, died, spoiled and restarted: `attempts` writes into a
-    store of its own that came in a row, from the `n`-th, with `remark` what they are known by; where its
-    process died; a record that came to harm; a new process, the `n`-th. Of a saga that is fed, asked is the
-    `n`-th call of its agent, and `told` what the agent was told of it. Of one that listens, event is what a
-    system sends, and what came of that.
+    The other kinds are "landed" (a late effect), "slept", "wrote" (a change made by no call), "broke" (a
+    violated invariant), "noted" (`attempts` writes to the saga's store from the `n`-th, summarized in
+    `remark`), "died" (a crash), "spoiled" (a corrupted record), "restarted" (the `n`-th restart), "asked"
+    (the agent's `n`-th tool call, with the response in `told`), "event" (sent by a system) and "ended".
     """
 
     kind: Literal[
@@ -296,12 +288,17 @@ class Step(Part):
     about: bool = False
     site: str = ""
 
+    @property
+    def label(self) -> str:
+        """The description, preceded by the call number if there is one."""
+        return self.what if self.number is None else f"{self.number} {self.what}"
+
 
 class WorldRow(Part):
-    """A field (or, with field "", a whole row) that is not as it was, or not as without faults.
+    """A field, or a whole row if `field` is "", whose final value is unexpected.
 
-    `changed` means: other than at the start, so that somebody would have to take it back. `differs` means:
-    other than at the end of the fault-free run.
+    `changed`: it differs from the start and needs compensation. `differs`: it differs from the fault-free
+    run.
     """
 
     system: str
@@ -316,9 +313,9 @@ class WorldRow(Part):
 
 
 class Residue(Part):
-    """An effect that still stands and that somebody would have to take back. `amount` is in minor units.
+    """An uncompensated effect of call `number`.
 
-    `number` is the call that made it; `named` says whether an open case names it.
+    `amount` is in minor units. `named` is true if an open escalation refers to the effect.
     """
 
     number: int
@@ -332,7 +329,7 @@ class Residue(Part):
 
 
 class ErrorPart(Part):
-    """An exception of the chain that reached the caller; `number` is the call whose failure it is."""
+    """An exception in the chain that reached the caller. `number` is the call that failed with it."""
 
     type: str
     text: str
@@ -340,7 +337,7 @@ class ErrorPart(Part):
 
 
 class Case(Part):
-    """What a person was told: the call that told it and its arguments."""
+    """An escalation: the call that opened it and its arguments."""
 
     number: int
     operation: str
@@ -349,7 +346,7 @@ class Case(Part):
 
 
 class ToldPart(Part):
-    """What the saga told: its claim, how it ended, the errors its caller got, the cases it opened."""
+    """The saga's reported outcome, how it ended, the errors its caller received, and its escalations."""
 
     claim: str | None
     how: str
@@ -359,9 +356,9 @@ class ToldPart(Part):
 
 
 class TwinPart(Part):
-    """The nearest plan under which the check held, and the first step where the two runs differ.
+    """The nearest plan under which the check passed, and the first step at which the runs differ.
 
-    Where the check compares runs, it is the run to hold against this one, and `script` names its script.
+    For a cross-run check it is the run that was compared with, and `script` is that run's script.
     """
 
     plan: str
@@ -372,10 +369,10 @@ class TwinPart(Part):
 
 
 class FindingPart(Part):
-    """A violated check with the smallest plan that shows it; `plans` counts all plans that do.
+    """A violated check with its smallest plan. `plans` counts all plans that show it.
 
-    `help` is the command that explains the check, empty for one that the user brought. `known` is the reason
-    that the baseline gives for it; None if the finding is not in one, or no longer.
+    `help` is the command that explains a built-in check. `known` is the reason given by a valid baseline
+    entry, if one matches.
     """
 
     check: str
@@ -400,17 +397,14 @@ class FindingPart(Part):
 
 
 class ReplayPart(Part):
-    """The run of a plan that was replayed, whatever came of it."""
+    """The run of a replayed plan, whether or not it has findings."""
 
     faults: tuple[FaultPart, ...]
     timeline: tuple[Step, ...]
 
 
 class SettingsPart(Part):
-    """What decides which plans there are. `exclude` and `when` are as texts.
-
-    `require_sometimes` are the states to be reached; None stands for all of them.
-    """
+    """The settings that determine the set of plans. A `require_sometimes` of None requires all states."""
 
     faults: int
     statuses: str
@@ -426,14 +420,17 @@ class SettingsPart(Part):
 
 
 class ShardPart(Part):
-    """Which shards of a campaign, of how many, are counted here."""
+    """The shards of a campaign that are counted here, out of `of`."""
 
     parts: tuple[int, ...]
     of: int
 
 
 class GapPart(Part):
-    """What no run of a shard showed: a gap, or worth a note, unless another shard did."""
+    """Something that no run of a shard reached.
+
+    Unless another shard did, it `spoils` the result or is a note.
+    """
 
     kind: Literal["check", "sometimes", "undo", "taken back", "called", "when", "idle", "expected"]
     about: str
@@ -442,15 +439,14 @@ class GapPart(Part):
 
 
 class ScenarioPart(Part):
-    """One explored saga. `expected_met` is None where nothing was expected; `seconds` is real time.
+    """The results for one saga.
 
-    A shard to which no plan fell is `empty`: there was nothing that could have been clean.
-
-    `replayed` is there if it was not explored, but one plan of it replayed. `shard` is there if only a share
-    of its plans was counted, and `gaps` has what only all shards together can tell. `fault_free` is a digest
-    of the run without faults: where it differs, the saga or its set-up does. `revision` is that of the code,
-    where the environment names one. `unchecked` names the gaps that do not fail a test, such as writes to a
-    database or a flaky finding; `notes` has their details.
+    The status is "empty" for a shard without plans. `expected_met` is None if no findings were expected.
+    `seconds` is real time. `replayed` is set for the replay of a single plan. `shard` is set if only some
+    shards were counted, and `gaps` then holds what only all shards together can decide. `fault_free` is a
+    digest of the fault-free run, which changes with the saga or its setup. `revision` comes from the
+    environment. `unchecked` names gaps that do not fail a test, such as database writes or a flaky finding,
+    with details in `notes`.
     """
 
     name: str
@@ -483,9 +479,9 @@ class ScenarioPart(Part):
 
 
 class OriginalPart(Part):
-    """A report of one scenario that a merged one was made of, as its run wrote it, and the files it was in.
+    """An unmerged report of one scenario, with its files and the version of sagaproof that wrote it.
 
-    `version` is that of the sagaproof that ran it. `scenario` is None where the merged report has the same.
+    `scenario` is None if it equals the merged scenario.
     """
 
     name: str
@@ -495,7 +491,7 @@ class OriginalPart(Part):
 
 
 class ConflictPart(Part):
-    """Where two reports that were merged say different things of a scenario, and what was kept of them."""
+    """A disagreement between merged reports, and how it was resolved."""
 
     scenario: str
     what: Literal["cell", "settings", "code", "shards", "tally"]
@@ -504,12 +500,12 @@ class ConflictPart(Part):
 
     @property
     def line(self) -> str:
-        """All of it, for a list."""
+        """The conflict as one line."""
         return f"{self.scenario}, {self.what}{' ' if self.where else ''}{self.where}: {self.text}"
 
 
 class GatePart(Part):
-    """What was asked of the report as a whole, and whether it is so. `text` has both figures."""
+    """The result of a gate on the whole report. `text` gives the required and the actual figure."""
 
     gate: Literal["fail-under", "require", "baseline"]
     passed: bool
@@ -517,10 +513,10 @@ class GatePart(Part):
 
 
 class Report(Part):
-    """All scenarios of a run. `problems` says what of it is missing, such as a part that cannot be read.
+    """All scenarios of a run. `problems` lists missing data, such as an unreadable partial report.
 
-    If it was merged of others, `conflicts` is what these do not agree about, and `made_of` has all of them,
-    so that it can be merged with more.
+    A merged report lists its `conflicts`, and embeds its originals in `made_of` so that it can be merged
+    again.
     """
 
     model_config = ConfigDict(frozen=True, extra="forbid", populate_by_name=True)
@@ -535,10 +531,7 @@ class Report(Part):
 
     @property
     def exit_code(self) -> int:
-        """The worst of its scenarios: harness error (or a problem) 3, findings 1, incomplete 2, clean 0.
-
-        A gate that was not passed makes it incomplete.
-        """
+        """By priority: 3 for a harness error or problem, 1 for findings, 2 if incomplete or a gate failed."""
         codes = {scenario.exit_code for scenario in self.scenarios}
         if not all(gate.passed for gate in self.gates):
             codes.add(2)

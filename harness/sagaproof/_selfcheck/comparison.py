@@ -1,9 +1,14 @@
-"""Trying one planted bug by all means: explored, by single errors, and by plans drawn at random."""
+"""Compare exhaustive exploration with two simpler strategies: single errors and random faults.
+
+Single errors are what most chaos tools offer: one call per run is not executed, and its caller sees an error
+status, a refused connection or a timeout.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from itertools import chain
 from statistics import median
 from typing import Final, NamedTuple
 
@@ -16,24 +21,15 @@ from sagaproof._search.subject import Subject
 from sagaproof._selfcheck.trials import Trial, TrialStatus, run_trial
 from sagaproof.errors import InternalError
 
-__all__ = [
-    "Comparison",
-    "FirstRun",
-    "Row",
-    "Spread",
-    "by_single_errors",
-    "compare",
-    "is_error",
-    "shows_in_a_run",
-]
+__all__ = ["Comparison", "Row", "by_single_errors", "compare", "is_error", "shows_in_a_run"]
 
 
 FirstRun = int | None
-"""Which run, from 1, was the first with a finding that was meant; None if none was."""
+"""The 1-based number of the first run with an expected finding, or None."""
 
 
 class Spread(NamedTuple):
-    """How many bugs were killed, over the seeds."""
+    """The number of bugs killed, across seeds."""
 
     least: int
     median: float
@@ -42,9 +38,9 @@ class Spread(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """One planted bug or control; `machine` has for each number of examples the first finding by seed.
+    """The results for one bug or control. On a control, any finding is a false alarm.
 
-    Of a control any finding counts, and is a false alarm.
+    `machine` holds the results of the random search by number of examples, then by seed.
     """
 
     planted: Planted
@@ -54,18 +50,14 @@ class Row:
 
     @property
     def is_silent(self) -> bool:
-        """Whether nothing was found by any means."""
-        seen = [
-            self.explored,
-            self.errors,
-            *(first for by_seed in self.machine.values() for first in by_seed),
-        ]
+        """Whether no strategy found anything."""
+        seen = chain((self.explored, self.errors), *self.machine.values())
         return all(first is None for first in seen)
 
 
 @dataclass(frozen=True, slots=True)
 class Comparison:
-    """All that was compared. `left_out` are bugs that show in no single run, whatever its faults."""
+    """The results for all bugs. `left_out` lists those that no single run can show."""
 
     rows: Sequence[Row]
     examples: tuple[int, ...]
@@ -79,36 +71,35 @@ class Comparison:
 
     @property
     def controls(self) -> list[Row]:
-        """The rows of right sagas."""
+        """The rows of correct sagas."""
         return [row for row in self.rows if row.planted.is_control]
 
     @property
     def false_alarms(self) -> list[str]:
-        """The controls on which anything was found."""
+        """The ids of the controls with a finding."""
         return [row.planted.id for row in self.controls if not row.is_silent]
 
     @property
     def explored(self) -> int:
-        """How many bugs all plans with up to two faults kill."""
+        """The number of bugs killed by all plans with up to two faults."""
         return _count_killed(row.explored for row in self.bugs)
 
     @property
     def errors(self) -> int:
-        """How many bugs single errors kill."""
+        """The number of bugs killed by single errors."""
         return _count_killed(row.errors for row in self.bugs)
 
     def by_seed(self, examples: int) -> list[int]:
-        """How many bugs so many examples kill, for each seed."""
+        """Return the number of bugs that the random search kills with each seed."""
         return [_count_killed(row.machine[examples][i] for row in self.bugs) for i in range(len(self.seeds))]
 
     def spread(self, examples: int) -> Spread:
-        """The same in short."""
+        """Summarize `by_seed`."""
         counts = self.by_seed(examples)
         return Spread(min(counts), median(counts), max(counts))
 
 
 def _count_killed(firsts: Iterable[FirstRun]) -> int:
-    """How many of these found something."""
     return sum(first is not None for first in firsts)
 
 
@@ -116,12 +107,12 @@ _ERRORS: Final = frozenset({Learnt.STATUS, Learnt.REFUSED, Learnt.TIMEOUT})
 
 
 def is_error(fault: Fault) -> bool:
-    """Whether a fault only ever keeps a call from being made, and says so or says nothing."""
+    """Return whether a fault only prevents a call, with an error response or none."""
     return fault.applied is Applied.NO and fault.learnt in _ERRORS
 
 
 def by_single_errors(planted: Planted, subject: Subject) -> Trial:
-    """Try a planted bug or a control with every such fault at every call, one in a run."""
+    """Run a trial with every such fault at every call, one per run."""
     assert planted.scenario is not None
     known = planted.scenario.settings
     others = tuple(Exclusion("*", f.name, "not an error") for f in FAULTS.values() if not is_error(f))
@@ -134,13 +125,13 @@ _DETECTED = {TrialStatus.KILLED, TrialStatus.FALSE_ALARM}
 
 
 def shows_in_a_run(planted: Planted, subject: Subject) -> bool:
-    """Whether a check that judges single runs is meant to see it, so that drawn runs can show it at all."""
+    """Return whether a single-run check is expected to detect the bug, so that a random search can."""
     of_runs = {check.slug for check in subject.checks if isinstance(check, RunCheck)}
     return planted.is_control or not of_runs.isdisjoint(planted.expect)
 
 
 def compare(trial: Trial, subject: Subject, examples: Sequence[int], seeds: Sequence[int]) -> Row:
-    """What the other means find of what was tried. Raises `InternalError` if a check broke."""
+    """Run the simpler strategies on the bug of a trial. Raises `InternalError` if a check crashes."""
     from sagaproof._selfcheck.random_search import random_search  # noqa: PLC0415  # Hypothesis loads slowly
 
     errors = by_single_errors(trial.planted, subject)

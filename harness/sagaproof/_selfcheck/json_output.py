@@ -1,4 +1,4 @@
-"""The planted bugs by other means as plain data: `baseline` in `sagaproof selfcheck --json`."""
+"""Build the output of `sagaproof selfcheck --json`."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ __all__ = ["comparison_data", "selfcheck_data"]
 
 
 def selfcheck_data(result: SelfCheck) -> dict[str, Any]:
-    """Counts first, then the kill matrix with a row for each planted bug, the ablation and the controls."""
+    """Return the counts, the kill matrix, the ablation and the controls."""
     return {
         "mutants": {
             "total": len(result.mutants),
@@ -51,7 +51,7 @@ def _trial_data(trial: Trial) -> dict[str, Any]:
 
 
 def comparison_data(result: Comparison) -> dict[str, Any]:
-    """Counts first, then a row for each bug and control: the first run that showed it, null if none did."""
+    """Return the `baseline` section: the counts, and the first run that showed each bug, or null."""
     return {
         "compared": len(result.bugs),
         "not_compared": list(result.left_out),

@@ -1,14 +1,11 @@
-"""The plain machine: a test by Hypothesis that draws faults at random, without any exploration.
-
-It imports Hypothesis, which sagaproof itself does not need.
-"""
+"""Search for a planted bug with faults that Hypothesis draws at random, as a plain stateful test would."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from itertools import count, groupby
+from itertools import groupby
 from typing import Any, Final, NamedTuple, TypeVar
 
 from hypothesis import HealthCheck, Phase, Verbosity, given, seed, settings
@@ -25,22 +22,25 @@ from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject, runner_of
 from sagaproof.errors import InternalError
 
-__all__ = ["FAULTS_MAX", "Coin", "Outcome", "OutcomeCache", "draw_run", "random_search"]
+__all__ = ["FAULTS_MAX", "Outcome", "OutcomeCache", "draw_run", "random_search"]
 
 
 FAULTS_MAX: Final = 2
-"""The most faults in one run. Without a bound a right saga fails too: no undo succeeds for ever in vain."""
+"""The limit per run.
+
+Unlimited faults would fail a correct saga too, since its compensations never succeed.
+"""
 
 
 class Outcome(NamedTuple):
-    """The checks that a run violated, and for each point after its last fault the faults that fit there."""
+    """The checks that a run violated, and the applicable faults at each point after its last fault."""
 
     violated: frozenset[str]
     later: Sequence[Sequence[Injection]]
 
 
 class OutcomeCache:
-    """Runs and judges like the explorer does. Keeps no histories but the fault-free ones."""
+    """Runs and checks plans on demand, as the explorer does. Only fault-free histories are kept."""
 
     def __init__(self, subject: Subject, settings: Settings, runner: Runner) -> None:
         self.scripts: Sequence[Script] = tuple(subject.all_scripts())
@@ -53,7 +53,7 @@ class OutcomeCache:
         self._known: dict[tuple[str, Plan], Outcome] = {}
 
     def of(self, script: Script, plan: Plan) -> Outcome:
-        """What a plan comes to. Raises `InternalError` if a check broke."""
+        """Return the outcome of a plan. Raises `InternalError` if a check crashes."""
         known = self._known.get((script.name, plan))
         if known is None:
             known = self._known[script.name, plan] = self._outcome(self._history(script, plan))
@@ -77,19 +77,17 @@ class OutcomeCache:
 
 
 Coin = Callable[[], bool]
-"""A fair coin, thrown."""
 
 One = TypeVar("One")
 
 _HEADS: Final = 3
-"""So many heads in a row are a fault: one call in eight."""
+"""This many heads in a row inject a fault: one call in eight."""
 
 
 def draw_run(outcomes: OutcomeCache, coin: Coin) -> Outcome:
-    """The outcome of one run: its script, and at each call whether a fault strikes and which.
+    """Draw a script and then faults call by call, without knowledge of later calls.
 
-    Each choice is made when its call has come, from what fits that call and nothing else. To that end the run
-    is made again with the faults drawn so far, which up to the last one of them goes as it went before.
+    After each fault the run is repeated with the plan so far, which reproduces it up to that fault.
     """
     script = _one_of(outcomes.scripts, coin)
     plan = EMPTY
@@ -102,7 +100,6 @@ def draw_run(outcomes: OutcomeCache, coin: Coin) -> Outcome:
 
 
 def _draw_fault(outcome: Outcome, coin: Coin) -> Injection | None:
-    """The next fault; None if none of the calls to come is struck."""
     for fitting in outcome.later:
         if all(coin() for _ in range(_HEADS)):
             return _one_of(fitting, coin)
@@ -110,11 +107,11 @@ def _draw_fault(outcome: Outcome, coin: Coin) -> Injection | None:
 
 
 def _one_of(these: Sequence[One], coin: Coin) -> One:
-    """One of them, each about as likely: two coins more than it takes to number them."""
+    """Choose almost uniformly, using two more coin flips than are needed to index the items."""
     if len(these) == 1:
         return these[0]
     throws = len(these).bit_length() + 2
-    number = sum(1 << place for place, _ in zip(count(), range(throws)) if coin())
+    number = sum(1 << place for place in range(throws) if coin())
     return these[number % len(these)]
 
 
@@ -122,14 +119,14 @@ _COIN: Final = st.booleans()
 
 
 class _Found(Exception):
-    """Ends a test with the finding that was looked for."""
+    """Stops the Hypothesis test at the expected finding."""
 
 
 def _first_finding(outcomes: OutcomeCache, planted: Planted, *, examples: int, seeded: int) -> int | None:
-    """Which example, from 1, was the first that is meant; None if none of so many was.
+    """Return the 1-based number of the first example with an expected finding, or None.
 
-    The same seed draws the same with the same version of Hypothesis: the schedule is made of coins, because
-    among numbers Hypothesis mixes constants of whatever modules are loaded.
+    A seed is reproducible for one version of Hypothesis. Only booleans are drawn, because Hypothesis mixes
+    constants from the loaded modules into integers.
     """
     tried = 0
     found: int | None = None
@@ -149,7 +146,7 @@ def _first_finding(outcomes: OutcomeCache, planted: Planted, *, examples: int, s
     def test(data: Any) -> None:
         nonlocal tried, found
         outcome = draw_run(outcomes, lambda: data.draw(_COIN))
-        tried += 1  # not before: an example that Hypothesis gives up halfway is none
+        tried += 1  # counted after drawing, because Hypothesis can abandon an example midway
         if outcome.violated if planted.is_control else outcome.violated.intersection(planted.expect):
             found = found or tried
             raise _Found

@@ -1,4 +1,4 @@
-"""The planted bugs by other means, for people: a row for each bug, and how many each of them kills."""
+"""Print the results of a self-check and of the comparison with simpler strategies."""
 
 from __future__ import annotations
 
@@ -13,8 +13,6 @@ from sagaproof._selfcheck.comparison import Comparison, Row
 from sagaproof._selfcheck.trials import SelfCheck, Trial, TrialStatus
 
 __all__ = [
-    "_check_rows",
-    "_matrix_rows",
     "comparison_header",
     "comparison_rows",
     "comparison_summary",
@@ -30,7 +28,7 @@ _CHECKS_HEADER = ("check", "meant", "besides")
 
 
 def print_selfcheck(result: SelfCheck, console: Console) -> None:
-    """Killed bugs with the checks that were meant and fired; then all that is not as it should be."""
+    """Print the kill matrix, the ablation, the controls, and any failures."""
     _section(console, "planted bugs that were killed", _MATRIX_HEADER, _matrix_rows(result))
     _section(
         console,
@@ -38,7 +36,8 @@ def print_selfcheck(result: SelfCheck, console: Console) -> None:
         _CHECKS_HEADER,
         _check_rows(result),
     )
-    without = ((w.family, _killed_text(w.killed, result), " ".join(w.missed)) for w in result.ablation)
+    killed = len(result.of(TrialStatus.KILLED))
+    without = ((w.family, f"{w.killed} of {killed}", " ".join(w.missed)) for w in result.ablation)
     _section(console, "without a family of faults", ("family", "killed", "missed"), without)
     controls = ((t.planted.id, str(t.planted.faults), str(t.runs), t.planted.story) for t in result.controls)
     _section(console, "controls", ("saga", "k", "runs", "what is right about it"), controls)
@@ -50,7 +49,6 @@ def print_selfcheck(result: SelfCheck, console: Console) -> None:
 
 
 def _matrix_rows(result: SelfCheck) -> Iterator[tuple[str, ...]]:
-    """A row for each killed bug."""
     for trial in result.of(TrialStatus.KILLED):
         one = trial.planted
         plan = "\n".join(map(str, trial.plan or ())) or "none"
@@ -59,7 +57,7 @@ def _matrix_rows(result: SelfCheck) -> Iterator[tuple[str, ...]]:
 
 
 def _check_rows(result: SelfCheck) -> Iterator[tuple[str, str, str]]:
-    """A row for each check that fired: the bugs that it was meant for, and those that it saw besides."""
+    """Yield each check that fired, with the bugs it was expected to detect and the others it detected."""
     slugs = sorted({slug for trial in result.mutants for slug in trial.fired})
     for slug in slugs:
         fired = [trial.planted for trial in result.mutants if slug in trial.fired]
@@ -68,7 +66,7 @@ def _check_rows(result: SelfCheck) -> Iterator[tuple[str, str, str]]:
 
 
 def summary(result: SelfCheck) -> str:
-    """The counts in one sentence."""
+    """Return the counts as one sentence."""
     tried = len(result.mutants) - len(result.of(TrialStatus.DEFERRED))
     words = [f"{len(result.of(TrialStatus.KILLED))} of {tried} planted bugs killed"]
     words += [
@@ -78,10 +76,6 @@ def summary(result: SelfCheck) -> str:
     words += [f"{len(result.of(TrialStatus.DEFERRED))} deferred"]
     alarms, controls = len(result.of(TrialStatus.FALSE_ALARM)), len(result.controls)
     return f"{', '.join(words)}; {alarms} false alarms on {controls} controls"
-
-
-def _killed_text(killed: int, result: SelfCheck) -> str:
-    return f"{killed} of {len(result.of(TrialStatus.KILLED))}"
 
 
 def _failure_text(trial: Trial) -> str:
@@ -103,7 +97,7 @@ def _section(console: Console, title: str, head: Sequence[str], rows: Iterable[S
 
 
 def print_comparison(result: Comparison, console: Console) -> None:
-    """A table that fits 80 columns, then what it comes to."""
+    """Print the comparison as an 80-column table and a summary."""
     console.print(Text("the same bugs by other means: the first run that shows it", style="bold"))
     table = Table(box=None, padding=(0, 2, 0, 0), header_style="dim")
     for name in comparison_header(result):
@@ -117,19 +111,19 @@ def print_comparison(result: Comparison, console: Console) -> None:
 
 
 def comparison_header(result: Comparison) -> list[str]:
-    """The names of the columns."""
+    """Return the column names."""
     return ["bug", "explored", "single errors", *(f"{n} examples" for n in result.examples)]
 
 
 def comparison_rows(result: Comparison) -> Iterator[list[str]]:
-    """A row for each bug, and for each control on which something was found."""
+    """Yield a row for each bug, and for each control with a finding."""
     for row in result.rows:
         if not row.planted.is_control or not row.is_silent:
             yield _cells(row)
 
 
 def comparison_totals(result: Comparison) -> list[str]:
-    """How many are killed; by the machine as the least, the median and the most over the seeds."""
+    """Return the kill counts; for the random search, the minimum, median and maximum across seeds."""
     of = len(result.bugs)
     spreads = (result.spread(n) for n in result.examples)
     drawn = (f"{s.least} / {s.median:g} / {s.most} of {of}" for s in spreads)
@@ -137,7 +131,7 @@ def comparison_totals(result: Comparison) -> list[str]:
 
 
 def comparison_summary(result: Comparison) -> Iterator[str]:
-    """What it comes to, in a sentence for each means."""
+    """Yield one sentence per strategy."""
     of, seeds = len(result.bugs), len(result.seeds)
     yield f"explored over k<=2: killed {result.explored} of {of}"
     yield f"single errors: killed {result.errors} of {of}"
@@ -148,7 +142,8 @@ def comparison_summary(result: Comparison) -> Iterator[str]:
             f"(median {middle:g} over {seeds} seeds)"
         )
     alarms = len(result.false_alarms)
-    yield f"{alarms} false alarms on {len(result.controls)} controls; not compared: {_names(result.left_out)}"
+    left_out = " ".join(result.left_out) or "none"
+    yield f"{alarms} false alarms on {len(result.controls)} controls; not compared: {left_out}"
 
 
 def _cells(row: Row) -> list[str]:
@@ -163,7 +158,3 @@ def _seeds(by_seed: Sequence[int | None]) -> str:
 
 def _run_text(first: int | None) -> str:
     return "-" if first is None else f"run {first}"
-
-
-def _names(ids: Sequence[str]) -> str:
-    return " ".join(ids) or "none"

@@ -1,4 +1,7 @@
-"""What is caught without a family of faults: which of them are needed, and by how many planted bugs."""
+"""Run planted bugs and controls.
+
+An expected check must detect each bug, and no check may fire on a control.
+"""
 
 from __future__ import annotations
 
@@ -15,21 +18,11 @@ from sagaproof._search.explorer import explore
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
 
-__all__ = [
-    "Ablation",
-    "SelfCheck",
-    "Trial",
-    "TrialStatus",
-    "_families_of",
-    "_is_killed_without",
-    "run_ablation",
-    "run_trial",
-    "settings_of",
-]
+__all__ = ["SelfCheck", "Trial", "TrialStatus", "run_ablation", "run_trial", "settings_of"]
 
 
 class TrialStatus(StrEnum):
-    """What became of a planted bug or a control."""
+    """The result for a planted bug or a control."""
 
     KILLED = "killed"
     WRONG_CHECK = "wrong check"
@@ -41,16 +34,16 @@ class TrialStatus(StrEnum):
 
     @property
     def is_bad(self) -> bool:
-        """Whether a self-check with it fails."""
+        """Whether this result fails the self-check."""
         return self not in {TrialStatus.KILLED, TrialStatus.DEFERRED, TrialStatus.SILENT}
 
 
 @dataclass(frozen=True, slots=True)
 class Trial:
-    """One planted bug after its campaign, which ended with the first finding that was meant.
+    """The campaign for one planted bug, stopped at the first expected finding.
 
-    `fired` has each check that fired with its smallest plan, `runs` how many runs it took, `plan` the
-    smallest plan with a finding that was meant. `problem` says why it could not be tried.
+    `fired` maps each check that fired to its smallest plan, and `plan` is the smallest with an expected
+    finding. `problem` explains why the trial is invalid.
     """
 
     planted: Planted
@@ -68,7 +61,7 @@ class Trial:
 
 
 def run_trial(planted: Planted, subject: Subject, *, families: tuple[str, ...] = ()) -> Trial:
-    """Try one; `families` are the only ones used, besides what it limits itself to."""
+    """Explore one planted bug or control. `families` further restricts its fault families."""
     assert planted.scenario is not None
     settings = settings_of(planted, families)
     campaign = explore(subject, settings, enough=frozenset(planted.expect))
@@ -83,7 +76,6 @@ def run_trial(planted: Planted, subject: Subject, *, families: tuple[str, ...] =
 
 
 def _is_killed_without(trial: Trial, family: str, subject: Subject) -> bool:
-    """Whether a bug that was killed still is when a family of faults is taken away."""
     if family not in _families_of(trial):
         return True
     others = tuple(name for name in _all_families() if name != family)
@@ -91,12 +83,11 @@ def _is_killed_without(trial: Trial, family: str, subject: Subject) -> bool:
 
 
 def _families_of(trial: Trial) -> frozenset[str]:
-    """The families of the faults in its smallest plan."""
     return frozenset(FAULTS[injection.fault].family for injection in trial.plan or ())
 
 
 def settings_of(planted: Planted, families: tuple[str, ...] = ()) -> Settings:
-    """The settings under which a bug is tried."""
+    """Return the settings for the trial of a planted bug."""
     assert planted.scenario is not None
     chosen = planted.families or planted.scenario.settings.families or _all_families()
     if families:
@@ -110,7 +101,7 @@ def _all_families() -> tuple[str, ...]:
 
 
 def _fired(campaign: Campaign) -> dict[str, Plan]:
-    """Each check that fired, kind of error of the harness and gap in coverage, with the smallest plan."""
+    """Map each check that fired, kind of harness error and coverage gap to its smallest plan."""
     fired: dict[str, Plan] = {}
     for finding in campaign.findings:  # the smallest plans come first
         fired.setdefault(finding.check, finding.plan)
@@ -131,7 +122,7 @@ def _status(planted: Planted, fired: Mapping[str, Plan], plan: Plan | None) -> T
 
 @dataclass(frozen=True, slots=True)
 class Ablation:
-    """What a family taken away costs: how many bugs are still killed, and which are missed."""
+    """The bugs that are still killed, and those that are missed, without one fault family."""
 
     family: str
     killed: int
@@ -140,35 +131,35 @@ class Ablation:
 
 @dataclass(frozen=True, slots=True)
 class SelfCheck:
-    """A whole self-check: each planted bug and control, and what each family of faults is needed for."""
+    """The results of a self-check."""
 
     trials: Sequence[Trial]
     ablation: Sequence[Ablation] = ()
 
-    def of(self, *fates: TrialStatus) -> list[Trial]:
-        """The trials that came to one of these."""
-        return [trial for trial in self.trials if trial.fate in fates]
+    def of(self, *statuses: TrialStatus) -> list[Trial]:
+        """Return the trials that have one of these statuses."""
+        return [trial for trial in self.trials if trial.fate in statuses]
 
     @property
     def mutants(self) -> list[Trial]:
-        """The planted bugs, the deferred ones among them."""
+        """The trials of planted bugs, including deferred ones."""
         return [trial for trial in self.trials if not trial.planted.is_control]
 
     @property
     def controls(self) -> list[Trial]:
-        """The right sagas."""
+        """The trials of correct sagas."""
         return [trial for trial in self.trials if trial.planted.is_control]
 
     @property
     def exit_code(self) -> int:
-        """1 for a survivor, a wrong check or a false alarm; 3 where something could not be tried."""
+        """3 if a trial is invalid; 1 for a survivor, a wrong check or a false alarm; else 0."""
         if self.of(TrialStatus.BROKEN):
             return 3
         return 1 if any(trial.fate.is_bad for trial in self.trials) else 0
 
 
 def run_ablation(trials: Sequence[Trial], subject_of: Callable[[Planted], Subject]) -> list[Ablation]:
-    """Take away each family that any smallest plan uses, and try again the bugs that used it."""
+    """Disable each fault family that a smallest plan uses, and rerun the bugs that used it."""
     killed = [trial for trial in trials if trial.fate is TrialStatus.KILLED]
     used = sorted(frozenset().union(*map(_families_of, killed)))
     found = []

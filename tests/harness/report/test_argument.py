@@ -13,7 +13,7 @@ FINDING = finding(1, 0, "mail.send.1=503")
 def test_it_has_the_claim_what_stands_the_reason_and_the_rule() -> None:
     found = summarize(FINDING)
     assert found.claim == "it said 'compensated' at support.py:90"
-    assert found.but == (
+    assert found.contradictions == (
         "billing.issue_credit cr_1 (2500.00 usd) of step 2 still stands, and no open case names it",
     )
     assert found.because == FINDING.because
@@ -35,13 +35,15 @@ def test_an_error_is_what_a_saga_said_that_raised() -> None:
 
 def test_where_nothing_stands_the_world_contradicts() -> None:
     bare = FINDING.model_copy(update={"residue": ()})
-    assert summarize(bare).but[0] == "billing.credits[cr_0] is there, was not there at the start"
+    assert summarize(bare).contradictions[0] == "billing.credits[cr_0] is there, was not there at the start"
     row = bare.world_diff[0].model_copy(update={"field": "status", "after": "open", "fault_free": "solved"})
     completed = bare.model_copy(update={"claim": "completed", "world_diff": (row,)})
-    assert summarize(completed).but == ("billing.credits[cr_0].status is open, without faults solved",)
+    assert summarize(completed).contradictions == (
+        "billing.credits[cr_0].status is open, without faults solved",
+    )
 
 
 def test_many_contradictions_are_counted_and_not_all_listed() -> None:
-    found = summarize(FINDING.model_copy(update={"residue": FINDING.residue * 7})).but
+    found = summarize(FINDING.model_copy(update={"residue": FINDING.residue * 7})).contradictions
     assert len(found) == 5
     assert found[-1].startswith("and 3 more")

@@ -24,18 +24,18 @@ def test_each_call_is_in_the_lane_of_its_system_and_the_end_in_none() -> None:
 
 
 def test_an_effect_whose_answer_was_an_error_is_a_gap() -> None:
-    assert [row.step.number for row in lanes(FINDING).rows if row.gap] == [4]
+    assert [row.step.number for row in lanes(FINDING).rows if row.unreported] == [4]
 
 
 def test_the_step_that_the_twin_names_is_where_the_runs_part() -> None:
-    assert [row.step.number for row in lanes(FINDING).rows if row.apart] == [4]
+    assert [row.step.number for row in lanes(FINDING).rows if row.diverges] == [4]
 
 
 def test_a_twin_whose_step_the_timeline_folds_marks_nothing() -> None:
     assert FINDING.twin is not None
     other = FINDING.model_copy(update={"twin": FINDING.twin.model_copy(update={"step": "9 elsewhere"})})
-    assert not any(row.apart for row in lanes(other).rows)
-    assert not any(row.apart for row in lanes(FINDING.model_copy(update={"twin": None})).rows)
+    assert not any(row.diverges for row in lanes(other).rows)
+    assert not any(row.diverges for row in lanes(FINDING.model_copy(update={"twin": None})).rows)
 
 
 def test_a_store_of_the_saga_has_a_lane_and_its_agent_has_none() -> None:

@@ -11,12 +11,7 @@ from typing import Any
 import pytest
 
 from sagaproof._report.files import append_summary
-from sagaproof._report.schema import (
-    CellsPart,
-    GatePart,
-    Report,
-    TallyPart,
-)
+from sagaproof._report.schema import CellsPart, GatePart, Report, TallyPart
 from sagaproof._report.text.markdown import BYTES_MAX, as_markdown
 
 TALLY = TallyPart(

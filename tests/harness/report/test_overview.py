@@ -21,10 +21,10 @@ def test_plans_and_cells_are_those_of_all_scenarios() -> None:
     found = overview(REPORT)
     assert found.plans.reachable == found.plans.run + found.plans.pruned + found.plans.skipped == 3402
     assert found.plans.faults == 2
-    assert not found.plans.least
+    assert not found.plans.lower_bound
     assert found.cells["covered"] == 2 * SCENARIO.cells.covered
     assert found.cells["coverable"] == 2 * SCENARIO.cells.coverable
-    assert found.findings == found.counting == 12
+    assert found.findings == found.new == 12
 
 
 def test_what_was_not_attempted_is_in_no_sum() -> None:
@@ -36,7 +36,7 @@ def test_what_was_not_attempted_is_in_no_sum() -> None:
 def test_a_bound_from_below_makes_the_sum_one() -> None:
     row = SCENARIO.tally[2].model_copy(update={"bound": "lower"})
     more = SCENARIO.model_copy(update={"tally": (*SCENARIO.tally, row)})
-    assert overview(Report(scenarios=(more,))).plans.least
+    assert overview(Report(scenarios=(more,))).plans.lower_bound
 
 
 def test_steps_are_ranked_by_the_smallest_failing_plans_that_they_are_in() -> None:
@@ -50,7 +50,7 @@ def test_steps_are_ranked_by_the_smallest_failing_plans_that_they_are_in() -> No
 
 def test_findings_that_are_known_count_only_where_no_other_does() -> None:
     both = Report(scenarios=(known(SCENARIO), REPORT.scenarios[1]))
-    assert overview(both).counting == 6
+    assert overview(both).new == 6
     assert overview(both).weak == overview(Report(scenarios=REPORT.scenarios[1:])).weak
     alone = Report(scenarios=(known(SCENARIO),))
     assert verdict(alone.scenarios[0]) == "known findings"
@@ -61,8 +61,8 @@ def test_what_is_new_with_few_faults_comes_first_and_each_check_before_any_comes
     scenarios = (known(SCENARIO), REPORT.scenarios[1])
     found = [card for one in zip(scenarios, anchors(scenarios), strict=True) for card in cards(*one)]
     first = worst(found)
-    assert first[0].standing == "new"
-    new = [card for card in first if card.standing == "new"]
+    assert first[0].classification == "new"
+    new = [card for card in first if card.classification == "new"]
     assert first[: len(new)] == new
     assert len(first[0].lead.faults) == min(len(card.lead.faults) for card in found)
     checks = [card.lead.check for card in new]

@@ -9,7 +9,9 @@ import pytest
 
 from sagaproof import World
 from sagaproof._model.point import Phase
-from sagaproof._report.build.grid import _PHASES, CellState, Grid, GridCell, grid
+from sagaproof._report.build.cells import CellState, empty_cell
+from sagaproof._report.build.grid import _PHASES, grid
+from sagaproof._report.schema import GridCellPart, GridPart
 from sagaproof._search.campaign import Campaign, Cell
 from sagaproof._search.settings import Exclusion, Settings
 
@@ -17,13 +19,17 @@ Explored = Callable[..., Campaign]
 OUTAGES = ("outage",)
 
 
-def cell(found: Grid, step: str, fault: str) -> GridCell:
-    row = next(row for row in found.rows if str(row.where).startswith(step))
+def _name(row) -> str:
+    return f"{row.operation}/{row.phase}/{row.attempt}/{row.position}"
+
+
+def cell(found: GridPart, step: str, fault: str) -> GridCellPart:
+    row = next(row for row in found.rows if _name(row).startswith(step))
     return row.cells[found.faults.index(fault)]
 
 
 def test_steps_come_in_the_order_of_the_fault_free_run_and_undos_after_them(campaign: Campaign) -> None:
-    steps = (f"{row.where.operation} {row.where.phase}" for row in grid(campaign).rows)
+    steps = (f"{row.operation} {row.phase}" for row in grid(campaign).rows)
     assert list(dict.fromkeys(steps)) == [
         "shop.issue_credit forward",
         "shop.set_status forward",
@@ -39,7 +45,7 @@ def test_every_phase_has_its_place_in_the_order() -> None:
 
 def test_a_cell_with_one_bad_run_is_violated_and_one_without_held(campaign: Campaign) -> None:
     found = grid(campaign)
-    assert cell(found, "shop.reverse_credit/undo", "503").state is CellState.VIOLATED
+    assert cell(found, "shop.reverse_credit/undo", "503").state == CellState.VIOLATED
     held = cell(found, "shop.issue_credit/forward", "503")
     assert (held.state, held.violated, held.glyph) == (CellState.HELD, 0, "✔")
     assert held.runs > 0
@@ -48,17 +54,17 @@ def test_a_cell_with_one_bad_run_is_violated_and_one_without_held(campaign: Camp
 def test_an_excluded_cell_keeps_its_reason(explored: Explored) -> None:
     exclude = (Exclusion("shop.send", "503", "the mail relay queues"),)
     found = grid(explored(settings=Settings(faults=1, families=OUTAGES, exclude=exclude)))
-    assert cell(found, "shop.send", "503") == GridCell(CellState.EXCLUDED, reason="the mail relay queues")
+    assert cell(found, "shop.send", "503") == empty_cell(CellState.EXCLUDED, reason="the mail relay queues")
 
 
 def test_an_undo_that_more_faults_would_reach_is_a_row_of_unreachable_cells(explored: Explored) -> None:
     found = grid(explored(settings=Settings(faults=1, families=OUTAGES)))
-    assert cell(found, "shop.reverse_credit/undo", "503").state is CellState.UNREACHABLE
+    assert cell(found, "shop.reverse_credit/undo", "503").state == CellState.UNREACHABLE
 
 
 def test_what_the_budget_cut_off_is_skipped_and_not_unreachable(explored: Explored) -> None:
     found = grid(explored(settings=Settings(faults=1, families=OUTAGES, runs_max=2)))
-    assert cell(found, "shop.issue_credit/forward", "503").state is CellState.SKIPPED, "the pivot comes first"
+    assert cell(found, "shop.issue_credit/forward", "503").state == CellState.SKIPPED, "the pivot comes first"
 
 
 def test_a_fault_that_cannot_be_put_there_is_not_applicable(explored: Explored) -> None:
@@ -69,7 +75,7 @@ def test_a_fault_that_cannot_be_put_there_is_not_applicable(explored: Explored) 
         return "completed"
 
     found = grid(explored(reads, settings=Settings(faults=1)))
-    assert cell(found, "shop.get_ticket", "lost").state is CellState.NOT_APPLICABLE
+    assert cell(found, "shop.get_ticket", "lost").state == CellState.NOT_APPLICABLE
 
 
 @pytest.mark.parametrize(
@@ -84,11 +90,11 @@ def test_a_fault_that_cannot_be_put_there_is_not_applicable(explored: Explored) 
 def test_the_worst_that_was_counted_is_the_state(campaign: Campaign, counted: Cell, state: CellState) -> None:
     where = next(where for where, fault in campaign.cells if fault == "503")
     found = grid(replace(campaign, cells={(where, "503"): counted}))
-    assert cell(found, str(where), "503").state is state
+    assert cell(found, str(where), "503").state == state
 
 
 def test_a_campaign_without_a_run_has_an_empty_grid() -> None:
-    assert grid(Campaign("x", Settings(), ("opaque",))) == Grid((), ())
+    assert grid(Campaign("x", Settings(), ("opaque",))) == GridPart(faults=(), rows=())
 
 
 # Writes into a journal --------------------------------------------------------------------------------------
@@ -102,12 +108,12 @@ def keeps_a_journal(world: World) -> str:
     return "completed"
 
 
-def journal_rows(found: Grid) -> dict[str, str]:
+def journal_rows(found: GridPart) -> dict[str, str]:
     """The states of the cells that apply, by the position of the row."""
-    rows = [row for row in found.rows if row.where.phase is Phase.JOURNAL]
-    assert {row.where.operation for row in rows} <= {"journal.append"}
+    rows = [row for row in found.rows if row.phase == Phase.JOURNAL]
+    assert {row.operation for row in rows} <= {"journal.append"}
     return {
-        row.where.position: " ".join(c.state for c in row.cells if c.state is not CellState.NOT_APPLICABLE)
+        row.position: " ".join(c.state for c in row.cells if c.state != CellState.NOT_APPLICABLE)
         for row in rows
     }
 
@@ -116,7 +122,7 @@ def test_writes_into_a_journal_are_rows_below_the_steps(explored: Explored) -> N
     settings = Settings(faults=1, families=("crash",))
     found = grid(explored(keeps_a_journal, recover=lambda _: "completed", checks=(), settings=settings))
     assert journal_rows(found) == {"before-pivot": "held held", "after-pivot": "held held"}
-    assert [row.where.phase for row in found.rows][-2:] == [Phase.JOURNAL, Phase.JOURNAL]
+    assert [row.phase for row in found.rows][-2:] == [Phase.JOURNAL, Phase.JOURNAL]
     assert found.faults == ("crash-before", "crash-after", "crash-late")
 
 

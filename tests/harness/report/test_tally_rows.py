@@ -2,23 +2,26 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
-from sagaproof._report.build.tally import TallyRow, rows, tally_text, total
+from sagaproof._report.build.tally import COUNTS, rows, tally_row
 from sagaproof._search.campaign import Campaign
 from sagaproof.errors import InternalError
 
-EXACT = TallyRow(1, 46, "exact", 46, 0, 0, 0, 0, complete=True, attempted=True)
-BY_RULE = TallyRow(2, 506, "by_rule", 161, 345, 0, 8, 0, complete=True, attempted=True)
-CUT = TallyRow(2, 506, "lower", 100, 345, 61, 8, 1, complete=False, attempted=True)
-BEYOND = TallyRow(3, 437, "lower", 0, 0, 437, 0, 0, complete=False, attempted=False)
+
+def row_of(k, reachable, bound, *counts, **flags):
+    return tally_row({}, k=k, bound=bound, **dict(zip(COUNTS, (reachable, *counts), strict=True)), **flags)
+
+
+EXACT = row_of(1, 46, "exact", 46, 0, 0, 0, 0, complete=True, attempted=True)
+BY_RULE = row_of(2, 506, "by_rule", 161, 345, 0, 8, 0, complete=True, attempted=True)
+CUT = row_of(2, 506, "lower", 100, 345, 61, 8, 1, complete=False, attempted=True)
+BEYOND = row_of(3, 437, "lower", 0, 0, 437, 0, 0, complete=False, attempted=False)
 
 
 def test_a_row_that_does_not_add_up_is_an_error() -> None:
     with pytest.raises(InternalError, match="47 reachable plans are not 46 run"):
-        replace(EXACT, reachable=47)
+        row_of(1, 47, "exact", 46, 0, 0, 0, 0, complete=True, attempted=True)
 
 
 def test_each_size_of_plan_has_one_row(campaign: Campaign) -> None:
@@ -38,21 +41,5 @@ def test_each_size_of_plan_has_one_row(campaign: Campaign) -> None:
         (BEYOND, "k=3  >=437 known  not attempted"),
     ],
 )
-def test_a_line_says_what_it_counts(row: TallyRow, text: str) -> None:
-    assert tally_text(row) == text
-
-
-def test_the_total_leaves_out_what_was_not_attempted() -> None:
-    found = total((EXACT, BY_RULE, BEYOND))
-    assert (found.k, found.reachable, found.run, found.complete, found.bound) == (
-        2,
-        552,
-        207,
-        True,
-        "by_rule",
-    )
-
-
-def test_the_total_is_complete_only_if_each_row_is() -> None:
-    assert not total((EXACT, CUT)).complete
-    assert not total((BEYOND,)).complete
+def test_a_line_says_what_it_counts(row, text: str) -> None:
+    assert row.text == text

@@ -1,33 +1,24 @@
-"""A cell of the grid: one kind of fault at one class of points, and what became of it."""
+"""Determine the state of a grid cell: one kind of fault at one class of points."""
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from enum import StrEnum
-from typing import Final, NamedTuple
+from typing import Final
 
-from sagaproof._checks.protocol import RunName
 from sagaproof._model.fault import REDIRECTS, applicable
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.operation import Operation
 from sagaproof._model.point import PointClass
-from sagaproof._search.campaign import Campaign, Cell, StandIn
+from sagaproof._report.formatting import one_line
+from sagaproof._report.schema import GridCellPart
+from sagaproof._search.campaign import Campaign, Cell
 
-__all__ = [
-    "COVERED",
-    "GLYPHS",
-    "NOT_IN_SHARD",
-    "CellState",
-    "GridCell",
-    "count_states",
-    "grid_cell",
-    "state_of",
-]
+__all__ = ["COVERED", "GLYPHS", "NOT_IN_SHARD", "CellState", "empty_cell", "grid_cell", "state_of"]
 
 
 class CellState(StrEnum):
-    """What became of a kind of fault at a class of points; the last is no cell, but room between."""
+    """The result for a cell. `NOT_APPLICABLE` is a blank in the grid and is not counted as a cell."""
 
     HELD = "held"
     VIOLATED = "violated"
@@ -44,69 +35,49 @@ GLYPHS: Final[Mapping[CellState, str]] = {
     CellState.VIOLATED: "✘",
     CellState.INERT: "∅",
     CellState.PRUNED: "≈",
-    CellState.EXCLUDED: "–",  # noqa: RUF001  # a dash is what it is to look like
+    CellState.EXCLUDED: "–",  # noqa: RUF001  # an en dash is intended
     CellState.SKIPPED: "?",
     CellState.UNREACHABLE: "·",
     CellState.NOT_APPLICABLE: " ",
 }
-"""One character for each state."""
 
 COVERED: Final = frozenset({CellState.HELD, CellState.VIOLATED, CellState.INERT, CellState.PRUNED})
-"""The states of cells of which a run, or one that stands for it, has shown what comes of them."""
+"""The states for which a run, or the representative of a pruned plan, has shown the result."""
 
 
 NOT_IN_SHARD: Final = "not in this shard: "
-"""How the reason of a cell begins of which a shard has no plan; if no other has one, the rest is why."""
+"""Prefix of the reason for a cell that this shard has no plan for. The rest applies if no shard has one."""
 
 
-class GridCell(NamedTuple):
-    """A cell: its state, what was counted of it, and why nothing was where nothing was.
-
-    `example` is the smallest plan that shows the state, `stand_in` what was run instead of a pruned one. Of
-    the `pruned` plans `suspect` were taken for one that violates a check.
-    """
-
-    state: CellState
-    runs: int = 0
-    violated: int = 0
-    reason: str = ""
-    inert: int = 0
-    pruned: int = 0
-    suspect: int = 0
-    example: RunName | None = None
-    stand_in: StandIn | None = None
-
-    @property
-    def glyph(self) -> str:
-        """The state as one character."""
-        return GLYPHS[self.state]
-
-
-def grid_cell(campaign: Campaign, operation: Operation, where: PointClass, fault: str) -> GridCell:
-    """The cell of that fault at that class of points, as far as this campaign came."""
+def grid_cell(campaign: Campaign, operation: Operation, where: PointClass, fault: str) -> GridCellPart:
+    """Return the cell for one kind of fault at one class of points."""
     if not applicable(FAULTS[fault], operation, where.phase):
-        return GridCell(CellState.NOT_APPLICABLE)
+        return empty_cell(CellState.NOT_APPLICABLE)
     reasons = (campaign.excluded.get((operation.full, name), "") for name in (fault, f"{fault}/all"))
     reason = next(filter(None, reasons), "")
     cell = campaign.cells.get((where, fault))
     if cell is not None:
         return _counted(cell, reason)
     if reason:
-        return GridCell(CellState.EXCLUDED, reason=reason)
-    unfinished = _why_unfinished(campaign)
-    if unfinished:
-        return GridCell(CellState.SKIPPED, reason=unfinished)
+        return empty_cell(CellState.EXCLUDED, reason)
+    if unfinished := _why_unfinished(campaign):
+        return empty_cell(CellState.SKIPPED, unfinished)
     why = _why_unreachable(campaign, where, fault)
     if campaign.settings.shard is not None:
-        return GridCell(CellState.SKIPPED, reason=f"{NOT_IN_SHARD}{why}")
-    return GridCell(CellState.UNREACHABLE, reason=why)
+        return empty_cell(CellState.SKIPPED, f"{NOT_IN_SHARD}{why}")
+    return empty_cell(CellState.UNREACHABLE, why)
+
+
+def empty_cell(state: CellState, reason: str = "") -> GridCellPart:
+    """Return a cell for which no plan was counted."""
+    return GridCellPart(state=state.value, glyph=GLYPHS[state], runs=0, violated=0, reason=one_line(reason))
 
 
 def state_of(*, runs: int, violated: int, inert: int, suspect: int) -> CellState:
-    """The state of a cell that was counted: the worst of its runs.
+    """Return the worst state among a cell's runs.
 
-    It is pruned without a run, and where something violated a check that stands for what was left out: what
-    was run alone would make it look better than it is.
+    The cell is pruned if it has no runs, or if the representative of a pruned plan violated a check: its own
+    runs would then make it look better than it is.
     """
     if violated:
         return CellState.VIOLATED
@@ -117,26 +88,30 @@ def state_of(*, runs: int, violated: int, inert: int, suspect: int) -> CellState
     return CellState.HELD if runs else CellState.PRUNED
 
 
-def count_states(states: Iterable[str]) -> Counter[CellState]:
-    """How many cells are in each state; what is not applicable is none."""
-    found = Counter(map(CellState, states))
-    del found[CellState.NOT_APPLICABLE]
-    return found
-
-
-def _counted(cell: Cell, reason: str) -> GridCell:
+def _counted(cell: Cell, reason: str) -> GridCellPart:
     state = state_of(runs=cell.runs, violated=cell.violated, inert=cell.inert, suspect=cell.suspect)
     pruned = cell.stand_in if state is CellState.PRUNED else None
     example = cell.broke if state is CellState.VIOLATED else cell.ran
     if pruned is not None:
         example = (pruned.script, pruned.plan)
-    return GridCell(
-        state, cell.runs, cell.violated, reason, cell.inert, cell.pruned, cell.suspect, example, pruned
+    return GridCellPart(
+        state=state.value,
+        glyph=GLYPHS[state],
+        runs=cell.runs,
+        violated=cell.violated,
+        reason=one_line(reason),
+        inert=cell.inert,
+        pruned=cell.pruned,
+        suspect=cell.suspect,
+        plan=None if example is None else str(example[1]),
+        script=None if example is None else example[0],
+        rule=None if pruned is None else pruned.rule,
+        representative=None if pruned is None else str(pruned.instead),
     )
 
 
 def _why_unfinished(campaign: Campaign) -> str:
-    """Why a plan of a cell may have been left for want of time or interest; empty if none was."""
+    """Return why the campaign may have left plans unrun, or "" if it ran them all."""
     if campaign.replayed is not None:
         return "one plan was replayed, and no other run"
     if not campaign.settings.faults:
@@ -148,7 +123,7 @@ def _why_unfinished(campaign: Campaign) -> str:
 
 
 def _why_unreachable(campaign: Campaign, where: PointClass, fault: str) -> str:
-    """Why no run could have put the fault there, given that nothing was skipped."""
+    """Return why no run could inject the fault here, given that nothing was skipped."""
     if all(at != where for at, _ in campaign.cells):
         most = campaign.settings.faults
         before = "without a fault" if most == 1 else f"with fewer than {most} faults"

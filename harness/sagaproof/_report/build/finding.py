@@ -1,9 +1,10 @@
-"""How a finding is seen again: the command line, and a test to keep."""
+"""Build the report of a finding: its timeline, the final state of the world, and replay commands."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
+from itertools import zip_longest
 from typing import Final, NamedTuple
 
 from sagaproof._checks.analysis.wording import effect_text
@@ -20,11 +21,11 @@ from sagaproof._report.schema import Case, ErrorPart, FindingPart, Residue, Step
 from sagaproof._report.timeline.faults import fault_parts
 from sagaproof._report.timeline.rows import timeline
 
-__all__ = ["finding_part", "replay_line", "snippet", "snippet_over_runs", "world_rows"]
+__all__ = ["finding_part", "replay_line", "snippet", "world_rows"]
 
 
 def finding_part(finding: Finding, name: str, sites: PathShortener) -> FindingPart:
-    """The finding of the scenario `name`. Where its runs are missing, so are timeline and world."""
+    """Convert a finding of the scenario `name`. Without a history it has no timeline or state diff."""
     history = finding.history
     steps = () if history is None else timeline(history, sites, finding.calls)
     runs = (history, finding.twin_history) if finding.over_runs else (history,)
@@ -59,7 +60,7 @@ def finding_part(finding: Finding, name: str, sites: PathShortener) -> FindingPa
 
 
 def _comparison_run(finding: Finding) -> str | None:
-    """The second run that the replay of a comparison needs; the fault-free one if the check named none."""
+    """Name the second run needed to replay a cross-run check; "" is the fault-free run."""
     if not finding.over_runs:
         return None
     if finding.twin_script is None:
@@ -105,25 +106,17 @@ def _reported_outcome(history: History, sites: PathShortener) -> ToldPart:
 def _twin(finding: Finding, sites: PathShortener) -> TwinPart | None:
     if finding.twin is None:
         return None
-    plan = str(finding.twin)
     script = None if finding.twin_script is None else finding.twin_script.name
+    twin = TwinPart(plan=str(finding.twin), script=script, step="", here="", there="")
     if finding.history is None or finding.twin_history is None:
-        return TwinPart(plan=plan, script=script, step="", here="", there="")
-    steps = timeline(finding.history, sites, fold=False)
-    others = timeline(finding.twin_history, sites, fold=False)
-    for position in range(max(len(steps), len(others))):
-        here = steps[position] if position < len(steps) else None
-        there = others[position] if position < len(others) else None
+        return twin
+    timelines = (timeline(run, sites, fold=False) for run in (finding.history, finding.twin_history))
+    for here, there in zip_longest(*timelines):
         if _step_summary(here) != _step_summary(there):
             named = here is None or there is None or here.what != there.what
-            return TwinPart(
-                plan=plan,
-                script=script,
-                step=_step_name(here or there),
-                here=_step_summary(here, named=named),
-                there=_step_summary(there, named=named),
-            )
-    return TwinPart(plan=plan, script=script, step="", here="", there="")
+            ours, theirs = _step_summary(here, named=named), _step_summary(there, named=named)
+            return twin.model_copy(update={"step": (here or there).label, "here": ours, "there": theirs})
+    return twin
 
 
 def _step_summary(step: Step | None, *, named: bool = True) -> str:
@@ -131,11 +124,6 @@ def _step_summary(step: Step | None, *, named: bool = True) -> str:
         return "nothing more"
     told = f"told {step.told}; {step.happened}" if step.kind == "call" else step.happened
     return ": ".join(filter(None, (step.what if named or not told else "", told)))
-
-
-def _step_name(step: Step | None) -> str:
-    assert step is not None
-    return step.what if step.number is None else f"{step.number} {step.what}"
 
 
 _RowKey = tuple[str, str, str]
@@ -147,7 +135,10 @@ class _Ends(NamedTuple):
 
 
 def world_rows(history: History) -> tuple[WorldRow, ...]:
-    """What is not as it was, first what somebody would have to take back. Cases at a desk are left out."""
+    """Compare the final state with the initial and the fault-free one, omitting escalations.
+
+    Rows that need compensation come first.
+    """
     here = _touched(history)
     free = here if history.twin is None else _touched(history.twin)
     owed = {(d.system, d.table, d.key, d.field) for d in history.differences}
@@ -238,9 +229,9 @@ _SAFE: Final = re.compile(r"[\w@%+=:,./-]+")
 def replay_line(
     name: str, plan: Plan, script: Script, *, real: bool = False, beside: str | None = None
 ) -> str:
-    """The command that runs this plan again: pytest for a node id, `sagaproof replay` for a scenario.
+    """Return the command that replays a plan: pytest for a node id, `sagaproof replay` for a scenario.
 
-    `real` says that its processes were killed in earnest. `beside` is the run to compare it with.
+    `real` selects real process crashes. `beside` is the run to compare with.
     """
     if "::" in name:
         chosen = "" if script.opaque else f" --saga-script={_quoted(script.name)}"
@@ -254,39 +245,27 @@ def replay_line(
 
 
 def snippet(name: str, check: str, plan: Plan, script: Script) -> str:
-    """A test that runs this one plan and fails as long as it shows a finding."""
+    """Return the source of a regression test that replays one plan."""
     command = ["replay", name, str(plan)]
     if not script.opaque:
         command += ["--script", script.name]
-    return _test(name, check, _docstring(plan), command)
+    return _test(name, check, f"Holds under {plan}." if plan else "Holds without a fault.", command)
 
 
 def snippet_over_runs(name: str, check: str) -> str:
-    """A test that explores it all again: what compares runs is not shown by one plan."""
+    """Return a regression test that explores again, since one plan cannot show a cross-run finding."""
     return _test(name, check, "Holds over all runs.", ["run", name])
 
 
-def _test(name: str, check: str, says: str, command: list[str]) -> str:
-    title = _identifier(f"{name.rpartition('::')[2]}_{check}")
-    return "\n".join(
-        (
-            "import subprocess",
-            "",
-            "",
-            f"def test_{title}():",
-            f'    """{says}"""',
-            f"    command = {['sagaproof', *command]!r}",
-            "    subprocess.run(command, check=True)",
-        )
+def _test(name: str, check: str, docstring: str, command: list[str]) -> str:
+    words = f"{name.rpartition('::')[2]}_{check}".removeprefix("test_")
+    title = re.sub(r"\W+", "_", words, flags=re.ASCII).strip("_").lower()
+    return (
+        f"import subprocess\n\n\ndef test_{title}():\n"
+        f'    """{docstring}"""\n'
+        f"    command = {['sagaproof', *command]!r}\n"
+        "    subprocess.run(command, check=True)"
     )
-
-
-def _docstring(plan: Plan) -> str:
-    return f"Holds under {plan}." if plan else "Holds without a fault."
-
-
-def _identifier(text: str) -> str:
-    return re.sub(r"\W+", "_", text.removeprefix("test_"), flags=re.ASCII).strip("_").lower()
 
 
 def _quoted(text: str, *, always: bool = False) -> str:

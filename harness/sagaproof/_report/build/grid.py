@@ -1,9 +1,9 @@
-"""The grid as data, and how many of its cells are in each state."""
+"""Build the coverage grid: a row for each class of points, a column for each kind of fault."""
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from typing import Final
 
@@ -11,81 +11,49 @@ from sagaproof._model.event import Called, Noted, Sent
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.point import Phase, PointClass
-from sagaproof._report.build.cells import COVERED, GLYPHS, CellState, GridCell, count_states, grid_cell
-from sagaproof._report.formatting import one_line
+from sagaproof._report.build.cells import COVERED, CellState, grid_cell
 from sagaproof._report.schema import CellsPart, GridCellPart, GridPart, GridRowPart
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.candidates import point_class
 
-__all__ = [
-    "GLYPHS",
-    "CellState",
-    "Grid",
-    "GridCell",
-    "GridRow",
-    "cells_part",
-    "grid",
-    "grid_part",
-    "row_order",
-]
+__all__ = ["cells_part", "grid", "row_order"]
 
 
 _PHASES: Final = (Phase.FORWARD, Phase.UNDO, Phase.QUERY, Phase.ESCALATE, Phase.JOURNAL, Phase.EVENT)
 _POSITIONS: Final = ("before-pivot", "pivot", "after-pivot")
 
 
-@dataclass(frozen=True, slots=True)
-class GridRow:
-    """A class of points, with one cell for each kind of fault of the grid.
-
-    `step` is the place of its operation among those of the fault-free run; those that are not in it are last.
-    """
-
-    where: PointClass
-    step: int
-    cells: tuple[GridCell, ...]
-
-
-@dataclass(frozen=True, slots=True)
-class Grid:
-    """Rows in the order of the fault-free run, then what only faults reach; columns simplest fault first."""
-
-    faults: tuple[str, ...]
-    rows: tuple[GridRow, ...]
-
-
-def grid(campaign: Campaign) -> Grid:
-    """The grid of a campaign; empty where its fault-free run never came to its end."""
+def grid(campaign: Campaign) -> GridPart:
+    """Build the grid of a campaign, without empty columns. It is empty if the fault-free run did not end."""
     if campaign.baseline is None:
-        return Grid((), ())
+        return GridPart(faults=(), rows=())
     operations = campaign.baseline.operations
     faults = _columns(campaign)
-    made = (
-        GridRow(
-            where, step, tuple(grid_cell(campaign, operations[where.operation], where, f) for f in faults)
-        )
-        for where, step in _row_classes(campaign)
+    rows, used = [], set()
+    for where, step in _row_classes(campaign):
+        cells = {fault: grid_cell(campaign, operations[where.operation], where, fault) for fault in faults}
+        applying = {fault for fault, cell in cells.items() if cell.state != "not applicable"}
+        used |= applying
+        # Writes to a store are not saga steps: they get a row only if a fault applies to them.
+        if applying or where.phase is not Phase.JOURNAL:
+            rows.append((where, step, cells))
+    columns = tuple(fault for fault in faults if fault in used)
+    return GridPart(faults=columns, rows=tuple(_row(*row, columns) for row in rows))
+
+
+def _row(where: PointClass, step: int, cells: dict[str, GridCellPart], faults: Iterable[str]) -> GridRowPart:
+    return GridRowPart(
+        operation=where.operation,
+        phase=where.phase.value,
+        attempt=where.attempt,
+        position=where.position,
+        step=step,
+        cells=tuple(cells[fault] for fault in faults),
     )
-    rows = tuple(filter(_is_shown, made))
-    used = [n for n in range(len(faults)) if any(_is_cell(row.cells[n]) for row in rows)]
-    return Grid(
-        tuple(faults[n] for n in used),
-        tuple(GridRow(row.where, row.step, tuple(row.cells[n] for n in used)) for row in rows),
-    )
-
-
-def _is_cell(cell: GridCell) -> bool:
-    return cell.state is not CellState.NOT_APPLICABLE
-
-
-def _is_shown(row: GridRow) -> bool:
-    """Writes into a store are no steps of the saga: they have a row only where the process is killed."""
-    fits = any(map(_is_cell, row.cells))
-    return fits or row.where.phase is not Phase.JOURNAL
 
 
 def _columns(campaign: Campaign) -> tuple[str, ...]:
-    """The kinds of fault that the campaign uses. One that is left out everywhere has no column."""
+    """Return the faults in use, simplest first. A fault that is excluded everywhere has no column."""
     used = {fault for _, fault in campaign.cells}
     kinds = {fault.name for fault in campaign.settings.kinds()}
     everywhere = [name for operation, name in campaign.excluded if operation == "*"]
@@ -113,7 +81,7 @@ def _row_classes(campaign: Campaign) -> list[tuple[PointClass, int]]:
 
 
 def row_order(where: PointClass, step: int) -> tuple[int, int, str, str, int]:
-    """Orders rows: by phase, then by the steps of the fault-free run."""
+    """Return the sort key of a row: by phase, then by the order of the fault-free run."""
     place = _POSITIONS.index(where.position)
     return (_PHASES.index(where.phase), step, where.operation, where.attempt, place)
 
@@ -127,45 +95,10 @@ def _classes_in(events: Iterable[object], operations: Mapping[str, Operation]) -
             pivoted = pivoted or operation.cls is EffectClass.IRREVERSIBLE
 
 
-def grid_part(found: Grid) -> GridPart:
-    """A grid as data."""
-    return GridPart(
-        faults=found.faults,
-        rows=tuple(
-            GridRowPart(
-                operation=row.where.operation,
-                phase=row.where.phase.value,
-                attempt=row.where.attempt,
-                position=row.where.position,
-                step=row.step,
-                cells=tuple(map(_cell, row.cells)),
-            )
-            for row in found.rows
-        ),
-    )
-
-
-def _cell(cell: GridCell) -> GridCellPart:
-    script, plan = (None, None) if cell.example is None else cell.example
-    return GridCellPart(
-        state=cell.state.value,
-        glyph=cell.glyph,
-        runs=cell.runs,
-        violated=cell.violated,
-        reason=one_line(cell.reason),
-        inert=cell.inert,
-        pruned=cell.pruned,
-        suspect=cell.suspect,
-        plan=None if plan is None else str(plan),
-        script=script,
-        rule=None if cell.stand_in is None else cell.stand_in.rule,
-        representative=None if cell.stand_in is None else str(cell.stand_in.instead),
-    )
-
-
 def cells_part(found: GridPart) -> CellsPart:
-    """How many cells of a grid are in each state."""
-    counts = count_states(cell.state for row in found.rows for cell in row.cells)
+    """Count the cells of a grid by state."""
+    counts = Counter(CellState(cell.state) for row in found.rows for cell in row.cells)
+    del counts[CellState.NOT_APPLICABLE]
     covered = sum(counts[state] for state in COVERED)
     totals = {"total": counts.total(), "covered": covered, "coverable": covered + counts[CellState.SKIPPED]}
     return CellsPart.model_validate({state.value: count for state, count in counts.items()} | totals)

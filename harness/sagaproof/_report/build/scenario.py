@@ -1,4 +1,4 @@
-"""From what was measured of the undo code to its part of a report."""
+"""Build the report of a campaign."""
 
 from __future__ import annotations
 
@@ -14,12 +14,13 @@ from sagaproof._model.event import Called, Ended, Told
 from sagaproof._model.history import History
 from sagaproof._model.script import OPAQUE, Script
 from sagaproof._report.build.finding import finding_part, replay_line
-from sagaproof._report.build.grid import cells_part, grid, grid_part
-from sagaproof._report.build.tally import TallyRow, rows, tally_text
+from sagaproof._report.build.grid import cells_part, grid
+from sagaproof._report.build.tally import rows
 from sagaproof._report.formatting import PathShortener, collapse_errors, one_line, printable
 from sagaproof._report.redactor import Redactor
 from sagaproof._report.schema import (
     CheckPart,
+    CheckState,
     CodePart,
     ExclusionPart,
     GapPart,
@@ -29,7 +30,6 @@ from sagaproof._report.schema import (
     SettingsPart,
     ShardPart,
     SometimesPart,
-    TallyPart,
     UndoBranchPart,
     UndoCodePart,
     UndoLinePart,
@@ -38,44 +38,31 @@ from sagaproof._report.timeline.faults import fault_parts
 from sagaproof._report.timeline.rows import timeline
 from sagaproof._search.campaign import Campaign, CheckCount, SometimesCount
 from sagaproof._search.expected import Outcome
-from sagaproof._search.pruning import RULES
 from sagaproof._search.settings import Settings
 
-__all__ = [
-    "REVISION_NAMES",
-    "_history_digest",
-    "_revision",
-    "_settings_part",
-    "build",
-    "build_scenario",
-    "code_part",
-    "tally_part",
-]
+__all__ = ["build", "build_scenario", "check_state", "code_part"]
 
 
 def build(outcomes: Sequence[Outcome], *, stable: bool = False) -> Report:
-    """The report of these outcomes, in their order.
-
-    With `stable` it has no times, versions or folders: the same campaign gives the same bytes anywhere.
-    """
+    """Build a report. With `stable` it omits times, versions and directories, and is byte-reproducible."""
     scenarios = tuple(build_scenario(outcome, stable=stable) for outcome in outcomes)
     return Report(version=None if stable else _version(), scenarios=scenarios)
 
 
 def build_scenario(outcome: Outcome, *, stable: bool = False) -> ScenarioPart:
-    """The part of a report that one outcome makes, without credentials."""
+    """Build the report of one scenario, with credentials redacted."""
     redactor = Redactor.of(outcome.campaign)
     return redactor.part(_scenario(outcome, redactor.campaign(outcome.campaign), stable=stable))
 
 
 def _scenario(outcome: Outcome, campaign: Campaign, *, stable: bool) -> ScenarioPart:
-    expectation = outcome.expectation
+    expectation, shard = outcome.expectation, campaign.settings.shard
     sites = PathShortener(stable=stable)
 
     def texts(found: Sequence[str]) -> tuple[str, ...]:
         return tuple(dict.fromkeys(sites.short(printable(text)) for text in found))
 
-    found = grid_part(grid(campaign))
+    found = grid(campaign)
     return ScenarioPart(
         name=one_line(campaign.name),
         status=campaign.status.value,
@@ -86,7 +73,7 @@ def _scenario(outcome: Outcome, campaign: Campaign, *, stable: bool) -> Scenario
         scripts=tuple(campaign.scripts),
         runs=campaign.runs,
         findings=tuple(finding_part(finding, campaign.name, sites) for finding in campaign.findings),
-        tally=tuple(map(tally_part, rows(campaign))),
+        tally=rows(campaign),
         checks=tuple(_check(slug, count) for slug, count in campaign.checks.items()),
         sometimes=tuple(_sometimes(slug, count) for slug, count in campaign.sometimes.items()),
         grid=found,
@@ -100,7 +87,7 @@ def _scenario(outcome: Outcome, campaign: Campaign, *, stable: bool) -> Scenario
         seconds=None if stable else round(campaign.seconds, 3),
         replayed=_replayed(campaign, sites),
         settings=_settings_part(campaign.settings),
-        shard=_shard(campaign),
+        shard=None if shard is None else ShardPart(parts=(shard.number,), of=shard.of),
         gaps=tuple(GapPart.model_validate(gap._asdict()) for gap in campaign.gaps),
         fault_free=_history_digest(campaign.baseline),
         revision=None if stable else _revision(),
@@ -115,7 +102,7 @@ def _replayed(campaign: Campaign, sites: PathShortener) -> ReplayPart | None:
 
 
 def _error_replays(campaign: Campaign) -> dict[str, str]:
-    """How the run of an error is seen again; of a replay, or of a run without faults, that is known."""
+    """Return the replay command of each error. Replays and fault-free runs need none."""
     if campaign.replayed is not None:
         return {}
     real = campaign.settings.crash == "real"
@@ -127,31 +114,17 @@ def _error_replays(campaign: Campaign) -> dict[str, str]:
     return found
 
 
-def _shard(campaign: Campaign) -> ShardPart | None:
-    shard = campaign.settings.shard
-    return None if shard is None else ShardPart(parts=(shard.number,), of=shard.of)
-
-
-def tally_part(row: TallyRow) -> TallyPart:
-    """A row of the tally as data."""
-    names = (name for name in TallyPart.model_fields if name not in {"text", "pruned_by"})
-    pruned = [
-        {"rule": rule, "plans": plans, "certainty": RULES[rule]} for rule, plans in row.pruned_by.items()
-    ]
-    values = {name: getattr(row, name) for name in names}
-    return TallyPart.model_validate(values | {"text": tally_text(row), "pruned_by": pruned})
+def check_state(violated: int, held: int, *, applies: bool) -> CheckState:
+    """Return the overall state of a check from its counts."""
+    if violated or held:
+        return "violated" if violated else "held"
+    return "not reached" if applies else "not applicable"
 
 
 def _check(slug: str, count: CheckCount) -> CheckPart:
     return CheckPart(
         check=slug,
-        state="violated"
-        if count.violated
-        else "held"
-        if count.held
-        else "not reached"
-        if count.applies
-        else "not applicable",
+        state=check_state(count.violated, count.held, applies=count.applies),
         held=count.held,
         violated=count.violated,
         not_reached=count.not_reached,
@@ -188,11 +161,11 @@ def _version() -> str | None:
 
 
 REVISION_NAMES: Final = ("SAGAPROOF_REVISION", "GITHUB_SHA", "CI_COMMIT_SHA")
-"""The environment variables that may name the revision of the code; the first that is set counts."""
+"""Environment variables that may hold the code revision. The first one set is used."""
 
 
 def _settings_part(settings: Settings) -> SettingsPart:
-    """The settings that decide which plans there are."""
+    required = settings.require_sometimes
     return SettingsPart(
         faults=settings.faults,
         statuses=settings.statuses,
@@ -204,21 +177,16 @@ def _settings_part(settings: Settings) -> SettingsPart:
         audit=settings.audit,
         seed=settings.seed,
         crash=settings.crash,
-        require_sometimes=_required(settings.require_sometimes),
+        require_sometimes=required if isinstance(required, tuple) else None if required else (),
     )
 
 
-def _required(required: bool | tuple[str, ...]) -> tuple[str, ...] | None:  # noqa: FBT001  # as it is set
-    return required if isinstance(required, tuple) else None if required else ()
-
-
 def _revision() -> str | None:
-    """The revision of the code, as the environment names it."""
     return next((os.environ[name] for name in REVISION_NAMES if os.environ.get(name)), None)
 
 
 def _history_digest(history: History | None) -> str | None:
-    """A digest of what a run called and was told; None without a run."""
+    """Hash the calls and responses of a run."""
     if history is None:
         return None
     said: list[object] = []
@@ -234,7 +202,7 @@ def _history_digest(history: History | None) -> str | None:
 
 
 def code_part(found: CodeFound | None, sites: PathShortener) -> CodePart | None:
-    """The part; None where nothing was measured."""
+    """Convert the coverage of compensation code, if it was measured."""
     if found is None:
         return None
     return CodePart(

@@ -1,4 +1,4 @@
-"""The findings as the page shows them: a card for each run, with anchors, lanes, what it is filtered by."""
+"""View models for the finding cards of the HTML report."""
 
 from __future__ import annotations
 
@@ -12,40 +12,33 @@ from sagaproof._report.findings import Group, distinct_checks_first, group_by_ru
 from sagaproof._report.formatting import show
 from sagaproof._report.schema import FindingPart, Residue, ScenarioPart, Step, ToldPart, WorldRow
 
-__all__ = [
-    "CardView",
-    "Lanes",
-    "Marked",
-    "Row",
-    "Summary",
-    "anchors",
-    "cards",
-    "contrast",
-    "lanes",
-    "summarize",
-    "worst",
-]
+__all__ = ["CardView", "anchors", "cards", "contrast", "lanes", "summarize", "worst"]
 
 
 _CONTRADICTIONS_MAX: Final = 4
 
 
 class Summary(NamedTuple):
-    """Each a sentence or, where nothing is known of it, empty; `but` has one for each contradiction."""
+    """The reported outcome, the facts that contradict it, the cause and the violated rule.
+
+    Any may be empty.
+    """
 
     claim: str
-    but: tuple[str, ...]
+    contradictions: tuple[str, ...]
     because: str
     rule: str
 
 
 def summarize(finding: FindingPart) -> Summary:
-    """The argument of a finding, out of what was counted and noted of its run."""
-    but = tuple(map(_residue_text, finding.residue)) or tuple(_state_differences(finding))
-    more = len(but) - _CONTRADICTIONS_MAX
+    """Summarize a finding for the top of its card."""
+    contradictions = tuple(map(_residue_text, finding.residue)) or tuple(_state_differences(finding))
+    more = len(contradictions) - _CONTRADICTIONS_MAX
     return Summary(
         claim="" if finding.told is None else _reported_outcome(finding.told),
-        but=but if more <= 0 else (*but[:_CONTRADICTIONS_MAX], f"and {more} more, see the world at the end"),
+        contradictions=contradictions
+        if more <= 0
+        else (*contradictions[:_CONTRADICTIONS_MAX], f"and {more} more, see the world at the end"),
         because=finding.because,
         rule=effect_of(finding.check),
     )
@@ -66,7 +59,7 @@ def _residue_text(left: Residue) -> str:
 
 
 def _state_differences(finding: FindingPart) -> Iterator[str]:
-    """What of the world is not as it should be, where no effect still stands."""
+    """Describe the unexpected state, for a finding without uncompensated effects."""
     completed = finding.claim == "completed"
     for row in finding.world_diff:
         if completed and row.differs:
@@ -89,7 +82,7 @@ _WORDS: Final = re.compile(r"\s+|\w+|[^\w\s]")
 
 
 class Marked(NamedTuple):
-    """A text in three parts, of which the one in the middle is not as in the other text."""
+    """A text split around the part that differs from another text."""
 
     before: str
     differs: str
@@ -97,7 +90,7 @@ class Marked(NamedTuple):
 
 
 def contrast(one: str, other: str) -> tuple[Marked, Marked]:
-    """Both texts, cut at words: what they begin and end with alike stands outside of the middle."""
+    """Split two texts at word boundaries into common prefix, differing part and common suffix."""
     words, others = _WORDS.findall(one), _WORDS.findall(other)
     begin = _common_prefix(words, others)
     end = _common_prefix(words[begin:][::-1], others[begin:][::-1])
@@ -105,7 +98,6 @@ def contrast(one: str, other: str) -> tuple[Marked, Marked]:
 
 
 def _common_prefix(words: Sequence[str], others: Sequence[str]) -> int:
-    """How many words at the beginning are the same."""
     pairs = zip(words, others, strict=False)
     return sum(1 for _ in takewhile(lambda pair: pair[0] == pair[1], pairs))
 
@@ -119,101 +111,82 @@ _SYSTEM_KINDS: Final = {"call", "landed", "noted", "event"}
 
 
 class Row(NamedTuple):
-    """A step with the number of its lane, None where it is of no system.
+    """A timeline step and the index of its lane, or None if it belongs to no system.
 
-    `gap`: an effect is there, or lies in the store, that the client was not told of. `apart`: here the run
-    parts from its passing twin.
+    `unreported` marks an effect that was applied although the client saw no success. `diverges` marks the
+    first difference from the nearest passing run.
     """
 
     step: Step
     lane: int | None
-    gap: bool
-    apart: bool
+    unreported: bool
+    diverges: bool
 
     @property
     def text(self) -> str:
-        """What is to stand in the lane."""
+        """The text shown in the lane."""
         return self.step.happened or self.step.remark or "sent"
 
 
 class Lanes(NamedTuple):
-    """The systems in the order in which the run came to them, and the rows."""
+    """A timeline as swim lanes, with the systems in order of first use."""
 
     systems: tuple[str, ...]
     rows: tuple[Row, ...]
 
 
 def lanes(finding: FindingPart) -> Lanes:
-    """The swim lanes of a finding; a store of the saga's own has a lane as a system has."""
-    named = (_system(step) for step in finding.timeline)
-    systems = tuple(dict.fromkeys(name for name in named if name))
-    parting = _divergence(finding)
-    return Lanes(
-        systems,
-        tuple(
-            Row(
-                step,
-                systems.index(_system(step)) if _system(step) else None,
-                step.kind == "call" and step.applied > 0 and not step.ok,
-                position == parting,
-            )
-            for position, step in enumerate(finding.timeline)
-        ),
-    )
+    """Lay out the timeline with one lane per system or store."""
+    steps = finding.timeline
+    systems = tuple(dict.fromkeys(filter(None, map(_system, steps))))
+    differing = finding.twin.step if finding.twin else ""
+    first = next((n for n, step in enumerate(steps) if differing and step.label == differing), None)
+    rows = []
+    for position, step in enumerate(steps):
+        lane = systems.index(_system(step)) if _system(step) else None
+        unreported = step.kind == "call" and step.applied > 0 and not step.ok
+        rows.append(Row(step, lane, unreported, position == first))
+    return Lanes(systems, tuple(rows))
 
 
 def _system(step: Step) -> str:
     return step.operation.partition(".")[0] if step.kind in _SYSTEM_KINDS else ""
 
 
-def _divergence(finding: FindingPart) -> int | None:
-    """The position of the first step that is not as in the twin; None where the timeline does not show it."""
-    if finding.twin is None or not finding.twin.step:
-        return None
-    for position, step in enumerate(finding.timeline):
-        name = step.what if step.number is None else f"{step.number} {step.what}"
-        if name == finding.twin.step:
-            return position
-    return None
-
-
 _WORST_MAX: Final = 5
 
 
 class CardView(NamedTuple):
-    """A run that violates checks. `anchor` is that of its most telling finding, `also` has the others.
-
-    `standing` is known (in the baseline), expected (of its scenario) or, where it counts, new.
-    """
+    """The findings of one run. `classification` is "new", "known" (in the baseline) or "expected"."""
 
     anchor: str
     lead: FindingPart
     also: tuple[tuple[str, FindingPart], ...]
     scenario: str
-    standing: str
-    argument: Summary
+    classification: str
+    summary: Summary
     lanes: Lanes
     here: Marked
     there: Marked
 
     @property
     def checks(self) -> list[str]:
-        """The slugs of all checks that it violates."""
+        """The slugs of all violated checks."""
         return [self.lead.check, *(finding.check for _, finding in self.also)]
 
     @property
     def replay(self) -> str:
-        """The commands that show all its findings, one a line."""
+        """The commands that reproduce the findings, one per line."""
         return "\n".join(Group(self.lead, tuple(finding for _, finding in self.also)).replays)
 
     @property
-    def broken(self) -> list[str]:
-        """The steps at which its plan puts a fault."""
+    def faulted_steps(self) -> list[str]:
+        """The operations at which the plan injects a fault."""
         return sorted({where.partition("/")[0] for where in self.lead.where})
 
 
 def anchors(scenarios: Iterable[ScenarioPart]) -> list[dict[str, FindingPart]]:
-    """The findings of each scenario by their anchors, which count through the whole report."""
+    """Key the findings of each scenario by HTML anchor, numbered across the whole report."""
     number = 0
     found: list[dict[str, FindingPart]] = []
     for scenario in scenarios:
@@ -223,21 +196,18 @@ def anchors(scenarios: Iterable[ScenarioPart]) -> list[dict[str, FindingPart]]:
 
 
 def cards(scenario: ScenarioPart, findings: Mapping[str, FindingPart]) -> list[CardView]:
-    """The cards of a scenario, whose findings are by their anchors."""
+    """Build the cards of a scenario from its findings, keyed by anchor."""
     anchor_of = {id(finding): anchor for anchor, finding in findings.items()}
     return [_card(group, scenario, anchor_of) for group in group_by_run(findings.values())]
 
 
 def worst(found: Iterable[CardView]) -> list[CardView]:
-    """What to read first: what counts, and of that what takes the fewest faults and has the gravest check.
-
-    Each check comes once before any comes again.
-    """
+    """Select the cards to read first: new ones, by fewest faults and check priority, varying the check."""
     ordered = sorted(found, key=_severity)
     by_lead = {id(card.lead): card for card in ordered}
     chosen = distinct_checks_first(
-        tuple(Group(card.lead) for card in ordered if card.standing == "new")
-    ) + distinct_checks_first(tuple(Group(card.lead) for card in ordered if card.standing != "new"))
+        tuple(Group(card.lead) for card in ordered if card.classification == "new")
+    ) + distinct_checks_first(tuple(Group(card.lead) for card in ordered if card.classification != "new"))
     return [by_lead[id(group.lead)] for group in chosen[:_WORST_MAX]]
 
 
@@ -253,8 +223,8 @@ def _card(group: Group, scenario: ScenarioPart, anchor_of: Mapping[int, str]) ->
         lead=lead,
         also=tuple((anchor_of[id(finding)], finding) for finding in group.also),
         scenario=scenario.name,
-        standing=_classification([lead, *group.also], scenario),
-        argument=summarize(lead),
+        classification=_classification([lead, *group.also], scenario),
+        summary=summarize(lead),
         lanes=lanes(lead),
         here=here,
         there=there,
@@ -262,7 +232,6 @@ def _card(group: Group, scenario: ScenarioPart, anchor_of: Mapping[int, str]) ->
 
 
 def _classification(findings: list[FindingPart], scenario: ScenarioPart) -> str:
-    """One that counts makes the card count."""
     if any(is_new(finding, scenario) for finding in findings):
         return "new"
     return "known" if any(finding.known is not None for finding in findings) else "expected"

@@ -1,27 +1,27 @@
-"""The grid as the page shows it: steps down, in each what was tried of it; faults across, crashes last."""
+"""View models for the coverage grid of the HTML report."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
+from itertools import product
 from typing import Final, NamedTuple, TypeAlias
 
 from sagaproof._model.faults import FAULTS
-from sagaproof._report.build.grid import GLYPHS, CellState
+from sagaproof._report.build.cells import GLYPHS, CellState
+from sagaproof._report.formatting import plural
 from sagaproof._report.schema import FindingPart, GridCellPart, GridPart, GridRowPart
 
-__all__ = ["MEANINGS", "CellView", "Cells", "GridView", "LegendRow", "RowView", "StepView", "grid_view"]
+__all__ = ["MEANINGS", "GridView", "grid_view"]
 
 
 _Position: TypeAlias = tuple[int, int]
-"""The row and the column of a cell."""
 
 
 class CellView(NamedTuple):
-    """A cell: its state, what was counted of it, and where it leads to.
+    """A cell with its tooltip and links.
 
-    `suspect` is a pruned one of which something stands for it that violates a check.
-    `findings` are the anchors of those whose smallest plan has this fault here, `instead` is that of the
-    cell whose plan was run in its stead. `anchor` is empty if nothing leads here.
+    `suspect` marks a pruned cell whose representative violates a check. `findings` and `instead` are the
+    anchors of its findings and of its representative's cell. `anchor` is empty if nothing links here.
     """
 
     state: str
@@ -34,7 +34,7 @@ class CellView(NamedTuple):
 
 
 class Cells:
-    """The cells of one grid. `findings` are by their anchors; those of cells begin with `anchor`."""
+    """Builds the cell views of one grid. `findings` is keyed by anchor; `anchor` prefixes those of cells."""
 
     def __init__(self, grid: GridPart, findings: Mapping[str, FindingPart], anchor: str) -> None:
         self._grid = grid
@@ -44,7 +44,7 @@ class Cells:
         self._targets = frozenset(self._instead.values())
 
     def cell(self, number: int, column: int) -> CellView:
-        """The cell in that row and that column of the grid."""
+        """Return the view of the cell in row `number`."""
         row = self._grid.rows[number]
         cell = row.cells[column]
         instead = self._instead.get((number, column))
@@ -64,7 +64,7 @@ class Cells:
 
 
 def _representatives(grid: GridPart) -> Iterator[tuple[_Position, _Position]]:
-    """The place of each pruned cell, and that of the cell of what was run in its stead."""
+    """Yield the position of each pruned cell and of the cell that represents it."""
     shown: dict[tuple[str | None, str | None], _Position] = {}
     for number, row in enumerate(grid.rows):
         for column, cell in enumerate(row.cells):
@@ -81,7 +81,7 @@ def _representatives(grid: GridPart) -> Iterator[tuple[_Position, _Position]]:
 
 
 def _representative_in_row(grid: GridPart, number: int, cell: GridCellPart) -> _Position | None:
-    """The cell in the same row with the fault that was put instead of that of the pruned plan."""
+    """Find the cell in the same row whose fault replaced that of the pruned plan."""
     mine = (cell.plan or "").split(",")
     for added in (one for one in (cell.representative or "").split(",") if one not in mine):
         point, _, fault = added.partition("=")
@@ -92,24 +92,16 @@ def _representative_in_row(grid: GridPart, number: int, cell: GridCellPart) -> _
 
 
 def _by_cell(findings: Mapping[str, FindingPart]) -> dict[tuple[str, str], list[str]]:
+    """Index the anchors of findings by the point classes and faults of their smallest plans."""
     found: dict[tuple[str, str], list[str]] = {}
     for anchor, finding in findings.items():
-        for cell in _cells_of(finding):
-            found.setdefault(cell, []).append(anchor)
+        for where, fault in product(finding.where, finding.faults):
+            if fault.point.rpartition(".")[0] == where.partition("/")[0]:
+                found.setdefault((where, fault.fault), []).append(anchor)
     return found
 
 
-def _cells_of(finding: FindingPart) -> Iterable[tuple[str, str]]:
-    """The cells, by class of point and fault, that the smallest plan of a finding is in."""
-    for where in finding.where:
-        operation = where.partition("/")[0]
-        for fault in finding.faults:
-            if fault.point.rpartition(".")[0] == operation:
-                yield where, fault.fault
-
-
 def _title(cell: GridCellPart) -> str:
-    """What was counted of a cell, in a sentence and, if there is one, a plan to see it with."""
     if cell.state == "not applicable":
         return ""
     plan = "" if cell.plan is None else f"\nfor example {cell.plan or 'no fault'}"
@@ -118,7 +110,7 @@ def _title(cell: GridCellPart) -> str:
 
 
 def _counts_text(cell: GridCellPart) -> str:
-    runs = "1 run" if cell.runs == 1 else f"{cell.runs} runs"
+    runs = plural(cell.runs, "run")
     if cell.state == "held":
         return f"{runs} had it here, and no check was violated"
     if cell.state == "violated":
@@ -126,7 +118,7 @@ def _counts_text(cell: GridCellPart) -> str:
     if cell.state == "inert":
         return f"{cell.inert} of {runs} that had it here went as they go without it"
     if cell.state == "pruned":
-        plans = "1 plan" if cell.pruned == 1 else f"{cell.pruned} plans"
+        plans = plural(cell.pruned, "plan")
         instead = f"; instead of them was run {cell.representative}" if cell.representative else ""
         bad = f", {cell.suspect} of them taken for plans that violate a check" if cell.suspect else ""
         return f"{plans} left out{f' by {cell.rule}' if cell.rule else ''}{bad}{instead}"
@@ -144,11 +136,10 @@ MEANINGS: Final[Mapping[CellState, str]] = {
     CellState.SKIPPED: "not tried: the budget was used up, or the test ended first",
     CellState.UNREACHABLE: "no run with so few faults comes to this",
 }
-"""What a cell in that state tells a reader."""
 
 
 class RowView(NamedTuple):
-    """What the step was called for, at which place of the saga, and a cell for each fault."""
+    """The cells of one operation in one phase and position."""
 
     label: str
     place: str
@@ -163,7 +154,7 @@ class StepView(NamedTuple):
 
 
 class LegendRow(NamedTuple):
-    """How many cells are in a state, and what that means."""
+    """A cell state with its count and meaning."""
 
     glyph: str
     state: str
@@ -172,7 +163,7 @@ class LegendRow(NamedTuple):
 
 
 class GridView(NamedTuple):
-    """`faults` in two parts, those that a living saga meets and those that it dies of."""
+    """The grid. `faults` holds the ordinary faults and the crashes as two groups of columns."""
 
     faults: tuple[tuple[str, ...], tuple[str, ...]]
     steps: tuple[StepView, ...]
@@ -180,10 +171,10 @@ class GridView(NamedTuple):
 
 
 def grid_view(grid: GridPart, findings: Mapping[str, FindingPart], anchor: str) -> GridView:
-    """The grid for the page. `findings` are by their anchors; those of cells begin with `anchor`."""
-    deadly = [fault for fault in grid.faults if fault in FAULTS and FAULTS[fault].family == _CRASH]
-    others = [fault for fault in grid.faults if fault not in deadly]
-    order = [grid.faults.index(fault) for fault in (*others, *deadly)]
+    """Build the view of a grid. `findings` is keyed by anchor; `anchor` prefixes those of cells."""
+    crashes = [fault for fault in grid.faults if fault in FAULTS and FAULTS[fault].family == _CRASH]
+    others = [fault for fault in grid.faults if fault not in crashes]
+    order = [grid.faults.index(fault) for fault in (*others, *crashes)]
     made = Cells(grid, findings, anchor)
     steps: dict[str, list[RowView]] = {}
     for number, row in enumerate(grid.rows):
@@ -191,7 +182,7 @@ def grid_view(grid: GridPart, findings: Mapping[str, FindingPart], anchor: str) 
         steps.setdefault(row.operation, []).append(RowView(_label(row), _position_label(row), cells))
     counted = [cell.state for row in grid.rows for cell in row.cells]
     return GridView(
-        (tuple(others), tuple(deadly)),
+        (tuple(others), tuple(crashes)),
         tuple(StepView(operation, tuple(rows)) for operation, rows in steps.items()),
         tuple(
             LegendRow(GLYPHS[state], state.value, counted.count(state.value), MEANINGS[state])

@@ -1,4 +1,4 @@
-"""What a whole report adds up to: findings, plans and cells over all scenarios, each with its denominator."""
+"""Totals over all scenarios of a report."""
 
 from __future__ import annotations
 
@@ -8,31 +8,25 @@ from typing import NamedTuple
 from sagaproof._report.findings import WeakStep, new_findings, weak_steps
 from sagaproof._report.schema import CellsPart, Report, ScenarioPart
 
-__all__ = ["Overview", "Plans", "overview", "verdict"]
+__all__ = ["overview", "verdict"]
 
 
 class Plans(NamedTuple):
-    """Over all sizes of plan that were attempted: reachable = run + pruned + skipped.
-
-    `least` says that there may be more of them.
-    """
+    """Plan counts over all attempted numbers of faults. With `lower_bound`, more may be reachable."""
 
     reachable: int
     run: int
     pruned: int
     skipped: int
     faults: int
-    least: bool
+    lower_bound: bool
 
 
 class Overview(NamedTuple):
-    """The sums. `cells` are by state, `covered` of `coverable`; `verdicts` count the scenarios.
-
-    `weak` are the tools by the number of smallest failing plans, of the findings that count if any do.
-    """
+    """The totals. `weak` ranks the steps of the new findings, or of all findings if none is new."""
 
     findings: int
-    counting: int
+    new: int
     runs: int
     plans: Plans
     cells: dict[str, int]
@@ -41,13 +35,13 @@ class Overview(NamedTuple):
 
 
 def overview(report: Report) -> Overview:
-    """The sums of a report; a figure that was not counted is not in them."""
+    """Add up the scenarios of a report."""
     scenarios = report.scenarios
     new = {f"{number} {one.name}": new_findings(one) for number, one in enumerate(scenarios)}
     every = {f"{number} {one.name}": one.findings for number, one in enumerate(scenarios)}
     return Overview(
         findings=sum(len(one.findings) for one in scenarios),
-        counting=sum(map(len, new.values())),
+        new=sum(map(len, new.values())),
         runs=sum(one.runs for one in scenarios),
         plans=_plans(report),
         cells={name: sum(getattr(one.cells, name) for one in scenarios) for name in CellsPart.model_fields},
@@ -57,7 +51,7 @@ def overview(report: Report) -> Overview:
 
 
 def verdict(scenario: ScenarioPart) -> str:
-    """The word for a scenario as a whole: its status, or how that compares with what is expected of it."""
+    """Return the status of a scenario, taking its baseline and expected findings into account."""
     if scenario.status == "findings" and scenario.expected_met is None and not new_findings(scenario):
         return "known findings"
     if scenario.expected_met is None or scenario.status in {"error", "empty"}:
@@ -75,5 +69,5 @@ def _plans(report: Report) -> Plans:
         pruned=sum(row.pruned for row in rows),
         skipped=sum(row.skipped for row in rows),
         faults=max((row.k for row in rows), default=0),
-        least=any(row.bound == "lower" for row in rows),
+        lower_bound=any(row.bound == "lower" for row in rows),
     )

@@ -1,4 +1,4 @@
-"""A row of the world as lines of text, with those marked that are not as without faults."""
+"""Render the HTML report. It needs no network, and is readable without JavaScript and in print."""
 
 from __future__ import annotations
 
@@ -32,23 +32,14 @@ from sagaproof._report.text.console import gaps_text, headline, tally_line
 from sagaproof._report.text.undo_coverage import code_lines, ranges
 from sagaproof._report.timeline.faults import meaning_of
 
-__all__ = [
-    "CheckTable",
-    "CheckView",
-    "Line",
-    "as_html",
-    "check_table",
-    "code_view",
-    "final_lines",
-    "value_text",
-]
+__all__ = ["CheckView", "as_html", "check_table", "code_view"]
 
 
 _OPEN_MAX = 5
 
 
 def as_html(report: Report) -> str:
-    """The page. Whatever comes from the saga or the world is escaped; no script runs but the page's own."""
+    """Render the page. All user data is escaped, and only the page's own script may run."""
     views = [
         _scenario_view(number, scenario, findings)
         for number, (scenario, findings) in enumerate(
@@ -66,7 +57,7 @@ def as_html(report: Report) -> str:
             sums=overview(report),
             worst=worst(every),
             filters=_filters(report, every),
-            script=Markup(script),  # noqa: S704  # it is ours, and holds nothing of the report
+            script=Markup(script),  # noqa: S704  # our own file, with no report data in it
             script_hash=base64.b64encode(hashlib.sha256(script.encode()).digest()).decode(),
             open_max=_OPEN_MAX,
             states=[(GLYPHS[state], state.value, text) for state, text in MEANINGS.items()],
@@ -94,7 +85,7 @@ def _environment() -> Environment:
 
 @cache
 def _script() -> str:
-    """The script of the page, not as a template: its braces are its own."""
+    """Load the page's JavaScript verbatim, since its braces are not template syntax."""
     environment = _environment()
     assert environment.loader is not None
     return environment.loader.get_source(environment, "report.js")[0]
@@ -118,31 +109,30 @@ def _scenario_view(
 
 
 def _filters(report: Report, every: list[CardView]) -> list[tuple[str, str, list[str]]]:
-    """By what findings can be filtered: what it is called, its key, its values where there are several."""
+    """Return the label, key and values of each filter that has more than one value."""
     found = [
         ("scenario", "scenario", [scenario.name for scenario in report.scenarios if scenario.findings]),
         ("check", "checks", sorted(check for card in every for check in card.checks)),
-        ("fault at", "broken", sorted(step for card in every for step in card.broken)),
+        ("fault at", "broken", sorted(step for card in every for step in card.faulted_steps)),
         ("claim", "claim", sorted(card.lead.claim or "no claim" for card in every)),
         ("faults", "faults", sorted(str(len(card.lead.faults)) for card in every)),
-        ("standing", "standing", sorted(card.standing for card in every)),
+        ("standing", "standing", sorted(card.classification for card in every)),
     ]
     return [(name, key, list(dict.fromkeys(values))) for name, key, values in found if len(set(values)) > 1]
 
 
 def _shares(*counts: int) -> list[str]:
-    """Each count as a percentage of their sum, for the width of a bar."""
+    """Return each count as a percentage of the sum."""
     whole = sum(counts) or 1
     return [f"{100 * count / whole:.2f}" for count in counts]
 
 
 def _file_names(site: str) -> str:
-    """The files of a site without their folders, to be read in a narrow column."""
     return " < ".join(part.rpartition("/")[2] for part in site.split(" < "))
 
 
 class CheckView(NamedTuple):
-    """A check that applies: in how many runs it held, was violated or not reached; then its one verdict."""
+    """The per-run counts of a check, and separately its cross-run verdict."""
 
     check: str
     state: str
@@ -153,7 +143,7 @@ class CheckView(NamedTuple):
 
 
 class CheckTable(NamedTuple):
-    """The checks that apply, and the names of the others. `compared`: some look at all runs together."""
+    """The applicable checks and the names of the others. `compared` is true if any is a cross-run check."""
 
     rows: tuple[CheckView, ...]
     others: tuple[str, ...]
@@ -161,7 +151,7 @@ class CheckTable(NamedTuple):
 
 
 def check_table(checks: Iterable[CheckPart]) -> CheckTable:
-    """The checks of a scenario."""
+    """Build the table of a scenario's checks."""
     every = tuple(checks)
     rows = tuple(_check_view(one) for one in every if one.state != "not applicable")
     others = tuple(one.check for one in every if one.state == "not applicable")
@@ -177,7 +167,7 @@ def _check_view(one: CheckPart) -> CheckView:
 
 
 def code_view(part: CodePart | None) -> dict[str, Any] | None:
-    """Lines of text and one row for each function with undo code; None where nothing was measured."""
+    """Return the summary lines and per-function rows for compensation coverage, if it was measured."""
     if part is None:
         return None
     return {"lines": code_lines([part]), "rows": [_code_row(undo) for undo in part.undos]}
@@ -198,19 +188,19 @@ def _code_row(undo: UndoCodePart) -> dict[str, object]:
 
 
 class Line(NamedTuple):
-    """A line, and whether the fault-free run ends with another one."""
+    """A line of a value, and whether it differs from the fault-free run."""
 
     text: str
     differs: bool
 
 
 def value_text(value: JsonValue) -> str:
-    """Nothing as an empty set, a row as its fields, one a line."""
+    """Format a value with one field per line, and None as the empty set."""
     return "\n".join(_value_lines(value))
 
 
 def final_lines(row: WorldRow) -> list[Line]:
-    """The value at the end of the run; where one of the two is no row of fields, no line of it is marked."""
+    """Format the final value. Lines are marked only if both it and the fault-free value are records."""
     lines = _value_lines(row.after)
     both = isinstance(row.after, dict) and isinstance(row.fault_free, dict)
     others = set(_value_lines(row.fault_free)) if both else set(lines)

@@ -1,4 +1,7 @@
-"""The undo code of one scenario in several reports, as one: what any of them has reached is reached."""
+"""Merge the tallies, checks, findings and code coverage of one scenario.
+
+The `sum_` functions combine shards. The `best_` functions combine reports that cover the same plans.
+"""
 
 from __future__ import annotations
 
@@ -6,11 +9,11 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from functools import lru_cache
 from itertools import groupby
-from typing import Any, Final, Literal, TypeVar
+from typing import Any, Final, TypeVar
 
 from sagaproof._model.plan import Plan
-from sagaproof._report.build.scenario import tally_part
-from sagaproof._report.build.tally import TallyRow
+from sagaproof._report.build.scenario import check_state
+from sagaproof._report.build.tally import COUNTS, tally_row
 from sagaproof._report.findings import finding_key
 from sagaproof._report.schema import (
     CheckPart,
@@ -31,7 +34,6 @@ __all__ = [
     "best_tally",
     "merge_code",
     "merge_findings",
-    "plan_key",
     "smallest",
     "sum_checks",
     "sum_sometimes",
@@ -44,7 +46,7 @@ T = TypeVar("T")
 
 @lru_cache(maxsize=4096)
 def plan_key(text: str) -> tuple[Any, ...]:
-    """What orders plans; one with a fault that this version does not know comes after all others."""
+    """Return the sort key of a plan. Plans with a fault unknown to this version sort last."""
     try:
         return (0, *plan_size(Plan.parse(text)))
     except SagaproofError:
@@ -52,12 +54,10 @@ def plan_key(text: str) -> tuple[Any, ...]:
 
 
 def smallest(found: Iterable[tuple[str | None, T]]) -> T | None:
-    """What stands beside the smallest plan; the first of those with the same. None without any plan."""
+    """Return the first value paired with the smallest plan, or None if there is no plan."""
     with_plan = [(plan, beside) for plan, beside in found if plan is not None]
     return min(with_plan, key=lambda pair: plan_key(pair[0]))[1] if with_plan else None
 
-
-Over = Literal["held", "violated", "not reached"]
 
 _BOUNDS: Final = ("exact", "by_rule", "lower")
 _CHECKS: Final = ("violated", "held", "not reached", "not applicable")
@@ -71,11 +71,8 @@ def _group(rows: Iterable[tuple[object, T]]) -> list[list[T]]:
     return list(found.values())
 
 
-# The tally ----------------------------------------------------------------------------------------------
-
-
 def sum_tallies(tallies: Sequence[Sequence[TallyPart]]) -> tuple[TallyPart, ...]:
-    """For each number of faults the sums."""
+    """Add up the rows for each number of faults."""
     rows = _group((row.k, row) for tally in tallies for row in tally)
     return tuple(_sum(found) for found in sorted(rows, key=lambda found: found[0].k))
 
@@ -84,25 +81,18 @@ def _sum(rows: Sequence[TallyPart]) -> TallyPart:
     by_rule: Counter[str] = Counter()
     for row in rows:
         by_rule.update({one.rule: one.plans for one in row.pruned_by})
-    return tally_part(
-        TallyRow(
-            rows[0].k,
-            sum(row.reachable for row in rows),
-            max((row.bound for row in rows), key=_BOUNDS.index),
-            sum(row.run for row in rows),
-            sum(row.pruned for row in rows),
-            sum(row.skipped for row in rows),
-            sum(row.audited for row in rows),
-            sum(row.mismatched for row in rows),
-            complete=all(row.complete for row in rows),
-            attempted=any(row.attempted for row in rows),
-            pruned_by=dict(sorted(by_rule.items())),
-        )
+    return tally_row(
+        by_rule,
+        k=rows[0].k,
+        bound=max((row.bound for row in rows), key=_BOUNDS.index),
+        complete=all(row.complete for row in rows),
+        attempted=any(row.attempted for row in rows),
+        **{name: sum(getattr(row, name) for row in rows) for name in COUNTS},
     )
 
 
 def best_tally(tallies: Sequence[Sequence[TallyPart]]) -> tuple[TallyPart, ...]:
-    """For each number of faults the row that is complete, or else has most."""
+    """For each number of faults, pick the complete row, or else the fullest."""
     rows = _group((row.k, row) for tally in tallies for row in tally)
     found = (
         max(rows_of_k, key=lambda row: (row.attempted, row.complete, row.run + row.pruned, row.reachable))
@@ -111,11 +101,8 @@ def best_tally(tallies: Sequence[Sequence[TallyPart]]) -> tuple[TallyPart, ...]:
     return tuple(sorted(found, key=lambda row: row.k))
 
 
-# Checks -------------------------------------------------------------------------------------------------
-
-
 def sum_checks(checks: Sequence[Sequence[CheckPart]]) -> tuple[CheckPart, ...]:
-    """For each check the sums; what a check says over all runs of each shard is one verdict."""
+    """Add up the counts of each check. The cross-run verdicts of all shards count as one."""
     return tuple(map(_check, _group((row.check, row) for rows in checks for row in rows)))
 
 
@@ -124,18 +111,12 @@ def _check(rows: Sequence[CheckPart]) -> CheckPart:
     for row in rows:
         counts.update({"held": row.held, "violated": row.violated, "not reached": row.not_reached})
         counts.subtract(filter(None, (row.over_runs,)))
-    over = _over_runs(rows)
+    over = min((row.over_runs for row in rows if row.over_runs), key=_CHECKS.index, default=None)
     counts.update(filter(None, (over,)))
     applies = any(row.state != "not applicable" for row in rows)
     return CheckPart(
         check=rows[0].check,
-        state="violated"
-        if counts["violated"]
-        else "held"
-        if counts["held"]
-        else "not reached"
-        if applies
-        else "not applicable",
+        state=check_state(counts["violated"], counts["held"], applies=applies),
         held=counts["held"],
         violated=counts["violated"],
         not_reached=counts["not reached"],
@@ -143,24 +124,16 @@ def _check(rows: Sequence[CheckPart]) -> CheckPart:
     )
 
 
-def _over_runs(rows: Sequence[CheckPart]) -> Over | None:
-    found = [row.over_runs for row in rows if row.over_runs is not None]
-    return min(found, key=_CHECKS.index) if found else None
-
-
 def best_checks(checks: Sequence[Sequence[CheckPart]]) -> tuple[CheckPart, ...]:
-    """Of each check the worst row, and of those the one with most runs."""
+    """For each check, pick the worst row, then the one with the most runs."""
     rows = _group((row.check, row) for found in checks for row in found)
     return tuple(
         min(found, key=lambda row: (_CHECKS.index(row.state), -row.held - row.violated)) for found in rows
     )
 
 
-# States to be reached -----------------------------------------------------------------------------------
-
-
 def sum_sometimes(rows: Sequence[Sequence[SometimesPart]]) -> tuple[SometimesPart, ...]:
-    """For each state the sums, and the first run of the campaign that came furthest."""
+    """Add up the counts of each sometimes-assertion, keeping the earliest run that got furthest."""
     return tuple(
         best.model_copy(
             update={
@@ -174,20 +147,17 @@ def sum_sometimes(rows: Sequence[Sequence[SometimesPart]]) -> tuple[SometimesPar
 
 
 def best_sometimes(rows: Sequence[Sequence[SometimesPart]]) -> tuple[SometimesPart, ...]:
-    """Of each state the row that came furthest."""
+    """For each sometimes-assertion, pick the row that got furthest."""
     found = _group((row.sometimes, row) for part in rows for row in part)
     return tuple(
         min(same, key=lambda row: (_SOMETIMES.index(row.state), -row.best, -row.count)) for same in found
     )
 
 
-# Findings -----------------------------------------------------------------------------------------------
-
-
 def merge_findings(
     findings: Sequence[Sequence[FindingPart]], scripts: Sequence[str], *, add: bool
 ) -> tuple[FindingPart, ...]:
-    """Each finding with its smallest plan. The plans that show it add up, or else the most of them count."""
+    """Keep each finding with its smallest plan. Plan counts are summed if `add`, else the largest is kept."""
     place = {name: number for number, name in enumerate(scripts)}
 
     def size(part: FindingPart) -> tuple[object, ...]:
@@ -204,9 +174,9 @@ def merge_findings(
 
 
 def merge_code(parts: Iterable[CodePart | None]) -> CodePart | None:
-    """One part of all that there are; None of none.
+    """Unite the coverage of compensation code.
 
-    The same run may have been made for several reports, so that `runs` is the most that one of them counted.
+    Reports may share runs, so `runs` is the maximum, not the sum.
     """
     found = [part for part in parts if part is not None]
     if not found:

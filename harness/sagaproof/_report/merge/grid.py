@@ -1,4 +1,4 @@
-"""Grids of several reports as one: each cell is what all of them together say of it."""
+"""Merge the coverage grids of several reports."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Final
 
 from sagaproof._model.faults import FAULTS
 from sagaproof._model.point import Phase, PointClass
-from sagaproof._report.build.cells import COVERED, GLYPHS, NOT_IN_SHARD, CellState, state_of
+from sagaproof._report.build.cells import COVERED, GLYPHS, NOT_IN_SHARD, CellState, empty_cell, state_of
 from sagaproof._report.build.grid import row_order
 from sagaproof._report.merge.counts import smallest
 from sagaproof._report.schema import GridCellPart, GridPart, GridRowPart
@@ -17,19 +17,17 @@ __all__ = ["RowKey", "finalize_cell", "merge_grids", "row_key", "sum_cells", "wo
 RowKey = tuple[str, str, str, str]
 CellMerger = Callable[[Sequence[GridCellPart]], GridCellPart]
 
-_BLANK: Final = GridCellPart(
-    state="not applicable", glyph=GLYPHS[CellState.NOT_APPLICABLE], runs=0, violated=0, reason=""
-)
+_BLANK: Final = empty_cell(CellState.NOT_APPLICABLE)
 _RANKS: Final = ("violated", "inert", "held", "pruned", "skipped", "excluded", "unreachable")
 
 
 def row_key(row: GridRowPart) -> RowKey:
-    """What tells rows apart."""
+    """Return the identity of a row."""
     return (row.operation, row.phase, row.attempt, row.position)
 
 
 def merge_grids(grids: Sequence[GridPart], one_of: CellMerger) -> GridPart:
-    """The rows and columns of all grids; `one_of` makes one cell of those that are in the same place."""
+    """Unite the rows and columns of the grids. `one_of` merges the cells at the same position."""
     order = {name: place for place, name in enumerate(FAULTS)}
     names = {name for grid in grids for name in grid.faults}
     faults = tuple(sorted(names, key=lambda name: (order.get(name, len(order)), name)))
@@ -54,7 +52,7 @@ def _order(row: GridRowPart) -> tuple[int, int, str, str, int]:
 
 
 def _without_placeholders(rows: Sequence[GridRowPart]) -> list[GridRowPart]:
-    """Without the rows that stand for an undo which was never met, where another report has met it."""
+    """Drop the placeholder row of an unreached compensation if another report reached it."""
     met = {row.operation for row in rows if row.phase == Phase.UNDO and _is_counted(row)}
     return [
         row
@@ -71,35 +69,25 @@ def _is_counted(row: GridRowPart) -> bool:
 
 
 def sum_cells(cells: Sequence[GridCellPart], scripts: Sequence[str]) -> GridCellPart:
-    """The cell of shards: their counts add up. Of two scripts with the same plan the first one shows it."""
+    """Add up the same cell of several shards. For equal plans, the earlier script is the example."""
     fits = [cell for cell in cells if cell.state != "not applicable"]
     counted = [cell for cell in fits if cell.runs or cell.pruned]
     if not counted:
         return worst_cell(cells)
     names = ("runs", "violated", "inert", "pruned", "suspect")
-    runs, violated, inert, pruned, suspect = (sum(getattr(cell, name) for cell in counted) for name in names)
-    state = state_of(runs=runs, violated=violated, inert=inert, suspect=suspect)
+    sums = {name: sum(getattr(cell, name) for cell in counted) for name in names}
+    suspect = sums["suspect"]
+    state = state_of(runs=sums["runs"], violated=sums["violated"], inert=sums["inert"], suspect=suspect)
     place = {name: number for number, name in enumerate(scripts)}
     counted.sort(key=lambda cell: place.get(cell.script or "", len(place)))
     shows = [cell for cell in counted if _is_example_of(cell, state, suspect=suspect > 0)]
     example = smallest((cell.plan, cell) for cell in shows) or counted[0]
     reason = next((cell.reason for cell in counted if cell.reason), "")
-    return example.model_copy(
-        update={
-            "state": state.value,
-            "glyph": GLYPHS[state],
-            "runs": runs,
-            "violated": violated,
-            "inert": inert,
-            "pruned": pruned,
-            "suspect": suspect,
-            "reason": reason,
-        }
-    )
+    return example.model_copy(update={**sums, "state": state.value, "glyph": GLYPHS[state], "reason": reason})
 
 
 def _is_example_of(cell: GridCellPart, state: CellState, *, suspect: bool) -> bool:
-    """Whether the plan of a shard's cell may stand for that state of the whole."""
+    """Return whether the plan of a shard's cell can illustrate the merged state."""
     if state is CellState.VIOLATED:
         return cell.violated > 0
     if suspect:
@@ -108,12 +96,12 @@ def _is_example_of(cell: GridCellPart, state: CellState, *, suspect: bool) -> bo
 
 
 def worst_cell(cells: Sequence[GridCellPart]) -> GridCellPart:
-    """The cell of reports that tell of the same plans: the worst, and of those the one with most runs."""
+    """Pick the worst of the cells that cover the same plans, then the one with the most runs."""
     return min(cells, key=_rank)
 
 
 def _rank(cell: GridCellPart) -> tuple[float, int, bool]:
-    """What came of it, before why nothing did; a reason that is known, before that nobody came near."""
+    """Order results before reasons for having none, and specific reasons before "no run came here"."""
     known = cell.state in _RANKS and not cell.reason.startswith(NOT_IN_SHARD)
     place: float = _RANKS.index(cell.state) if known else len(_RANKS) + (cell.state == "not applicable")
     if cell.suspect and cell.state == "pruned":
@@ -122,7 +110,7 @@ def _rank(cell: GridCellPart) -> tuple[float, int, bool]:
 
 
 def finalize_cell(cell: GridCellPart) -> GridCellPart:
-    """The cell once the reports of all shards are there: what none of them has a plan of is unreachable."""
+    """Mark a cell as unreachable if all shards are present and none had a plan for it."""
     if not cell.reason.startswith(NOT_IN_SHARD):
         return cell
     reason = cell.reason.removeprefix(NOT_IN_SHARD)

@@ -1,4 +1,4 @@
-"""What reports that are merged do not agree about: what they are of, and what they say of the same plans."""
+"""Merge reports independently of their order, and list every disagreement between them as a conflict."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from sagaproof._report.merge.scenario import overlay, sum_shards
 from sagaproof._report.merge.sources import Original, Source, as_parts, names_of, originals_of
 from sagaproof._report.schema import ConflictPart, GridCellPart, Report, ScenarioPart, TallyPart
 
-__all__ = ["Layer", "Source", "conflicts_of", "layers_of", "merge", "version_conflict"]
+__all__ = ["Source", "merge"]
 
 
 def merge(sources: Sequence[Source]) -> Report:
-    """One report of all, with the scenarios by name. The gates that others asked about are left out.
+    """Merge reports by scenario name, dropping their gate results.
 
-    It is made anew of the reports that its sources are, or were made of: shards that belong together are
-    added up, then what tells of the same plans is laid over.
+    The result is rebuilt from the original reports: the shards of a campaign are summed into layers, and
+    layers that cover the same plans are overlaid.
     """
     originals = originals_of(sources)
     scenarios: list[ScenarioPart] = []
@@ -40,24 +40,24 @@ def merge(sources: Sequence[Source]) -> Report:
 
 
 def _release(version: str) -> tuple[list[int], str]:
-    """What orders versions: 0.10 comes after 0.9."""
+    """Return a sort key under which 0.10 follows 0.9."""
     return [int(number) for number in re.findall(r"\d+", version)], version
 
 
 class Layer(NamedTuple):
-    """Different shards of one campaign, or one that is whole, and what they come to."""
+    """Disjoint shards of one campaign, or one unsharded report, and their sum."""
 
     originals: tuple[Original, ...]
     part: ScenarioPart
 
     @property
     def label(self) -> str:
-        """Its files, for a sentence."""
+        """The names of its files, for messages."""
         return names_of(list(dict.fromkeys(file for one in self.originals for file in one.files)))
 
 
 def layers_of(originals: Sequence[Original]) -> list[Layer]:
-    """The layers, each filled from the first report on that fits into it."""
+    """Put each report into the first layer that it can be added to."""
     layers: list[list[Original]] = []
     for one in originals:
         home = next((layer for layer in layers if all(_can_be_added(one, to) for to in layer)), None)
@@ -85,38 +85,35 @@ _OVERLAY_NOTE: Final = "they are laid over each other, not added up"
 
 
 class _Labelled(NamedTuple):
-    """A report, or shards together, and its name."""
-
     label: str
     part: ScenarioPart
 
 
 def version_conflict(originals: Sequence[Original]) -> Iterator[ConflictPart]:
-    """That not all were written by the same sagaproof."""
-    said = _labels_by_value((one, f"{one.version}") for one in originals)
-    if len(said) > 1:
-        text = f"sagaproof {_listed(said)}"
+    """Yield a conflict if different versions of sagaproof wrote the reports."""
+    labels = _labels_by_value((one, f"{one.version}") for one in originals)
+    if len(labels) > 1:
+        text = f"sagaproof {_listed(labels)}"
         yield ConflictPart(scenario="", what="code", where="version", text=text)
 
 
 def conflicts_of(originals: Sequence[Original], layers: Sequence[Layer]) -> Iterator[ConflictPart]:
-    """All of one scenario, whose reports lie in these layers."""
+    """Yield the conflicts among the reports of one scenario."""
     name = originals[0].part.name
     values = [_provenance(one.part) for one in originals]
     for what, where in dict.fromkeys(at for one in values for at in one):
-        said = _labels_by_value(
+        labels = _labels_by_value(
             (one, str(of.get((what, where)))) for one, of in zip(originals, values, strict=True)
         )
-        if len(said) > 1:
-            text = f"{_listed(said)}: {_OVERLAY_NOTE}"
+        if len(labels) > 1:
+            text = f"{_listed(labels)}: {_OVERLAY_NOTE}"
             yield ConflictPart(scenario=name, what=what, where=where, text=text)
-    for tellers in _comparable_groups(originals, layers):
-        yield from _tally_conflicts(name, tellers)
-        yield from _cell_conflicts(name, tellers)
+    for reports in _comparable_groups(originals, layers):
+        yield from _tally_conflicts(name, reports)
+        yield from _cell_conflicts(name, reports)
 
 
 def _provenance(part: ScenarioPart) -> dict[tuple[_What, str], object]:
-    """Of what code and settings it is."""
     settings = {} if part.settings is None else part.settings.model_dump()
     found: dict[tuple[_What, str], object] = {("settings", key): value for key, value in settings.items()}
     found["settings", "scripts"] = ", ".join(part.scripts)
@@ -128,41 +125,41 @@ def _provenance(part: ScenarioPart) -> dict[tuple[_What, str], object]:
 
 
 def _comparable_groups(originals: Sequence[Original], layers: Sequence[Layer]) -> Iterator[list[_Labelled]]:
-    """Those that tell of the same plans: all of them, or those of one shard."""
+    """Yield the groups of reports that cover the same plans: the whole campaign, or the same shard."""
     explored = [one for one in originals if one.part.replayed is None]
     yield [
         _Labelled(layer.label, layer.part)
         for layer in layers
         if layer.part.shard is None and layer.part.replayed is None
     ]
-    # Shards of which all are there are held against each other as a whole.
+    # Complete sets of shards were compared as a whole above.
     cut = [one for layer in layers if layer.part.shard is not None for one in layer.originals]
     for shard in dict.fromkeys(one.part.shard for one in cut):
         yield [_Labelled(one.label, one.part) for one in explored if one.part.shard == shard]
 
 
-def _tally_conflicts(name: str, tellers: Sequence[_Labelled]) -> Iterator[ConflictPart]:
-    """Sizes of plan that are complete with different counts, under the same settings."""
+def _tally_conflicts(name: str, reports: Sequence[_Labelled]) -> Iterator[ConflictPart]:
+    """Find complete tally rows that have different counts under the same settings."""
     rows: dict[tuple[str, int], list[tuple[_Labelled, TallyPart]]] = {}
-    for teller in tellers:
-        for row in teller.part.tally:
+    for report in reports:
+        for row in report.part.tally:
             if row.complete:
-                rows.setdefault((repr(teller.part.settings), row.k), []).append((teller, row))
+                rows.setdefault((repr(report.part.settings), row.k), []).append((report, row))
     for (_, k), found in rows.items():
-        said = _labels_by_value((teller, f"{row.reachable} reachable") for teller, row in found)
-        if len(said) > 1:
+        labels = _labels_by_value((report, f"{row.reachable} reachable") for report, row in found)
+        if len(labels) > 1:
             kept = max(row.run + row.pruned for _, row in found)
-            text = f"{_listed(said)}: {kept} is kept"
+            text = f"{_listed(labels)}: {kept} is kept"
             yield ConflictPart(scenario=name, what="tally", where=f"k={k}", text=text)
 
 
-def _cell_conflicts(name: str, tellers: Sequence[_Labelled]) -> Iterator[ConflictPart]:
-    """Cells that are violated by one and covered without that by another."""
+def _cell_conflicts(name: str, reports: Sequence[_Labelled]) -> Iterator[ConflictPart]:
+    """Find cells that are violated in one report and covered without a violation in another."""
     places: dict[tuple[RowKey, str], list[tuple[_Labelled, str]]] = {}
-    for teller in tellers if len(tellers) > 1 else ():
-        for place, cell in _cells_by_key(teller.part).items():
+    for report in reports if len(reports) > 1 else ():
+        for place, cell in _cells_by_key(report.part).items():
             if cell.state == "violated" or (cell.state in _COUNTED and not cell.suspect):
-                places.setdefault(place, []).append((teller, cell.state))
+                places.setdefault(place, []).append((report, cell.state))
     for place, found in places.items():
         states = {state for _, state in found}
         if "violated" in states and states & _COUNTED:
@@ -179,13 +176,12 @@ def _cells_by_key(part: ScenarioPart) -> dict[tuple[RowKey, str], GridCellPart]:
     }
 
 
-def _labels_by_value(said: Iterable[tuple[Original | _Labelled, str]]) -> dict[str, list[str]]:
-    """What was said, each with the names of those who do."""
+def _labels_by_value(labels: Iterable[tuple[Original | _Labelled, str]]) -> dict[str, list[str]]:
     found: dict[str, list[str]] = {}
-    for teller, text in said:
-        found.setdefault(text, []).append(teller.label)
+    for report, text in labels:
+        found.setdefault(text, []).append(report.label)
     return found
 
 
-def _listed(said: Mapping[str, Sequence[str]]) -> str:
-    return ", ".join(f"{text} in {names_of(names)}" for text, names in said.items())
+def _listed(labels: Mapping[str, Sequence[str]]) -> str:
+    return ", ".join(f"{text} in {names_of(names)}" for text, names in labels.items())

@@ -1,7 +1,6 @@
-"""What a merged report was made of: each report of a scenario as its run wrote it, once.
+"""Track the original reports inside a merged report.
 
-A merged file holds them, so that merging it again is merging them: whatever the order and the grouping, and
-however files overlap, the same reports make the same file.
+A merged file embeds its originals, so the result of merging does not depend on order, grouping or overlap.
 """
 
 from __future__ import annotations
@@ -20,14 +19,14 @@ _MERGE_AGAIN: Final = "Merge the reports again that it was made of."
 
 
 class Source(NamedTuple):
-    """A report, and the name of the file that it came from."""
+    """A report and the name of its file."""
 
     name: str
     report: Report
 
 
 class Original(NamedTuple):
-    """A report of one scenario, as its run wrote it, and the files that it was read from."""
+    """The unmerged report of one scenario, and the files it was read from."""
 
     files: tuple[str, ...]
     version: str | None
@@ -35,15 +34,12 @@ class Original(NamedTuple):
 
     @property
     def label(self) -> str:
-        """Its files, for a sentence."""
+        """The names of its files, for messages."""
         return names_of(self.files)
 
 
 def originals_of(sources: Iterable[Source]) -> list[Original]:
-    """The reports that these are, or were made of, in an order of their own.
-
-    Two that differ in nothing but the time they took are one.
-    """
+    """Return the originals in canonical order. Those that differ only in duration count as one."""
     found: dict[str, Original] = {}
     for one in (one for source in sources for one in _unpack(source)):
         digest = _digest(one)
@@ -53,7 +49,7 @@ def originals_of(sources: Iterable[Source]) -> list[Original]:
 
 
 def as_parts(originals: Sequence[Original], scenarios: Sequence[ScenarioPart]) -> tuple[OriginalPart, ...]:
-    """The originals to be kept beside the merged `scenarios`; what is in these already is not kept twice."""
+    """Convert originals for embedding. One that equals its merged scenario is not stored twice."""
     there = {scenario.name: scenario for scenario in scenarios}
     return tuple(
         OriginalPart(
@@ -67,7 +63,7 @@ def as_parts(originals: Sequence[Original], scenarios: Sequence[ScenarioPart]) -
 
 
 def preserve_originals(report: Report, merged: Report) -> Report:
-    """`report` is `merged` with marks, say of a baseline: its originals are those of before."""
+    """Embed the unmarked scenarios of `merged` in `report`, where a baseline has since changed them."""
     before = {scenario.name: scenario for scenario in merged.scenarios}
     after = {scenario.name: scenario for scenario in report.scenarios}
     parts = (
@@ -80,7 +76,7 @@ def preserve_originals(report: Report, merged: Report) -> Report:
 
 
 def names_of(names: Sequence[str]) -> str:
-    """All of a few names, the first of many."""
+    """Join names, abbreviating a long list."""
     few = names if len(names) <= _NAMED_MAX else names[: _NAMED_MAX - 1]
     more = len(names) - len(few)
     return ", ".join(few) + (f" and {more} more" if more else "")
@@ -101,7 +97,6 @@ def _unpack(source: Source) -> Iterator[Original]:
 
 
 def _digest(one: Original) -> str:
-    """The same for what two runs have found that were the same."""
     timeless = one.part.model_copy(update={"seconds": None})
     return hashlib.sha256(f"{one.version}\0{timeless.model_dump_json()}".encode()).hexdigest()
 

@@ -1,4 +1,4 @@
-"""Which rows of a timeline a card shows: all of a short one, of a long one what the finding is about."""
+"""Render a finding as a plain-text card: the violation, the calls that led to it, and the replay command."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from sagaproof._report.findings import Group
 from sagaproof._report.formatting import shorten
 from sagaproof._report.schema import FindingPart, ReplayPart, Step
 
-__all__ = ["Block", "card", "excerpt", "replay_lines"]
+__all__ = ["card", "replay_lines"]
 
 
 _SLUG_WIDTH: Final = 27
@@ -38,14 +38,11 @@ class _Columns(NamedTuple):
 
 
 def card(finding: FindingPart, also: Sequence[FindingPart] = (), *, width: int = 100) -> list[str]:
-    """The lines of one finding, at most `width` characters each but for those to copy.
-
-    `also` are further checks that the same run violates: named, one line each.
-    """
+    """Render a finding within `width`, except for commands. `also` are other findings of the same run."""
     width = max(width, 40)
     return [
         *_title(finding, width),
-        *_rows(finding, width),
+        *_lines(excerpt(finding), {fault.number: fault.text for fault in finding.faults}, width),
         *_wrapped("   because ", finding.because, width),
         *(line for other in also for line in _wrapped(f"   also: {other.check}  ", other.says, width)),
         *([f"   explain {finding.help}"] if finding.help else []),
@@ -54,7 +51,7 @@ def card(finding: FindingPart, also: Sequence[FindingPart] = (), *, width: int =
 
 
 def replay_lines(run: ReplayPart, *, width: int = 100) -> list[str]:
-    """The rows of a run that is no finding: what was called, what was told, what came of it."""
+    """Render the timeline of a replayed run."""
     words = {fault.number: fault.text for fault in run.faults}
     return _lines([Block(0, run.timeline)], words, max(width, 40))
 
@@ -78,10 +75,6 @@ def _wrapped(head: str, text: str, width: int) -> list[str]:
         break_long_words=False,
         break_on_hyphens=False,
     )
-
-
-def _rows(finding: FindingPart, width: int) -> list[str]:
-    return _lines(excerpt(finding), {fault.number: fault.text for fault in finding.faults}, width)
 
 
 def _lines(blocks: Sequence[Block], words: dict[int, str], width: int) -> list[str]:
@@ -117,7 +110,7 @@ def _event(step: Step, words: dict[int, str], width: int) -> list[str]:
 
 
 def _with_fault_labels(line: str, step: Step, words: dict[int, str], width: int) -> list[str]:
-    """The row, and the faults that it met: the first behind it, if there is room, the others below."""
+    """Append the faults that a row met: the first on the same line if it fits, the others below."""
     arrows = [f"<- fault {number}: {words.get(number, '')}" for number in step.faults]
     if arrows and len(line) + 3 + len(arrows[0]) <= width:
         line += "   " + arrows.pop(0)
@@ -127,28 +120,24 @@ def _with_fault_labels(line: str, step: Step, words: dict[int, str], width: int)
 _ROWS_MAX: Final = 24
 _KEPT_AT_ENDS: Final = 2
 _ALWAYS_SHOWN: Final = {"landed", "broke", "died", "spoiled", "restarted"}
-"""The kinds of rows that are shown however long the timeline is."""
 
 
+_OUTCOMES: Final = {"completed", "compensated", "escalated", "refused"}
 _CRASH_KINDS: Final = {"died", "spoiled"}
 
 
 class Block(NamedTuple):
-    """Some rows, after as many that are not shown."""
+    """Steps to show, preceded by `hidden` omitted ones."""
 
     hidden: int
     steps: Sequence[Step]
 
 
 def excerpt(finding: FindingPart) -> list[Block]:
-    """The rows to show: all of a short timeline, of a long one its ends and what the finding is about."""
+    """Select the rows to show: all of a short timeline, or the ends and notable rows of a long one."""
     steps = _without_routine_writes(finding.timeline)
-    if (
-        steps
-        and steps[-1].kind == "ended"
-        and finding.claim in {"completed", "compensated", "escalated", "refused"}
-    ):
-        steps = steps[:-1]  # the headline of the card says it already
+    if steps and steps[-1].kind == "ended" and finding.claim in _OUTCOMES:
+        steps = steps[:-1]  # the title of the card already states it
     if len(steps) <= _ROWS_MAX:
         return [Block(0, steps)]
     undone = {step.undoes for step in steps if step.about or step.faults}
@@ -166,13 +155,15 @@ def excerpt(finding: FindingPart) -> list[Block]:
 
 
 def _is_notable(step: Step) -> bool:
-    told_of_failure = step.kind == "asked" and not step.ok
-    event_astray = step.kind == "event" and step.happened
-    return bool(step.about or step.faults or step.kind in _ALWAYS_SHOWN or told_of_failure or event_astray)
+    agent_saw_failure = step.kind == "asked" and not step.ok
+    irregular_event = step.kind == "event" and step.happened
+    return bool(
+        step.about or step.faults or step.kind in _ALWAYS_SHOWN or agent_saw_failure or irregular_event
+    )
 
 
 def _without_routine_writes(steps: Sequence[Step]) -> Sequence[Step]:
-    """The rows without the writes, if no process died and no store failed: then they matter to nobody."""
+    """Drop store writes unless a process crashed or a store failed."""
     if any(step.kind in _CRASH_KINDS or (step.kind == "noted" and step.faults) for step in steps):
         return steps
     return [step for step in steps if step.kind != "noted"]

@@ -1,4 +1,4 @@
-"""A report on a terminal: headlines, cards, and the table of scenarios."""
+"""Render a report for the terminal: headlines, finding cards and the table of scenarios."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from rich.text import Text
 from sagaproof._model.script import OPAQUE
 from sagaproof._printable import printable
 from sagaproof._report.findings import Group, distinct_checks_first, group_by_run
-from sagaproof._report.formatting import group_by_message
+from sagaproof._report.formatting import group_by_message, plural
 from sagaproof._report.schema import FindingPart, Report, ScenarioPart, TallyPart
 from sagaproof._report.text.card import card, replay_lines
 from sagaproof._report.text.undo_coverage import code_lines
@@ -23,7 +23,6 @@ __all__ = [
     "CARDS_MAX",
     "EscapingConsole",
     "as_text",
-    "card",
     "findings_text",
     "gaps_text",
     "headline",
@@ -44,7 +43,7 @@ _COLOURS: Final = {
 
 
 class EscapingConsole(Console):
-    """A console that shows control characters in what it prints, instead of passing them to the terminal."""
+    """A console that escapes control characters instead of passing them to the terminal."""
 
     def render(self, renderable: RenderableType, options: ConsoleOptions | None = None) -> Iterable[Segment]:
         """Render as usual, and escape the text."""
@@ -55,24 +54,23 @@ class EscapingConsole(Console):
 
 
 def headline(scenario: ScenarioPart) -> str:
-    """One line: `2 findings in 281 runs (k<=2 complete: 412 = 281 run + 131 pruned)`."""
+    """Return a line like `2 findings in 281 runs (k<=2 complete: 412 = 281 run + 131 pruned)`."""
     if scenario.status == "empty":
         return f"nothing to count: {tally_line(scenario)}"
     found, known = len(scenario.findings), sum(one.known is not None for one in scenario.findings)
-    count = "no finding" if not found else "1 finding" if found == 1 else f"{found} findings"
+    count = plural(found, "finding") if found else "no finding"
     count += f", {known} of them known," if known else ""
-    runs = "1 run" if scenario.runs == 1 else f"{scenario.runs} runs"
     head = {"error": "harness error: ", "incomplete": "incomplete: "}.get(scenario.status, "")
-    return f"{head}{count} in {runs} ({tally_line(scenario)}){gaps_text(scenario)}"
+    return f"{head}{count} in {plural(scenario.runs, 'run')} ({tally_line(scenario)}){gaps_text(scenario)}"
 
 
 def gaps_text(scenario: ScenarioPart) -> str:
-    """What follows the tally if something went unchecked: `; gaps: database writes`."""
+    """Return a suffix like `; gaps: database writes`, or "" if nothing went unchecked."""
     return f"; gaps: {', '.join(scenario.unchecked)}" if scenario.unchecked else ""
 
 
 def tally_line(scenario: ScenarioPart) -> str:
-    """What was covered, added up over the sizes of plan: `k<=2 complete: 412 = 281 run + 131 pruned`."""
+    """Sum the tally into a line like `k<=2 complete: 412 = 281 run + 131 pruned`."""
     tried = [row for row in scenario.tally if row.attempted]
     if not tried:
         return "nothing was attempted"
@@ -91,7 +89,6 @@ def tally_line(scenario: ScenarioPart) -> str:
 
 
 def _shard_prefix(scenario: ScenarioPart) -> str:
-    """Which shards were counted, where that is not all of them."""
     if scenario.shard is None:
         return ""
     numbers = ", ".join(map(str, scenario.shard.parts))
@@ -99,7 +96,7 @@ def _shard_prefix(scenario: ScenarioPart) -> str:
 
 
 def _in_red(line: str, *, from_: str) -> Text:
-    """A line whose end is bad news: a rule that leaves plans out was wrong."""
+    """Colour the rest of the line after the separator that starts `from_`."""
     text = Text(line)
     if from_ in line:
         text.stylize("bold red", line.index(from_) + 2)
@@ -107,7 +104,7 @@ def _in_red(line: str, *, from_: str) -> Text:
 
 
 def sometimes_lines(scenario: ScenarioPart) -> list[str]:
-    """`sometimes 14 of 17 reached; not: ...`, with the best partial of each; none if nothing applies."""
+    """Return a line like `sometimes 14 of 17 reached; not: ...`, or none if no assertion applies."""
     missed = [one for one in scenario.sometimes if one.state == "not reached"]
     reached = sum(one.state == "reached" for one in scenario.sometimes)
     if not missed and not reached:
@@ -121,10 +118,7 @@ def sometimes_lines(scenario: ScenarioPart) -> list[str]:
 def findings_text(
     scenario: ScenarioPart, *, width: int = 100, cards: int = CARDS_MAX, see: str = ""
 ) -> list[str]:
-    """The first `cards` findings as cards, then one line for each that is left, and for each known one.
-
-    `see` says how those that are left can be seen as cards.
-    """
+    """Render the first `cards` findings in full and the rest as lines. `see` is how to view those in full."""
     known = [finding for finding in scenario.findings if finding.known is not None]
     groups = distinct_checks_first(
         group_by_run(finding for finding in scenario.findings if finding.known is None)
@@ -135,7 +129,9 @@ def findings_text(
     rest = groups[cards:]
     if rest:
         how = f" (in full: {see})" if see else ""
-        lines.extend(("", f" {_count(rest)} more, with the plan that shows each{how}:"))
+        lines.extend(
+            ("", f" {plural(len(list(_flat(rest))), 'finding')} more, with the plan that shows each{how}:")
+        )
         lines.extend(f"   {_brief(finding)}" for finding in _flat(rest))
     if known:
         lines.extend(("", " known, by the baseline:"))
@@ -144,13 +140,12 @@ def findings_text(
 
 
 def _brief(finding: FindingPart) -> str:
-    """A finding in a line: its check, its plan and, where the agent has several scripts, which of them."""
     script = "" if finding.script == OPAQUE.name else f"  ({finding.script})"
     return f"{finding.check}  {finding.plan or 'no fault'}{script}"
 
 
 def print_summary(report: Report, console: Console) -> None:
-    """Print the table of all scenarios, then what is missing of it. Plain text where nobody sees colours."""
+    """Print the table of scenarios, followed by problems, gates, conflicts and notes."""
     table = Table(box=None, pad_edge=False, padding=(0, 2, 0, 0), header_style="bold")
     table.add_column("scenario", overflow="fold")
     table.add_column("status", no_wrap=True)
@@ -176,27 +171,20 @@ def print_summary(report: Report, console: Console) -> None:
 def print_scenario(
     scenario: ScenarioPart, console: Console, *, cards: int = CARDS_MAX, see: str = ""
 ) -> None:
-    """Print one scenario: its headline, its cards, its tally. For `cards` and `see`: `findings_text`."""
+    """Print a scenario's headline, findings and tally. See `findings_text` for `cards` and `see`."""
     console.print(Text.assemble((scenario.name, "bold"), " - ", headline(scenario)), soft_wrap=True)
-    for line in findings_text(scenario, width=console.width, cards=cards, see=see):
-        console.print(Text(line), soft_wrap=True)
+    lines = findings_text(scenario, width=console.width, cards=cards, see=see)
     if scenario.replayed is not None and not scenario.findings:
-        for line in replay_lines(scenario.replayed, width=console.width):
-            console.print(Text(line), soft_wrap=True)
-    console.print()
-    for row in scenario.tally:
-        console.print(Text(f" {row.text}"), soft_wrap=True)
-    for line in sometimes_lines(scenario):
-        console.print(Text(f" {line}"), soft_wrap=True)
-    for line in code_lines([scenario.code]):
-        console.print(Text(f" {line}"), soft_wrap=True)
-    for left in scenario.excluded:
-        if left.operation == "*":
-            console.print(Text(f" left out everywhere: {left.fault} ({left.reason})"), soft_wrap=True)
+        lines += replay_lines(scenario.replayed, width=console.width)
+    footer = [*(row.text for row in scenario.tally), *sometimes_lines(scenario), *code_lines([scenario.code])]
+    everywhere = (left for left in scenario.excluded if left.operation == "*")
+    footer += [f"left out everywhere: {left.fault} ({left.reason})" for left in everywhere]
+    for line in (*lines, "", *(f" {line}" for line in footer)):
+        console.print(Text(line), soft_wrap=True)
 
 
 def as_text(report: Report, *, width: int = 100) -> str:
-    """What the terminal shows of a report, all findings included, as plain text without trailing blanks."""
+    """Return the console output with all findings, without colour or trailing spaces."""
     console = EscapingConsole(
         file=StringIO(),
         width=width,
@@ -218,11 +206,6 @@ def _depth_text(tried: list[TallyPart]) -> str:
     if len(complete) == len(tried):
         return f"k<={tried[-1].k} complete" if tried[-1].k else "k=0 complete"
     return f"k<={tried[-1].k} not complete"
-
-
-def _count(groups: tuple[Group, ...]) -> str:
-    found = len(list(_flat(groups)))
-    return "1 finding" if found == 1 else f"{found} findings"
 
 
 def _flat(groups: tuple[Group, ...]) -> Iterator[FindingPart]:

@@ -1,4 +1,4 @@
-"""The report as JUnit XML, for servers that show tests: a suite for each scenario, a case for each check."""
+"""Render a report as JUnit XML, with a suite per scenario and a test case per check."""
 
 from __future__ import annotations
 
@@ -16,16 +16,15 @@ __all__ = ["as_junit"]
 
 _WIDTH: Final = 100
 _CARDS_MAX: Final = 5
-# What XML 1.0 has no place for, not even escaped.
+# Characters that XML 1.0 forbids even when escaped.
 _ILLEGAL: Final = re.compile(r"[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 
 
 def as_junit(report: Report) -> str:
-    """The report in the form that Jenkins and GitLab read, with nothing in it of our own.
+    """Return the XML as Jenkins and GitLab read it, without custom elements.
 
-    A check that was violated is a failure, unless each of its findings is expected or known; one that was
-    never reached is skipped. What the campaign itself lacks is an error of the case `campaign`. Properties
-    hold what was covered.
+    A check with a new finding is a failure, and one that was never reached is skipped. Harness errors and
+    gaps are errors of the case `campaign`. Coverage figures are properties.
     """
     root = ET.Element("testsuites", name="sagaproof")
     for scenario in report.scenarios:
@@ -96,7 +95,7 @@ def _cards(findings: Sequence[FindingPart]) -> Iterable[str]:
 
 
 def _report_suite(report: Report) -> ET.Element:
-    """What is said of no scenario alone: what is missing of the report, and its gates."""
+    """Build the suite for the problems and gates of the whole report."""
     suite = ET.Element("testsuite", name="sagaproof")
     if report.problems:
         case = _case("sagaproof", "report")
@@ -114,7 +113,7 @@ def _case(group: str, name: str) -> ET.Element:
 
 
 def _add_element(case: ET.Element, kind: str, texts: Sequence[str]) -> None:
-    """One element for all the texts, as readers show only the first; none without a text."""
+    """Add all texts as one element, because viewers show only the first."""
     if texts:
         one = ET.SubElement(case, kind, type=kind, message=_xml_safe(texts[0]))
         one.text = _xml_safe("\n".join(texts))

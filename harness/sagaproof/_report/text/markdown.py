@@ -1,4 +1,4 @@
-"""The report as Markdown, for the summary of a pull request: what was covered, what is wrong, what to do."""
+"""Render a report as a Markdown summary for a pull request."""
 
 from __future__ import annotations
 
@@ -17,21 +17,21 @@ from sagaproof._report.findings import (
 from sagaproof._report.schema import Report, ScenarioPart
 from sagaproof._report.text.console import gaps_text, tally_line
 
-__all__ = ["as_markdown"]
+__all__ = ["BYTES_MAX", "as_markdown"]
 
 BYTES_MAX: Final = 60_000
-"""GitHub shows a summary of at most 1 MiB for each step, and other steps have something to say as well."""
+"""Well below GitHub's limit of 1 MiB per step summary, which other commands share."""
 
-_RESERVED_BYTES: Final = 200  # for the line that says what was left out
+_RESERVED_BYTES: Final = 200  # for the line that counts the omitted findings
 _WEAK_STEPS_MAX: Final = 5
 _ROWS_MAX: Final = 100
 _SPECIAL: Final = re.compile(r"([\\`*_\[\]|~>]|^[#+-])")
 
 
 def as_markdown(report: Report, *, bytes_max: int = BYTES_MAX) -> str:
-    """The summary, cut to `bytes_max` bytes of UTF-8: whole findings are left out at its end, and counted.
+    """Render the summary, dropping and counting the findings that exceed `bytes_max`.
 
-    Whatever comes from the saga or the world is escaped: it makes no markup, no HTML and no mention.
+    User data is escaped.
     """
     lines = [_headline(report), "", *_table(report), *_problems(report), *_weak_steps(report)]
     text = "\n".join(lines) + "\n"
@@ -80,7 +80,6 @@ def _count(scenario: ScenarioPart) -> str:
 
 
 def _problems(report: Report) -> Iterator[str]:
-    """What is wrong with the whole, or with a scenario as such, a line each."""
     texts = [f"{'✔' if gate.passed else '✘'} {gate.text}" for gate in report.gates]
     texts += [f"✘ problem: {problem}" for problem in report.problems]
     texts += [f"✘ conflict: {conflict.line}" for conflict in report.conflicts]
@@ -104,7 +103,7 @@ def _weak_steps(report: Report) -> Iterator[str]:
 
 
 def _findings(report: Report) -> Iterator[str]:
-    """A block for each run with findings; the kinds of fault that are new in a scenario come first."""
+    """Yield a block for each run with new findings, distinct checks first."""
     for scenario in report.scenarios:
         for number, group in enumerate(distinct_checks_first(group_by_run(new_findings(scenario)))):
             head = "" if number else f"\n### Findings of {_code(scenario.name)}\n"
@@ -117,26 +116,25 @@ def _block(group: Group) -> Iterator[str]:
     if lead.because:
         yield f"because {_escaped(lead.because)}\n"
     yield from (f"also **{_escaped(other.check)}**  {_escaped(other.says)}\n" for other in group.also)
-    yield from _fenced("sh", "\n".join(group.replays))
+    commands = "\n".join(group.replays)
+    fence = _fence(commands).ljust(3, "`")
+    yield f"{fence}sh\n{commands}\n{fence}"
 
 
-def _fenced(language: str, text: str) -> Iterator[str]:
-    fence = "`" * (max(map(len, re.findall("`+", text)), default=0) + 1)
-    fence = max(fence, "```", key=len)
-    yield f"{fence}{language}"
-    yield text
-    yield fence
+def _fence(text: str) -> str:
+    """Return a run of backticks longer than any in `text`."""
+    return "`" * (max(map(len, re.findall("`+", text)), default=0) + 1)
 
 
 def _code(text: str) -> str:
-    """The text as code; in a table too, where a bar would end the cell."""
+    """Format as inline code that is also safe in a table cell."""
     plain = " ".join(text.split()).replace("|", "\\|")
-    fence = "`" * (max(map(len, re.findall("`+", plain)), default=0) + 1)
+    fence = _fence(plain)
     room = " " if plain.startswith("`") or plain.endswith("`") else ""
     return f"{fence}{room}{plain}{room}{fence}"
 
 
 def _escaped(text: str) -> str:
-    """The text as it is, on one line: neither markup nor HTML, and a mention of nobody."""
+    """Put text on one line and neutralize Markdown, HTML and @-mentions."""
     one_line = " ".join(text.split()).replace("&", "&amp;").replace("<", "&lt;")
     return _SPECIAL.sub(r"\\\1", one_line).replace("@", "@<!-- -->")

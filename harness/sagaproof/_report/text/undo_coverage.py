@@ -1,7 +1,4 @@
-"""What is told of the undo code in lines: `undo code not reached: billing_saga.py:41-44, 52`.
-
-Of several scenarios together: what one of them has reached is reached.
-"""
+"""Summarize the coverage of compensation code: `undo code not reached: billing_saga.py:41-44, 52`."""
 
 from __future__ import annotations
 
@@ -15,9 +12,9 @@ __all__ = ["code_lines", "ranges"]
 
 @dataclass
 class _File:
-    """The undo code of a file over all scenarios."""
+    """The coverage of one file, united over all scenarios."""
 
-    ran: dict[int, bool] = field(default_factory=dict)  # whether a fault was in one of the runs
+    ran: dict[int, bool] = field(default_factory=dict)  # line -> whether a run with a fault executed it
     missing: set[int] = field(default_factory=set)
     taken: set[tuple[int, int]] = field(default_factory=set)
     not_taken: set[tuple[int, int]] = field(default_factory=set)
@@ -34,19 +31,19 @@ class _File:
         return sorted(self.missing - self.ran.keys())
 
     @property
-    def calm(self) -> list[int]:
+    def fault_free(self) -> list[int]:
         return sorted(line for line, faulty in self.ran.items() if not faulty)
 
     @property
     def open_branches(self) -> list[tuple[int, int]]:
-        """Those not taken from a line that ran; a line that never ran speaks for the ways to it."""
+        """The branches not taken from executed lines, except those to a line already reported as missed."""
         gone = set(self.never)
         left = self.not_taken - self.taken
         return sorted(branch for branch in left if branch[0] in self.ran and branch[1] not in gone)
 
 
 def code_lines(parts: Iterable[CodePart | None]) -> list[str]:
-    """What no fault has reached; that all was, if it was; nothing where nothing was measured."""
+    """Describe the compensation code that no fault reached. Return no lines if nothing was measured."""
     measured = [part for part in parts if part is not None]
     if not measured:
         return []
@@ -68,12 +65,12 @@ def code_lines(parts: Iterable[CodePart | None]) -> list[str]:
 
 def _gaps(files: Mapping[str, _File]) -> Iterator[str]:
     never = [f"{name}:{ranges(f.never, f.ran)}" for name, f in files.items() if f.never]
-    calm = [f"{name}:{ranges(f.calm, {})}" for name, f in files.items() if f.calm]
+    fault_free = [f"{name}:{ranges(f.fault_free, {})}" for name, f in files.items() if f.fault_free]
     branches = [f"{name}:{_branches(f.open_branches)}" for name, f in files.items() if f.open_branches]
     if never:
         yield f"undo code not reached: {'; '.join(never)}"
-    if calm:
-        yield f"undo code reached only without a fault: {'; '.join(calm)}"
+    if fault_free:
+        yield f"undo code reached only without a fault: {'; '.join(fault_free)}"
     if branches:
         yield f"undo branches not taken: {'; '.join(branches)}"
 
@@ -83,7 +80,7 @@ def _branches(found: Iterable[tuple[int, int]]) -> str:
 
 
 def ranges(lines: Iterable[int], between: Iterable[int]) -> str:
-    """Lines as `41-44, 52`: those are joined that none of the other statements stand `between`."""
+    """Format lines as `41-44, 52`, joining those that no statement in `between` separates."""
     others = frozenset(between)
     groups: list[list[int]] = []
     for line in lines:

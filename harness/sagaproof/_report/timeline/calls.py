@@ -1,4 +1,4 @@
-"""What a call looked like from both sides, in a few words: what its client was told, what the world did."""
+"""Timeline rows for calls: what the client received, and what happened in the system."""
 
 from __future__ import annotations
 
@@ -28,21 +28,11 @@ from sagaproof._report.formatting import PathShortener, one_line, round_time, sh
 from sagaproof._report.schema import Step
 from sagaproof._report.timeline.faults import FaultIndex
 
-__all__ = [
-    "CallRows",
-    "_Attempts",
-    "_group_attempts",
-    "_outcome",
-    "_remark",
-    "_responses",
-    "args_text",
-    "brief_args",
-    "changes_text",
-]
+__all__ = ["CallRows", "args_text", "brief_args", "changes_text"]
 
 
 class _Attempts:
-    """Some attempts of a call, with the effects and refusals that they led to at once."""
+    """Consecutive attempts of one logical call, with their immediate effects and rejections."""
 
     __slots__ = ("arrivals", "call", "effects", "rejections")
 
@@ -54,25 +44,23 @@ class _Attempts:
 
     @property
     def first(self) -> Called:
-        """The event of the first of these attempts."""
         return self.arrivals[0].called
 
     @property
     def ok(self) -> bool:
-        """Whether one of these attempts was told a success."""
         return any(arrival.told is not None and arrival.told.ok for arrival in self.arrivals)
 
     @property
     def lands(self) -> Lands | None:
-        """When the effect of these attempts arrives, if they were held back."""
+        """When the effect arrives, if a fault delayed it."""
         faults = (FAULTS[a.called.fault] for a in self.arrivals if a.called.fault is not None)
         return next((fault.lands for fault in faults if fault.lands is not None), None)
 
 
 def _group_attempts(history: History) -> dict[int, _Attempts]:
-    """Each visit by the position of its first arrival.
+    """Group attempts by the position of the first.
 
-    A late landing in between begins a new one, and so does another process, or the agent asking again.
+    A late effect, process event or agent call ends a group.
     """
     found: dict[int, _Attempts] = {}
     latest: dict[int, _Attempts] = {}
@@ -81,7 +69,7 @@ def _group_attempts(history: History) -> dict[int, _Attempts]:
         if isinstance(event, Called):
             if current is None or current.call.index != event.call:
                 current = found[position] = latest[event.call] = _Attempts(history.calls[event.call])
-            current.arrivals.append(_arrival(current.call.arrivals, position))
+            current.arrivals.append(next(one for one in current.call.arrivals if one.position == position))
         elif isinstance(event, Landed | Died | Paused | Restarted | Spoiled | Woke | Asked):
             current = None
         elif isinstance(event, Applied) and not event.late:
@@ -91,34 +79,30 @@ def _group_attempts(history: History) -> dict[int, _Attempts]:
     return found
 
 
-def _arrival(arrivals: Iterable[Arrival], position: int) -> Arrival:
-    return next(arrival for arrival in arrivals if arrival.position == position)
-
-
 class CallRows:
-    """The rows of one history; `about` are the logical calls that a finding speaks of."""
+    """Builds the call rows of one history. `about` holds the logical calls that a finding refers to."""
 
     def __init__(
-        self, history: History, sites: PathShortener, about: frozenset[int], book: FaultIndex
+        self, history: History, sites: PathShortener, about: frozenset[int], faults: FaultIndex
     ) -> None:
         self._history = history
         self._sites = sites
         self._about = about
-        self._book = book
-        self._visits = _group_attempts(history)
+        self._faults = faults
+        self._attempts = _group_attempts(history)
         self._late = {
             event.effect.id for event in history.events if isinstance(event, Applied) and event.late
         }
         self._landed_of: dict[int, int] = {}
 
     def called(self, position: int, _: Called) -> Step | None:
-        """The row of the attempts that begin at this position of the history; None if it began before."""
-        visit = self._visits.get(position)
-        return None if visit is None else self._row(visit)
+        """Return the row of the attempts that start at `position`, or None if they started earlier."""
+        attempts = self._attempts.get(position)
+        return None if attempts is None else self._row(attempts)
 
-    def _row(self, visit: _Attempts) -> Step:
-        call, first = visit.call, visit.first
-        faults = (self._book.number_at(arrival.called) for arrival in visit.arrivals)
+    def _row(self, attempts: _Attempts) -> Step:
+        call, first = attempts.call, attempts.first
+        faults = (self._faults.number_at(arrival.called) for arrival in attempts.arrivals)
         undoes = None if call.undoes is None else call.undoes.call
         brief = brief_args(first.args)
         return Step(
@@ -133,12 +117,12 @@ class CallRows:
             brief=brief,
             key=None if first.key is None else one_line(first.key),
             attempt=first.point.attempt,
-            attempts=len(visit.arrivals),
-            told=_responses(visit),
-            ok=visit.ok,
-            happened=_outcome(visit, self._history.tables),
-            applied=len(visit.effects),
-            remark=_remark(visit, self._history.tables),
+            attempts=len(attempts.arrivals),
+            told=_responses(attempts),
+            ok=attempts.ok,
+            happened=_outcome(attempts, self._history.tables),
+            applied=len(attempts.effects),
+            remark=_remark(attempts, self._history.tables),
             undoes=None if undoes is None else undoes + 1,
             undoes_certain=call.undoes is None or call.undoes.certain,
             faults=tuple(dict.fromkeys(number for number in faults if number is not None)),
@@ -147,7 +131,7 @@ class CallRows:
         )
 
     def landed(self, _: int, event: Landed) -> Step:
-        """The row of a late arrival."""
+        """Return the row of a delayed request that arrives."""
         call = self._history.calls[event.call]
         late = [effect for effect in call.effects if effect.id in self._late]
         nth = self._landed_of.get(event.call, 0)
@@ -187,9 +171,9 @@ _BRIEF_MAX: Final = 40
 _CHANGES_MAX: Final = 4
 
 
-def _responses(visit: _Attempts) -> str:
-    """What the client saw, attempt by attempt, repeats counted: `503 x3, ok`."""
-    words = (_response(arrival.told) for arrival in visit.arrivals)
+def _responses(attempts: _Attempts) -> str:
+    """Summarize the responses to the attempts: `503 x3, ok`."""
+    words = (_response(arrival.told) for arrival in attempts.arrivals)
     return ", ".join(_times(word, len(list(same))) for word, same in groupby(words))
 
 
@@ -205,35 +189,35 @@ def _times(word: str, count: int) -> str:
     return word if count == 1 else f"{word} x{count}"
 
 
-def _outcome(visit: _Attempts, tables: Tables) -> str:
-    """What became of the effect at once, whatever the client was told."""
-    if visit.call.operation.cls is EffectClass.READ:
-        return "read" if visit.ok else "not read"
-    if visit.effects:
-        texts = "; ".join(dict.fromkeys(changes_text(e.system, e.changes, tables) for e in visit.effects))
-        return f"{_times('applied', len(visit.effects))}: {texts}"
-    if visit.rejections:
-        last = visit.rejections[-1]
+def _outcome(attempts: _Attempts, tables: Tables) -> str:
+    """Describe the immediate effect, regardless of the response."""
+    if attempts.call.operation.cls is EffectClass.READ:
+        return "read" if attempts.ok else "not read"
+    if attempts.effects:
+        texts = "; ".join(dict.fromkeys(changes_text(e.system, e.changes, tables) for e in attempts.effects))
+        return f"{_times('applied', len(attempts.effects))}: {texts}"
+    if attempts.rejections:
+        last = attempts.rejections[-1]
         return f"refused: {last.status} {last.code}".rstrip()
-    if visit.ok:
+    if attempts.ok:
         return "no change"
-    return "not applied" if visit.lands is None else f"on its way, to arrive {visit.lands.value}"
+    return "not applied" if attempts.lands is None else f"on its way, to arrive {attempts.lands.value}"
 
 
-def _remark(visit: _Attempts, tables: Tables) -> str:
-    """The gist of `happened` beside a call: the object made, the value before, or what it undoes."""
+def _remark(attempts: _Attempts, tables: Tables) -> str:
+    """Abbreviate the effect to the object created, the previous value, or the call that it compensates."""
     words = []
-    undoes = visit.call.undoes
+    undoes = attempts.call.undoes
     if undoes is not None and undoes.call is not None:
         words.append(f"undoes {undoes.call + 1}" + ("" if undoes.certain else "?"))
     else:
         words.extend(
-            dict.fromkeys(filter(None, (_effect_summary(effect, tables) for effect in visit.effects)))
+            dict.fromkeys(filter(None, (_effect_summary(effect, tables) for effect in attempts.effects)))
         )
-    if len(visit.effects) > 1:
-        words.append(_times("applied", len(visit.effects)))
-    if visit.first.point.attempt > 1:
-        words.append(f"attempt {visit.first.point.attempt}")
+    if len(attempts.effects) > 1:
+        words.append(_times("applied", len(attempts.effects)))
+    if attempts.first.point.attempt > 1:
+        words.append(f"attempt {attempts.first.point.attempt}")
     return ", ".join(words)
 
 
@@ -247,7 +231,7 @@ def _effect_summary(effect: Effect, tables: Tables) -> str:
 
 
 def changes_text(system: str, changes: Iterable[Change], tables: Tables) -> str:
-    """Rows added, removed and changed, field by field; versions and times of change are left out."""
+    """Describe added, removed and changed rows, ignoring volatile fields such as versions and timestamps."""
     texts = []
     for change in changes:
         row = f"{change.table} {one_line(change.key)}"
@@ -272,12 +256,12 @@ def _fields(system: str, change: Change, tables: Tables) -> list[tuple[str, obje
 
 
 def args_text(args: Mapping[str, object]) -> str:
-    """All arguments, each cut to a readable length: `customer=a amount=250000`."""
+    """Format all arguments, truncating long values: `customer=a amount=250000`."""
     return " ".join(f"{one_line(str(name))}={shorten(show(value), 60)}" for name, value in args.items())
 
 
 def brief_args(args: Mapping[str, object]) -> str:
-    """The short values among the arguments, without names: enough to know a call by."""
+    """Format only the short argument values, enough to recognize the call."""
     words: list[str] = []
     for value in args.values():
         if isinstance(value, str | int) and not isinstance(value, bool):

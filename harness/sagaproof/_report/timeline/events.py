@@ -1,4 +1,4 @@
-"""The rows of a timeline about the process of a saga: what it wrote down, where it died, its restarts."""
+"""Timeline rows for agent tool calls, system events, store writes, crashes and restarts."""
 
 from __future__ import annotations
 
@@ -28,24 +28,14 @@ from sagaproof._report.schema import Step
 from sagaproof._report.timeline.calls import args_text, brief_args
 from sagaproof._report.timeline.faults import FaultIndex
 
-__all__ = [
-    "EventRows",
-    "agent_rows",
-    "can_fold",
-    "died",
-    "paused",
-    "restarted",
-    "spoiled",
-    "woke",
-    "writes_row",
-]
+__all__ = ["EventRows", "agent_rows", "can_fold", "process_row", "writes_row"]
 
 
 _TEXT_MAX: Final = 80
 
 
 def agent_rows(events: Iterable[Event]) -> dict[int, Step]:
-    """A row for each call of the agent, by its position, with the answer that came in the same process."""
+    """Return a row for each tool call of the agent by position, with the response from the same process."""
     asked: dict[int, Asked] = {}
     told: dict[int, Answered] = {}
     open_at: dict[int, int] = {}
@@ -81,15 +71,15 @@ def _agent_response(answered: Answered) -> str:
 
 
 class EventRows:
-    """Makes the rows of one history. An event that comes at once, as it should, has but one."""
+    """Builds the rows for system events. An event that is delivered on time gets no delivery row."""
 
-    def __init__(self, history: History, book: FaultIndex) -> None:
-        self._book = book
+    def __init__(self, history: History, faults: FaultIndex) -> None:
+        self._faults = faults
         self._on_time: set[Point] = {e.point for e in history.of(Sent) if e.fault is None}
 
     def sent(self, _: int, event: Sent) -> Step:
-        """A system sends an event."""
-        number = self._book.number_at(event)
+        """Return the row for an event being sent."""
+        number = self._faults.number_at(event)
         point = event.point
         return Step(
             kind="event",
@@ -103,7 +93,7 @@ class EventRows:
         )
 
     def notified(self, _: int, event: Notified) -> Step | None:
-        """It comes at another moment than the one at which it was sent, or once more."""
+        """Return the row for a delayed or duplicate delivery."""
         if event.point in self._on_time and not event.late:
             return None
         comes = "comes after the end" if event.late else "comes"
@@ -111,7 +101,7 @@ class EventRows:
         return self._step(event, event.type, f"{comes}{again}")
 
     def heard(self, _: int, event: Heard) -> Step:
-        """What its handler said."""
+        """Return the row for the handler's result."""
         if event.claim is not None:
             return self._step(event, "the handler", f"says '{event.claim.value}'", ok=True)
         return self._step(event, "the handler", f"raises {event.error}", ok=False)
@@ -136,13 +126,13 @@ _SUMMARY_MAX: Final = 60
 
 
 def can_fold(one: Noted, other: Noted) -> bool:
-    """Whether two writes, the second right after the first, are one row: no fault was put on either."""
+    """Return whether two consecutive store writes can share a row."""
     same = one.point.operation == other.point.operation and one.kept == other.kept
     return same and one.fault is None and other.fault is None
 
 
 def writes_row(writes: Sequence[Noted], fault: int | None, sites: PathShortener) -> Step:
-    """Some writes in a row that were all kept or all not; `fault` is the number of the one that they met."""
+    """Return the row for consecutive store writes. `fault` is the number of the fault they met."""
     first, last = writes[0], writes[-1]
     until = f" to {last.point.n}" if len(writes) > 1 else ""
     became = "written" if first.kept else "lost" if _is_crash(first.fault) else "failed"
@@ -162,38 +152,22 @@ def writes_row(writes: Sequence[Noted], fault: int | None, sites: PathShortener)
     )
 
 
-def died(event: Died) -> Step:
-    """Where the process died."""
+def process_row(_: int, event: Died | Spoiled | Paused | Restarted | Woke) -> Step:
+    """Return the row for a crash, a corrupted record, a pause, a restart or the end of a pause."""
+    at = round_time(event.at)
+    if isinstance(event, Restarted):
+        does = "recovers" if not event.at_rest else "looks, at rest, for what is left to do"
+        what = f"restart {event.restart}: a new process {does}"
+        return Step(kind="restarted", at=at, what=what, n=event.restart)
+    if isinstance(event, Woke):
+        which = f"restart {event.restart}" if event.restart else "the first process"
+        return Step(kind="restarted", at=at, what=f"{which} goes on, and knows nothing of that")
     point = event.point
-    what = f"the process died at {_name(point)}"
-    return Step(kind="died", at=round_time(event.at), what=what, operation=point.operation, n=point.n)
-
-
-def spoiled(event: Spoiled) -> Step:
-    """What became of a record that was kept."""
-    point = event.point
-    what = f"{_name(point)} is {event.harm}"
-    return Step(kind="spoiled", at=round_time(event.at), what=what, operation=point.operation, n=point.n)
-
-
-def restarted(event: Restarted) -> Step:
-    """A new process."""
-    does = "recovers" if not event.at_rest else "looks, at rest, for what is left to do"
-    what = f"restart {event.restart}: a new process {does}"
-    return Step(kind="restarted", at=round_time(event.at), what=what, n=event.restart)
-
-
-def paused(event: Paused) -> Step:
-    """Where the process stood still."""
-    point = event.point
-    what = f"the process stands still at {_name(point)}"
-    return Step(kind="died", at=round_time(event.at), what=what, operation=point.operation, n=point.n)
-
-
-def woke(event: Woke) -> Step:
-    """The process that stood still goes on."""
-    which = f"restart {event.restart}" if event.restart else "the first process"
-    return Step(kind="restarted", at=round_time(event.at), what=f"{which} goes on, and knows nothing of that")
+    if isinstance(event, Spoiled):
+        what = f"{_name(point)} is {event.harm}"
+        return Step(kind="spoiled", at=at, what=what, operation=point.operation, n=point.n)
+    what = f"the process {'died' if isinstance(event, Died) else 'stands still'} at {_name(point)}"
+    return Step(kind="died", at=at, what=what, operation=point.operation, n=point.n)
 
 
 def _is_crash(fault: str | None) -> bool:
@@ -201,12 +175,12 @@ def _is_crash(fault: str | None) -> bool:
 
 
 def _name(point: Point) -> str:
-    """The point by its call; how often there had been a restart is told by the rows before it."""
+    """Format a point without its restart count, which earlier rows show."""
     return str(point._replace(restart=0))
 
 
 def _records_summary(records: Sequence[object]) -> str:
-    """What the records are known by; of each but the first only what the one before it did not say."""
+    """Summarize records, omitting the words that each shares with the previous one."""
     gists: list[str] = []
     before: list[str] = []
     for record in records:
@@ -217,7 +191,6 @@ def _records_summary(records: Sequence[object]) -> str:
 
 
 def _words(record: object) -> list[str]:
-    """The first short texts in a record, in its order."""
     texts = (one_line(text) for text in _texts(record))
     short = dict.fromkeys(text for text in texts if text and len(text) <= _WORD_MAX)
     return list(short)[:_WORDS_MAX]

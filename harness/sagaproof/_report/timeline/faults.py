@@ -1,4 +1,4 @@
-"""The faults of a plan, numbered in the order in which the run met them, and said in words."""
+"""Number the faults of a plan in the order in which the run met them, and describe them."""
 
 from __future__ import annotations
 
@@ -17,20 +17,20 @@ _CRASH_TEXTS: Final = {
     ("crash-before", True): "the process dies before it is written",
     ("crash-after", True): "the process dies right after it is written",
 }
-"""How it is said where the process dies: at a call or, if the second is true, at a write into a store."""
+"""Descriptions by (fault, whether the point is a store write)."""
 
 
 _POINTS: Final = frozenset({Called, Noted, Sent})
 
 
 class FaultIndex:
-    """Which of a plan's faults an arrival, a write into a store, or an event, met: by its number."""
+    """Maps calls, store writes and events to the number of the fault they met."""
 
     def __init__(self, plan: Plan, history: History | None) -> None:
         self.order: list[Injection] = _in_order(plan, history)
 
     def number_at(self, called: Called | Noted | Sent) -> int | None:
-        """The number of the fault that was met here; None if none was."""
+        """Return the 1-based number of the fault injected here, if any."""
         if called.fault is None:
             return None
         point = called.point
@@ -48,12 +48,12 @@ class FaultIndex:
 
 
 def meaning_of(name: str) -> str:
-    """What a kind of fault means, in words; empty for one that this version does not know."""
+    """Describe a kind of fault, or return "" if this version does not know it."""
     return FAULTS[name].meaning if name in FAULTS else ""
 
 
 def fault_parts(plan: Plan, history: History | None) -> tuple[FaultPart, ...]:
-    """Each fault of the plan with its number and its words."""
+    """Return the numbered and described faults of a plan."""
     writes = None if history is None else {event.point for event in history.of(Noted)}
     return tuple(
         FaultPart(

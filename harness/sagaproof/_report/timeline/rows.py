@@ -1,4 +1,4 @@
-"""The timeline of a run: a row for the attempts of a call that came in a row, and for what came between."""
+"""Assemble the timeline of a run, folding consecutive attempts, waits and store writes into single rows."""
 
 from __future__ import annotations
 
@@ -28,17 +28,7 @@ from sagaproof._model.history import History
 from sagaproof._report.formatting import PathShortener, one_line, round_time
 from sagaproof._report.schema import Step
 from sagaproof._report.timeline.calls import CallRows, changes_text
-from sagaproof._report.timeline.events import (
-    EventRows,
-    agent_rows,
-    can_fold,
-    died,
-    paused,
-    restarted,
-    spoiled,
-    woke,
-    writes_row,
-)
+from sagaproof._report.timeline.events import EventRows, agent_rows, can_fold, process_row, writes_row
 from sagaproof._report.timeline.faults import FaultIndex
 
 __all__ = ["timeline"]
@@ -47,9 +37,9 @@ __all__ = ["timeline"]
 def timeline(
     history: History, sites: PathShortener, about: Iterable[int] = (), *, fold: bool = True
 ) -> tuple[Step, ...]:
-    """The rows of a history; `about` are the logical calls that a finding speaks of.
+    """Return the rows of a history. `about` holds the logical calls that a finding refers to.
 
-    Without `fold` each write into a store has a row of its own, so that two timelines compare row by row.
+    Without `fold`, each store write has its own row, so that two timelines can be compared row by row.
     """
     return _Timeline(history, sites, frozenset(about), fold=fold).steps()
 
@@ -59,12 +49,12 @@ class _Timeline:
         self._history = history
         self._sites = sites
         self._fold = fold
-        self._book = FaultIndex(history.plan, history)
+        self._faults = FaultIndex(history.plan, history)
         self._began = False
         self._row: list[Slept | Noted] = []
         self._broken: set[tuple[str, str, str]] = set()
-        events = EventRows(history, self._book)
-        calls, asked = CallRows(history, sites, frozenset(about), self._book), agent_rows(history.events)
+        events = EventRows(history, self._faults)
+        calls, asked = CallRows(history, sites, frozenset(about), self._faults), agent_rows(history.events)
         self._rows: dict[type, Callable[[int, Any], Step | None]] = {
             Called: calls.called,
             Landed: calls.landed,
@@ -72,11 +62,7 @@ class _Timeline:
             Sent: events.sent,
             Notified: events.notified,
             Heard: events.heard,
-            Died: lambda _, event: died(event),
-            Spoiled: lambda _, event: spoiled(event),
-            Restarted: lambda _, event: restarted(event),
-            Paused: lambda _, event: paused(event),
-            Woke: lambda _, event: woke(event),
+            **dict.fromkeys((Died, Spoiled, Restarted, Paused, Woke), process_row),
             Wrote: self._wrote,
             Broke: self._broke,
             Ended: self._ended,
@@ -114,7 +100,6 @@ class _Timeline:
         return Step(kind="ended", at=round_time(event.at), what=self._sites.short(_ending(event.ending)))
 
     def _joins(self, event: Slept | Noted) -> bool:
-        """Whether it belongs to the row of what came just before it."""
         last = self._row[-1] if self._row else None
         if isinstance(last, Noted) and isinstance(event, Noted):
             return self._fold and can_fold(last, event)
@@ -126,7 +111,7 @@ class _Timeline:
         writes = [event for event in row if isinstance(event, Noted)]
         if slept:
             return [_waited(slept)]
-        return [writes_row(writes, self._book.number_at(writes[0]), self._sites)] if writes else []
+        return [writes_row(writes, self._faults.number_at(writes[0]), self._sites)] if writes else []
 
 
 def _waited(slept: list[Slept]) -> Step:
@@ -136,7 +121,7 @@ def _waited(slept: list[Slept]) -> Step:
 
 
 def _duration(seconds: float) -> str:
-    """A time in the unit in which it is read: 1.5 s, 10 min, 48 h."""
+    """Format as `1.5 s`, `10 min` or `48 h`."""
     units = ((7200.0, 3600.0, "h"), (120.0, 60.0, "min"))
     size, unit = next(((size, unit) for least, size, unit in units if seconds >= least), (1.0, "s"))
     return f"{seconds / size:.3g} {unit}"

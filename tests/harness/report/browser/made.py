@@ -7,7 +7,8 @@ from typing import Final
 from tests.harness.report.browser.made_finding import CHECKS, SYSTEMS, finding
 
 from sagaproof._model.faults import FAULTS
-from sagaproof._report.build.grid import GLYPHS, CellState, cells_part
+from sagaproof._report.build.cells import GLYPHS, CellState
+from sagaproof._report.build.grid import cells_part
 from sagaproof._report.schema import (
     CheckPart,
     ExclusionPart,
