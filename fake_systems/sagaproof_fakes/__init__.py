@@ -1,4 +1,4 @@
-"""Stateful fakes of outside services. Each is loaded when it is first asked for."""
+"""Stateful fakes of external services. Each is imported on first use."""
 
 from __future__ import annotations
 

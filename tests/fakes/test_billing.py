@@ -14,6 +14,7 @@ import sagaproof_fakes.billing
 from sagaproof._intercept.direct import ToolError
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.diff import differences
+from sagaproof._model.operation import EffectClass
 from sagaproof._world.delivery import Delivery
 from sagaproof.errors import UsageError
 from sagaproof.testing import check_system
@@ -117,7 +118,7 @@ def test_billing_keeps_the_contract() -> None:
 
 def test_the_table_in_the_docstring_is_the_api() -> None:
     rows = re.findall(
-        r"^\| (\w+) \| ([A-Z]+ \S+) \| (\d) \|(.*?)\|$", sagaproof_fakes.billing.__doc__ or "", re.MULTILINE
+        r"^\| (\w+) \| ([A-Z]+ \S+) \| (\w+) \|(.*?)\|$", sagaproof_fakes.billing.__doc__ or "", re.MULTILINE
     )
     declared = {n: d for n, d in Billing().declarations().items() if d.route and n != "lookup"}
     undone_by: dict[str, list[str]] = {}
@@ -126,7 +127,7 @@ def test_the_table_in_the_docstring_is_the_api() -> None:
             undone_by.setdefault(target, []).append(name)
         if known.operation.restores:
             undone_by[name] = ["the address it had"]
-    assert {(n, r, int(c), u.strip()) for n, r, c, u in rows} == {
+    assert {(n, r, EffectClass[c.upper()], u.strip()) for n, r, c, u in rows} == {
         (n, d.route, d.operation.cls, ", ".join(undone_by.get(n, []))) for n, d in declared.items()
     }
 

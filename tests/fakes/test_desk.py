@@ -49,10 +49,10 @@ def test_the_desk_keeps_the_contract() -> None:
 
 def test_the_table_in_the_docstring_is_the_api() -> None:
     rows = re.findall(
-        r"^\| (\w+) \| ([A-Z]+ \S+) \| (\d) \|", sagaproof_fakes.desk.__doc__ or "", re.MULTILINE
+        r"^\| (\w+) \| ([A-Z]+ \S+) \| (\w+) \|", sagaproof_fakes.desk.__doc__ or "", re.MULTILINE
     )
     declared = {n: d for n, d in Desk().declarations().items() if d.route and n != "lookup"}
-    assert {(n, r, int(c)) for n, r, c in rows} == {
+    assert {(n, r, EffectClass[c.upper()]) for n, r, c in rows} == {
         (n, d.route, d.operation.cls) for n, d in declared.items()
     }
 

@@ -17,6 +17,7 @@ import sagaproof_fakes.ledger
 from sagaproof._intercept.direct import ToolError
 from sagaproof._intercept.handle import WorldHandle
 from sagaproof._model.diff import differences
+from sagaproof._model.operation import EffectClass
 from sagaproof._world.delivery import Delivery
 from sagaproof.errors import UsageError
 from sagaproof.testing import check_system
@@ -111,11 +112,11 @@ def test_the_ledger_keeps_the_contract() -> None:
 
 def test_the_table_in_the_docstring_is_the_api() -> None:
     rows = re.findall(
-        r"^\| (\w+) \| ([A-Z]+ \S+) \| (\d) \|(.*?)\|$", sagaproof_fakes.ledger.__doc__ or "", re.MULTILINE
+        r"^\| (\w+) \| ([A-Z]+ \S+) \| (\w+) \|(.*?)\|$", sagaproof_fakes.ledger.__doc__ or "", re.MULTILINE
     )
     declared = {n: d for n, d in Ledger().declarations().items() if d.route and n != "lookup"}
     undone_by = {target: n for n, d in declared.items() for target in d.operation.undoes}
-    assert {(n, r, int(c), u.strip()) for n, r, c, u in rows} == {
+    assert {(n, r, EffectClass[c.upper()], u.strip()) for n, r, c, u in rows} == {
         (n, d.route, d.operation.cls, undone_by.get(n, "")) for n, d in declared.items()
     }
 

@@ -10,6 +10,7 @@ import pytest
 import sagaproof_fakes.mail
 from sagaproof._intercept.direct import ToolError
 from sagaproof._intercept.handle import WorldHandle
+from sagaproof._model.operation import EffectClass
 from sagaproof.errors import UsageError
 from sagaproof.testing import check_system
 from sagaproof_fakes.mail import Mail
@@ -67,10 +68,10 @@ def test_the_mail_service_keeps_the_contract() -> None:
 
 def test_the_table_in_the_docstring_is_the_api() -> None:
     rows = re.findall(
-        r"^\| (\w+) \| ([A-Z]+ \S+) \| (\d) \|", sagaproof_fakes.mail.__doc__ or "", re.MULTILINE
+        r"^\| (\w+) \| ([A-Z]+ \S+) \| (\w+) \|", sagaproof_fakes.mail.__doc__ or "", re.MULTILINE
     )
     declared = {n: d for n, d in Mail().declarations().items() if d.route and n != "lookup"}
-    assert {(n, r, int(c)) for n, r, c in rows} == {
+    assert {(n, r, EffectClass[c.upper()]) for n, r, c in rows} == {
         (n, d.route, d.operation.cls) for n, d in declared.items()
     }
 

@@ -1,4 +1,4 @@
-"""What billing keeps, and how its parts find and show it; the operations are in the modules beside it."""
+"""The tables of the billing service, and the helpers that its operations share."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Many credits in one call, each by itself, and all of them taken back in one."""
+"""Bulk operations that issue and reverse credits."""
 
 from __future__ import annotations
 
@@ -27,9 +27,9 @@ class CreditBatches(Credits):
         meanwhile={"consumed": "_first_credit_spent"},
     )
     def issue_credits(self, *, items: list[Any]) -> dict[str, Any]:
-        """Issue many credits; an item is an object with what `issue_credit` takes.
+        """Issue several credits. Each item has the arguments of `issue_credit`.
 
-        Each is issued or `refused` by itself; if all are refused, so is the call, as the first one was.
+        Each item is issued or `refused` separately. If all are refused, the call fails like the first.
         """
         credits_: list[str] = []
         refused: list[Any] = []

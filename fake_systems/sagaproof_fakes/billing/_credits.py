@@ -56,7 +56,7 @@ class Credits(Books):
         undoes="issue_credit",
     )
     def reverse_credit(self, *, credit_id: str, reason: str | None = None) -> dict[str, Any]:
-        """Take a credit back by a reversal line over the same amount; both lines stay."""
+        """Reverse a credit with a line of the same amount. Both lines remain."""
         credit = self._credit(credit_id)
         fields = _state.reverse(credit)
         line = {
@@ -82,7 +82,7 @@ class Credits(Books):
     def list_credits(
         self, *, customer: str | None = None, invoice: str | None = None, reference: str | None = None
     ) -> dict[str, Any]:
-        """Read the credits, oldest first and without the reversal lines, all or those of a customer, ..."""
+        """List the credits, oldest first and without reversal lines, optionally filtered."""
         wanted = {"customer": customer, "invoice": invoice, "reference": reference}
         return {"data": [dict(row) for row in self._credit_lines() if matches(row, wanted)]}
 
@@ -96,7 +96,7 @@ class Credits(Books):
         self.spend_credit(str(effect.ref))
 
     def spend_credit(self, credit: str) -> None:
-        """Let the customer spend a credit, as they may at any time: it cannot be reversed any more."""
+        """Have the customer spend a credit, after which it cannot be reversed."""
         row = self.credits.get(credit)
         if row is None or row["status"] != "issued":
             raise UsageError(

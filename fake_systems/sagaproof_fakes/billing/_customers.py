@@ -30,7 +30,7 @@ class Customers(Books):
     def create_customer(
         self, *, name: str, email: str | None = None, currency: str = "usd", reference: str | None = None
     ) -> dict[str, Any]:
-        """Add a customer, billed in one currency. `reference` is the caller's own word for it."""
+        """Create a customer who is billed in one currency. `reference` is the caller's own id."""
         row = {
             "id": self._new_id(self.customers, "cus", None),
             "status": "active",
@@ -48,7 +48,7 @@ class Customers(Books):
         undoes="create_customer",
     )
     def delete_customer(self, *, customer_id: str) -> dict[str, Any]:
-        """Delete a customer for good; refused while an invoice, a payment or a credit of theirs stands."""
+        """Delete a customer. This is refused while they have an invoice, a payment or a credit."""
         row = self._find(self.customers, customer_id)
         if row["status"] == "deleted":
             raise Refusal(409, "already_deleted", f"{customer_id} has been deleted")
@@ -67,7 +67,7 @@ class Customers(Books):
     def set_customer_email(
         self, *, customer_id: str, email: str | None, if_match: str | None = None
     ) -> dict[str, Any]:
-        """Write the address; `previous` in the answer is the one it had. `if_match` is the version meant."""
+        """Set the address, and return the old one as `previous`. `if_match` is the expected version."""
         row = self._customer(customer_id)
         if if_match is not None and if_match.strip('"') != str(row["version"]):
             raise Refusal(412, "version_mismatch", f"{customer_id} is at version {row['version']}")

@@ -60,7 +60,7 @@ class Invoices(Books):
         undoes="create_invoice",
     )
     def delete_invoice(self, *, invoice_id: str) -> dict[str, Any]:
-        """Strike off a draft, or what is left of a void invoice; any other has a number and stays."""
+        """Delete a draft or a void invoice. Any other has a number and cannot be deleted."""
         row = self._find(self.invoices, invoice_id)
         return invoice_view(self._update(self.invoices, row, _state.delete_invoice(row)))
 

@@ -37,7 +37,7 @@ class Payments(Invoices):
         reference: str | None = None,
         reusable: bool = False,
     ) -> dict[str, Any]:
-        """Reserve money of the customer's. A `reusable` one is as before once its capture is refunded."""
+        """Reserve the customer's money. A `reusable` authorization is restored by a full refund."""
         row = self._new_payment(customer, amount, currency, reference=reference, reusable=reusable)
         return payment_view(self._insert(self.payments, row))
 
@@ -115,7 +115,7 @@ class Payments(Invoices):
     def refund_payment(
         self, *, payment_id: str, amount: int | None = None, reason: str | None = None
     ) -> dict[str, Any]:
-        """Give money back: all that is left, or `amount` of it. An invoice that it paid is open again."""
+        """Refund the remainder of a payment, or `amount`. An invoice that it paid is reopened."""
         payment = self._find(self.payments, payment_id)
         fields, back = _state.refund(payment, amount)
         after = self._update(self.payments, payment, fields)

@@ -1,4 +1,4 @@
-"""Set-up of billing by Python: what is there before a run, and what other people do meanwhile."""
+"""Set-up methods of the billing service."""
 
 from __future__ import annotations
 
@@ -24,10 +24,10 @@ _PAYMENTS = ("authorized", "captured")
 
 
 class SetUp(Customers, Payments, CreditBatches):
-    """Methods that are no operations: no call reaches them, and a run does not have to undo what they do.
+    """Set-up methods. They get no faults, and a saga does not have to undo them.
 
-    Each returns the row. Amounts are text ("2500.00"), `Decimal`, or an int of minor units. Without
-    `customer` the first one is meant; if there is none, one is made up.
+    Each returns the row. An amount is a string ("2500.00"), a `Decimal`, or an int of minor units. `customer`
+    defaults to the first customer, who is generated if there is none.
     """
 
     def add_customer(
@@ -38,7 +38,7 @@ class SetUp(Customers, Payments, CreditBatches):
         email: str | None = None,
         currency: str = "usd",
     ) -> dict[str, Any]:
-        """Have a customer. A name or address that is left out is made up, the same in every run."""
+        """Add a customer. A missing name or address is generated deterministically."""
         exponent(currency)
         number = len(self.customers) + 1
         row = {
@@ -60,7 +60,7 @@ class SetUp(Customers, Payments, CreditBatches):
         status: str = "open",
         reference: str | None = None,
     ) -> dict[str, Any]:
-        """Have an invoice: draft, open, paid (with the payment that paid it) or uncollectible."""
+        """Add an invoice that is draft, open, paid (with its payment) or uncollectible."""
         _one_of(status, _INVOICES, "the status of an invoice")
         owner = self._owner(customer)
         row: Row = {
@@ -90,7 +90,7 @@ class SetUp(Customers, Payments, CreditBatches):
         status: str = "captured",
         reference: str | None = None,
     ) -> dict[str, Any]:
-        """Have a payment: captured, or authorized (and reusable: a refunded capture gives it back)."""
+        """Add a payment that is captured or authorized. A refund restores a reusable authorization."""
         _one_of(status, _PAYMENTS, "the status of a payment")
         owner = self._owner(customer)
         row = self._new_payment(
@@ -114,7 +114,7 @@ class SetUp(Customers, Payments, CreditBatches):
         invoice: str | None = None,
         reference: str | None = None,
     ) -> dict[str, Any]:
-        """Have a credit that was issued earlier, on an invoice if one is named."""
+        """Add an issued credit, optionally on an invoice."""
         owner = self._owner(customer)
         if invoice is not None and invoice not in self.invoices:
             raise UsageError(

@@ -1,36 +1,36 @@
-"""The CRM: contacts, orders and tickets at `crm.test`, in a small JSON API of its own.
+"""A CRM with contacts, orders and tickets, at `crm.test`.
 
-| operation | route | class | taken back by |
+| operation | route | effect | undone by |
 |---|---|---|---|
-| create_contact | POST /contacts | 3 | delete_contact |
-| delete_contact | DELETE /contacts/{contact_id} | 3 | |
-| get_contact | GET /contacts/{contact_id} | 1 | |
-| list_contacts | GET /contacts | 1 | |
-| get_order | GET /orders/{order_id} | 1 | |
-| list_orders | GET /orders | 1 | |
-| set_order_status | PUT /orders/{order_id}/status | 3 | the status it had |
-| fulfil_order | POST /orders/{order_id}/fulfilment | 5 | nothing |
-| get_ticket | GET /tickets/{ticket_id} | 1 | |
-| list_tickets | GET /tickets | 1 | |
-| set_ticket_priority | PUT /tickets/{ticket_id}/priority | 2 | |
-| set_ticket_status | PUT /tickets/{ticket_id}/status | 3 | the status it had |
-| assign_ticket | PUT /tickets/{ticket_id}/assignee | 3 | the assignee it had |
-| add_note | POST /tickets/{ticket_id}/notes | 3 | delete_note |
-| delete_note | DELETE /notes/{note_id} | 3 | |
-| add_notes | POST /note-batches | 3 | delete_notes |
-| delete_notes | DELETE /note-batches/{batch} | 3 | |
-| list_notes | GET /tickets/{ticket_id}/notes | 1 | |
-| add_public_reply | POST /tickets/{ticket_id}/replies | 5 | nothing |
-| list_replies | GET /tickets/{ticket_id}/replies | 1 | |
+| create_contact | POST /contacts | reversible | delete_contact |
+| delete_contact | DELETE /contacts/{contact_id} | reversible | |
+| get_contact | GET /contacts/{contact_id} | read | |
+| list_contacts | GET /contacts | read | |
+| get_order | GET /orders/{order_id} | read | |
+| list_orders | GET /orders | read | |
+| set_order_status | PUT /orders/{order_id}/status | reversible | the status it had |
+| fulfil_order | POST /orders/{order_id}/fulfilment | irreversible | nothing |
+| get_ticket | GET /tickets/{ticket_id} | read | |
+| list_tickets | GET /tickets | read | |
+| set_ticket_priority | PUT /tickets/{ticket_id}/priority | convergent | |
+| set_ticket_status | PUT /tickets/{ticket_id}/status | reversible | the status it had |
+| assign_ticket | PUT /tickets/{ticket_id}/assignee | reversible | the assignee it had |
+| add_note | POST /tickets/{ticket_id}/notes | reversible | delete_note |
+| delete_note | DELETE /notes/{note_id} | reversible | |
+| add_notes | POST /note-batches | reversible | delete_notes |
+| delete_notes | DELETE /note-batches/{batch} | reversible | |
+| list_notes | GET /tickets/{ticket_id}/notes | read | |
+| add_public_reply | POST /tickets/{ticket_id}/replies | irreversible | nothing |
+| list_replies | GET /tickets/{ticket_id}/replies | read | |
 
-Every write honours an idempotency key. An answer is the row as it now is; that of a write which sets one
-field also says what the field was, under `previous`. Contacts, orders and tickets carry a `version` that
-rises with each change: a write with If-Match for another version is refused (412 `version_mismatch`), and
-without If-Match the last one wins. Amounts are in minor units of `currency`.
+Every write honours an idempotency key. A response is the current row; a write to one field also returns its
+old value as `previous`. Contacts, orders and tickets have a `version` that increases with each change. A
+write with If-Match for another version gets 412 (`version_mismatch`), and without If-Match the last write
+wins. Amounts are in minor units of `currency`.
 
-What goes wrong here as it does elsewhere: an address that is taken (409 `contact_exists`), a contact that
-has orders by the time its creation is taken back (409 `contact_in_use`), a ticket that was closed meanwhile
-(409 `ticket_closed`), an order that was fulfilled meanwhile (409 `illegal_transition`).
+These conflicts get 409: an address that is taken (`contact_exists`), deleting a contact that has orders
+(`contact_in_use`), changing a closed ticket (`ticket_closed`), and changing a fulfilled order
+(`illegal_transition`).
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The part of the CRM that knows the customers."""
+"""The contacts of the CRM."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class Contacts(Records):
     def add_contact(
         self, contact_id: str | None = None, *, name: str | None = None, email: str | None = None
     ) -> Row:
-        """Set up a contact and return its row; what is left out is made up, the same in every run."""
+        """Add a contact and return its row. Missing values are generated deterministically."""
         key = self._new_id(self.contacts, "con", contact_id)
         if name is None or email is None:
             made_up = self._somebody_new()
@@ -38,7 +38,7 @@ class Contacts(Records):
         meanwhile={"meddled": "_name_corrected", "consumed": "_contact_orders"},
     )
     def create_contact(self, email: str, name: str) -> Row:
-        """Add a customer. An address that is taken is refused (409); capitals make no other address."""
+        """Create a contact. An address that is taken, in any letter case, gets 409."""
         if "@" not in email:
             raise Refusal(422, "invalid_email", f"{email!r} is no e-mail address")
         for row in self._with_email(email):

@@ -1,4 +1,4 @@
-"""The part of the CRM that knows what is written on tickets: notes for colleagues, replies to customers."""
+"""Internal notes and public replies on tickets."""
 
 from __future__ import annotations
 
@@ -49,10 +49,7 @@ class Notes(Tickets):
         meanwhile={"meddled": "_note_edited"},
     )
     def add_notes(self, ticket_ids: list[Any], text: str) -> Row:
-        """Write the same note on many tickets, on each by itself; a ticket that takes none is `refused`.
-
-        If all refuse, so does the call (409).
-        """
+        """Add the same note to several tickets. Each may be `refused`; if all are, the call gets 409."""
         writable = [one for one in ticket_ids if self._takes_notes(one)]
         if not writable:
             raise Refusal(409, "none_writable", f"no ticket of {ticket_ids!r} takes a note")
@@ -74,7 +71,7 @@ class Notes(Tickets):
 
     @operation(effect="irreversible", route="POST /tickets/{ticket_id}/replies", status=201, ref="id")
     def add_public_reply(self, ticket_id: str, text: str) -> Row:
-        """Answer the customer, who is sent the text at once: it cannot be unsaid."""
+        """Send a reply to the customer. This cannot be undone."""
         self._writable(ticket_id, None)
         key = self._new_id(self.replies, "reply", None)
         return self._insert(self.replies, {"id": key, "ticket": ticket_id, "text": text})
@@ -87,7 +84,7 @@ class Notes(Tickets):
 
     @operation(effect="read", route="GET /tickets/{ticket_id}/replies")
     def list_replies(self, ticket_id: str) -> Row:
-        """Read what the customer was told, the oldest first."""
+        """List the replies on a ticket, oldest first."""
         self._find(self.tickets, ticket_id)
         return {"data": self.replies.where(ticket=ticket_id)}
 

@@ -1,4 +1,4 @@
-"""The part of the CRM that knows the orders."""
+"""The orders of the CRM."""
 
 from __future__ import annotations
 
@@ -37,9 +37,9 @@ class Orders(Contacts):
         contact: str | None = None,
         status: str = "pending",
     ) -> Row:
-        """Set up an order and return its row. Without `contact` one is made up.
+        """Add an order and return its row. A missing `contact` is generated.
 
-        `total` is a decimal text or `Decimal`; an int is taken for minor units.
+        `total` is a decimal string, a `Decimal`, or an int of minor units.
         """
         if status not in ORDER_STATUSES:
             raise UsageError(f"no order can be {status!r}", advice=suggest(status, ORDER_STATUSES))
@@ -71,11 +71,7 @@ class Orders(Contacts):
         meanwhile={"meddled": "_order_moved", "consumed": "_order_fulfilled"},
     )
     def set_order_status(self, order_id: str, status: str, if_match: str | None = None) -> Row:
-        """Confirm or cancel an order, or put it back; each of these moves can be taken back.
-
-        A fulfilled order stays fulfilled (409), and none becomes so by this operation: goods that are on
-        their way cannot be called back, so `fulfil_order` is one of another class.
-        """
+        """Set an order to pending, confirmed or cancelled. A fulfilled order cannot change (409)."""
         one_of(ORDER_STATUSES, status, "status")
         row = self._find(self.orders, order_id)
         check_version(row, if_match)
@@ -86,7 +82,7 @@ class Orders(Contacts):
 
     @operation(effect="irreversible", route="POST /orders/{order_id}/fulfilment", ref="order_id")
     def fulfil_order(self, order_id: str, if_match: str | None = None) -> Row:
-        """Hand the goods of a confirmed order to the carrier: no call brings them back."""
+        """Ship a confirmed order. This cannot be undone."""
         row = self._find(self.orders, order_id)
         check_version(row, if_match)
         check_order_move(row, "fulfilled")

@@ -1,4 +1,4 @@
-"""The part of the CRM that knows the tickets."""
+"""The tickets of the CRM."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ class Tickets(Orders):
         priority: str = "normal",
         assignee: str | None = None,
     ) -> Row:
-        """Set up a ticket and return its row; it comes from the contact of its order unless one is named."""
+        """Add a ticket and return its row. `contact` defaults to that of its order."""
         if order is not None and order not in self.orders:
             raise UsageError(f"there is no order {order!r}", advice=f"Call add_order({order!r}, ...) first.")
         for value, known in ((status, TICKET_STATUSES), (priority, PRIORITIES)):
@@ -61,7 +61,7 @@ class Tickets(Orders):
         return self._insert(self.tickets, row)
 
     def close_ticket(self, ticket_id: str) -> Row:
-        """Close a ticket behind the back of whoever works on it, as a rule of the CRM would."""
+        """Close a ticket outside the saga, as an automation of the CRM would."""
         return self._write(self.tickets, self.tickets[ticket_id], status="closed")
 
     @operation(effect="read", route="GET /tickets/{ticket_id}")

@@ -1,16 +1,15 @@
-"""The desk at `desk.test`: where a saga tells a person, and where that person answers.
+"""An escalation desk at `desk.test`, where a saga opens cases and a person resolves them.
 
-| operation | route | class | taken back by |
+| operation | route | effect | undone by |
 |---|---|---|---|
-| open_case | POST /cases | 2 | |
-| acknowledge | POST /cases/{case_id}/acknowledge | 2 | |
-| resolve | POST /cases/{case_id}/resolve | 2 | |
-| get_case | GET /cases/{case_id} | 1 | |
-| list_cases | GET /cases | 1 | |
+| open_case | POST /cases | convergent | |
+| acknowledge | POST /cases/{case_id}/acknowledge | convergent | |
+| resolve | POST /cases/{case_id}/resolve | convergent | |
+| get_case | GET /cases/{case_id} | read | |
+| list_cases | GET /cases | read | |
 
-`open_case` escalates: it is what *told* means. It converges, so that a saga which did not learn the answer
-may simply try again, with a key or without. `resolve` holds to its first decision: a person who answers
-twice and differently is refused the second time (409 `already_resolved`).
+`open_case` escalates. It is convergent, so a saga that missed the response can retry it with or without a
+key. The first decision of `resolve` is final, and a different one gets 409 (`already_resolved`).
 """
 
 from __future__ import annotations

@@ -15,7 +15,7 @@ _STATUSES = ("open", "acknowledged", "resolved")
 
 
 class Desk(Records):
-    """Where a saga that can do no more tells a person. A case holds the full picture in its `package`."""
+    """Receives the escalations of a saga. A case holds the saga's state in its `package`."""
 
     name: ClassVar[str] = "desk"
     hosts: ClassVar[tuple[str, ...]] = ("desk.test",)
@@ -32,9 +32,9 @@ class Desk(Records):
         return self._open(self._new_id(self.cases, "case", case_id), title, package or {})
 
     def answer_cases(self, *resolutions: str) -> None:
-        """Have a person answer each case from now on, right after it was opened, and then perhaps otherwise.
+        """Have a person resolve each new case at once, and optionally change the decision afterwards.
 
-        Each answer is an event of its own, `case.resolved`; the last one stands.
+        Each decision sends a `case.resolved` event, and the last one counts.
         """
         self._answers = resolutions
 
@@ -45,12 +45,10 @@ class Desk(Records):
 
     @operation(effect="convergent", route="POST /cases", status=201, ref="id", escalates=True)
     def open_case(self, title: str, package: dict[str, Any]) -> Row:
-        """Tell a person: a case with a title and, as free JSON, all that the person needs to know.
+        """Open a case with a title and a JSON package of details.
 
-        The state that this asks for is 'somebody has been told just this', so it is a convergent write,
-        class 2: nobody takes it back, and as long as a case with the same title and package is not
-        resolved, opening it again answers that case and changes nothing. Class 3 or 4 would make a case
-        something to be undone, class 5 would make the call for help the point of no return.
+        The operation is convergent: while an identical case is unresolved, opening it again returns that
+        case. Any other effect class would make an escalation something to undo, or a pivot.
         """
         if not title.strip():
             raise Refusal(422, "no_title", "a case needs a title")

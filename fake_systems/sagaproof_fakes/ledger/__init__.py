@@ -1,38 +1,36 @@
-"""The ledger: double entry, append-only, hash-chained, at `ledger.test`, in a small JSON API of its own.
+"""An append-only, hash-chained, double-entry ledger at `ledger.test`.
 
-| operation | route | class | taken back by |
+| operation | route | effect | undone by |
 |---|---|---|---|
-| create_account | POST /accounts | 3 | close_account |
-| close_account | POST /accounts/{account_id}/close | 3 | |
-| get_account | GET /accounts/{account_id} | 1 | |
-| list_accounts | GET /accounts | 1 | |
-| post_transfer | POST /transfers | 4 | reverse_transfer |
-| reverse_transfer | POST /transfers/{transfer_id}/reverse | 4 | |
-| post_transfers | POST /transfer-batches | 4 | reverse_transfers |
-| reverse_transfers | POST /transfer-batches/{batch}/reverse | 4 | |
-| create_pending | POST /pending | 4 | void_pending |
-| post_pending | POST /pending/{pending_id}/post | 4 | reverse_transfer |
-| void_pending | POST /pending/{pending_id}/void | 4 | |
-| get_transfer | GET /transfers/{transfer_id} | 1 | |
-| list_transfers | GET /transfers | 1 | |
-| list_entries | GET /entries | 1 | |
-| get_trial_balance | GET /trial-balance | 1 | |
+| create_account | POST /accounts | reversible | close_account |
+| close_account | POST /accounts/{account_id}/close | reversible | |
+| get_account | GET /accounts/{account_id} | read | |
+| list_accounts | GET /accounts | read | |
+| post_transfer | POST /transfers | compensable | reverse_transfer |
+| reverse_transfer | POST /transfers/{transfer_id}/reverse | compensable | |
+| post_transfers | POST /transfer-batches | compensable | reverse_transfers |
+| reverse_transfers | POST /transfer-batches/{batch}/reverse | compensable | |
+| create_pending | POST /pending | compensable | void_pending |
+| post_pending | POST /pending/{pending_id}/post | compensable | reverse_transfer |
+| void_pending | POST /pending/{pending_id}/void | compensable | |
+| get_transfer | GET /transfers/{transfer_id} | read | |
+| list_transfers | GET /transfers | read | |
+| list_entries | GET /entries | read | |
+| get_trial_balance | GET /trial-balance | read | |
 
-Nothing is edited or deleted, and no route would do it: each write appends an entry to the journal, sealed by
-SHA-256 over the hash before it and its own content. Balances and the states of transfers follow from the
-entries. A reversed transfer counts as gone, yet the journal has grown by its counter-entry.
+Nothing is edited or deleted. Each write appends an entry, sealed by a SHA-256 hash of its content and the
+previous hash. Balances and the states of transfers are derived from the entries. A reversed transfer counts
+as gone, although its counter-entry remains.
 
-Every write honours an idempotency key. A transfer is `debit`, `credit` and `amount` in whole minor units, or
-`postings` that balance in each currency; each account has one currency. What is pending is posted or voided,
-once: posting makes a transfer with an id of its own, of all or of a part, and releases the rest.
+Every write honours an idempotency key. A transfer is `debit`, `credit` and `amount` in minor units, or
+`postings` that balance in each currency. Each account has one currency. A pending transfer is posted or
+voided once. Posting all or part of it creates a transfer with its own id, and releases the rest.
 
-What goes wrong here as it does elsewhere: money that has moved on by the time a transfer is reversed (409
-`insufficient_funds`, on an account without overdraft), an account that an audit has frozen by then (409
-`account_frozen`), something pending that was resolved already (409
-`already_posted`, `already_void`, `pending_settled`, `pending_void`), a second reversal (409
-`already_reversed`), a reversal of a reversal (409 `is_reversal`). Unknown ids are refused with 404
-(`not_found`), what is no double entry with 422. A code that starts with `already_` says that what was asked
-for is so.
+These conflicts get 409: reversing money that has left an account without overdraft (`insufficient_funds`), a
+frozen account (`account_frozen`), a pending transfer that is resolved (`already_posted`, `already_void`,
+`pending_settled`, `pending_void`), a second reversal (`already_reversed`), and reversing a reversal
+(`is_reversal`). A code that starts with `already_` means that the requested state holds. An unknown id gets
+404 (`not_found`), and unbalanced postings get 422.
 """
 
 from __future__ import annotations

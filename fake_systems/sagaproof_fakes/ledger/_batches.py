@@ -1,4 +1,4 @@
-"""Many transfers in one call, each by itself, and all of them taken back in one."""
+"""Bulk operations that post and reverse transfers."""
 
 from __future__ import annotations
 
@@ -26,9 +26,9 @@ class Batches(Transfers):
         meanwhile={"consumed": "_account_of_batch_frozen"},
     )
     def post_transfers(self, *, items: list[Any]) -> dict[str, Any]:
-        """Post many transfers; an item is an object with `debit`, `credit` and `amount`.
+        """Post several transfers. Each item has `debit`, `credit` and `amount`.
 
-        Each is posted or `refused` by itself; if all are refused, so is the call, as the first one was.
+        Each item is posted or `refused` separately. If all are refused, the call fails like the first.
         """
         posted: list[str] = []
         refused: list[Any] = []

@@ -17,9 +17,9 @@ __all__ = ["SetUp"]
 
 
 class SetUp(Batches):
-    """Methods that are no operations: no call reaches them, and a run does not have to undo what they do.
+    """Set-up methods. They get no faults, and a saga does not have to undo them.
 
-    Each returns the row. Amounts are text ("2500.00"), `Decimal`, or an int of minor units.
+    Each returns the row. An amount is a string ("2500.00"), a `Decimal`, or an int of minor units.
     """
 
     def add_account(
@@ -31,7 +31,7 @@ class SetUp(Batches):
         currency: str = "usd",
         overdraft: bool = True,
     ) -> dict[str, Any]:
-        """Have an account: asset, expense, liability, equity or income. Its name is its id if left out."""
+        """Add an asset, expense, liability, equity or income account. Its name defaults to its id."""
         if kind not in KINDS:
             raise UsageError(f"{kind!r} is no kind of account", advice=suggest(kind, KINDS))
         exponent(currency)
@@ -41,14 +41,14 @@ class SetUp(Batches):
     def add_transfer(
         self, *, debit: str, credit: str, amount: Money = "100.00", reference: str | None = None
     ) -> dict[str, Any]:
-        """Have a transfer that was posted earlier."""
+        """Add a posted transfer."""
         units = self._units(debit, credit, amount)
         return self.post_transfer(debit=debit, credit=credit, amount=units, reference=reference)
 
     def add_pending(
         self, *, debit: str, credit: str, amount: Money = "100.00", reference: str | None = None
     ) -> dict[str, Any]:
-        """Have a transfer that is pending."""
+        """Add a pending transfer."""
         units = self._units(debit, credit, amount)
         return self.create_pending(debit=debit, credit=credit, amount=units, reference=reference)
 

@@ -61,7 +61,7 @@ class Transfers(Accounts):
         undoes=("post_transfer", "post_pending"),
     )
     def reverse_transfer(self, *, transfer_id: str, reference: str | None = None) -> dict[str, Any]:
-        """Take a posted transfer back by its counter-entry, once; both stay in the journal."""
+        """Reverse a posted transfer with a counter-entry, once. Both entries remain."""
         row = self._find(self.transfers, transfer_id)
         if row["status"] == "reversed":
             raise Refusal(409, "already_reversed", f"{transfer_id} has been reversed")
@@ -114,7 +114,7 @@ class Transfers(Accounts):
     def post_pending(
         self, *, pending_id: str, amount: int | None = None, reference: str | None = None
     ) -> dict[str, Any]:
-        """Post what is pending, or `amount` of it, by a transfer with its own id; the rest is released."""
+        """Post a pending transfer, or `amount` of it, as a new transfer. The rest is released."""
         pending = self._pending(pending_id, "settled", ("already_posted", "has been posted"))
         held = _postings(pending)
         lines = held if amount is None else _part(pending, held, amount)
@@ -131,7 +131,7 @@ class Transfers(Accounts):
         undoes="create_pending",
     )
     def void_pending(self, *, pending_id: str) -> dict[str, Any]:
-        """Release what is pending, for good."""
+        """Release a pending transfer."""
         pending = self._pending(pending_id, "void", ("already_void", "has been voided"))
         held = _postings(pending)
         self._release(held)
@@ -176,7 +176,7 @@ class Transfers(Accounts):
         return {"data": [{"currency": c, "debits": debit, "credits": credit} for c, (debit, credit) in sums]}
 
     def freeze_account(self, account_id: str) -> Row:
-        """Freeze an account, as an audit would: nothing is booked on it any more, no reversal either."""
+        """Freeze an account, so that nothing can be posted to it, not even a reversal."""
         row = self._account(account_id)
         return self._update(self.accounts, row, {"status": "frozen"})
 

@@ -1,26 +1,26 @@
-"""The mail service at `mail.test`: drafts, scheduled mails, mails that are out, and those that came back.
+"""A mail service with drafts, scheduled mails, sent mails and bounces, at `mail.test`.
 
-| operation | route | class | taken back by |
+| operation | route | effect | undone by |
 |---|---|---|---|
-| create_draft | POST /drafts | 3 | delete_draft |
-| delete_draft | DELETE /drafts/{draft_id} | 3 | |
-| get_draft | GET /drafts/{draft_id} | 1 | |
-| list_drafts | GET /drafts | 1 | |
-| send_draft | POST /drafts/{draft_id}/send | 5 | nothing |
-| schedule_send | POST /scheduled | 3 | cancel_scheduled, until it is due |
-| cancel_scheduled | POST /scheduled/{scheduled_id}/cancel | 3 | |
-| get_scheduled | GET /scheduled/{scheduled_id} | 1 | |
-| list_scheduled | GET /scheduled | 1 | |
-| send | POST /messages | 5 | nothing |
-| send_many | POST /mailings | 5 | nothing |
-| get_message | GET /messages/{message_id} | 1 | |
-| list_messages | GET /messages | 1 | |
-| list_bounces | GET /bounces | 1 | |
+| create_draft | POST /drafts | reversible | delete_draft |
+| delete_draft | DELETE /drafts/{draft_id} | reversible | |
+| get_draft | GET /drafts/{draft_id} | read | |
+| list_drafts | GET /drafts | read | |
+| send_draft | POST /drafts/{draft_id}/send | irreversible | nothing |
+| schedule_send | POST /scheduled | reversible | cancel_scheduled, until it is due |
+| cancel_scheduled | POST /scheduled/{scheduled_id}/cancel | reversible | |
+| get_scheduled | GET /scheduled/{scheduled_id} | read | |
+| list_scheduled | GET /scheduled | read | |
+| send | POST /messages | irreversible | nothing |
+| send_many | POST /mailings | irreversible | nothing |
+| get_message | GET /messages/{message_id} | read | |
+| list_messages | GET /messages | read | |
+| list_bounces | GET /bounces | read | |
 
-Every write honours an idempotency key; without one, a mail that is sent again is a second mail. A mail that
-is out can only be corrected, by a mail that names it in `corrects`. A scheduled mail counts as sent from its
-moment on, by the clock of the world: to cancel it then is refused (409 `already_sent`). An accepted mail may
-still bounce later, which nobody is told: read `GET /bounces`.
+Every write honours an idempotency key; without one, a retry sends a second mail. A sent mail can only be
+corrected, by another one that names it in `corrects`. A scheduled mail counts as sent once it is due on the
+world's clock, and cancelling it then gets 409 (`already_sent`). An accepted mail may bounce later without
+notice: read `GET /bounces`.
 """
 
 from __future__ import annotations

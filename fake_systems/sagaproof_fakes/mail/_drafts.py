@@ -1,4 +1,4 @@
-"""The part of the mail service where a mail can still be taken back: drafts and scheduled mails."""
+"""Drafts and scheduled mails, which can still be cancelled."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class Drafts(Records):
         meanwhile={"meddled": "_draft_edited", "consumed": "_draft_sent"},
     )
     def create_draft(self, to: str, subject: str, body: str, corrects: str | None = None) -> Row:
-        """Keep a mail for later; nobody is sent anything."""
+        """Create a draft. Nothing is sent."""
         check_recipient(to)
         self._must_be_sent(corrects)
         return self._draft(self._new_id(self.drafts, "draft", None), to, subject, body, corrects)
@@ -65,7 +65,7 @@ class Drafts(Records):
     def schedule_send(
         self, to: str, subject: str, body: str, send_at: str, corrects: str | None = None
     ) -> Row:
-        """Have a mail sent at a moment, an ISO 8601 text; from that moment on it is out for good."""
+        """Schedule a mail for a time in ISO 8601 format. From then on it cannot be cancelled."""
         check_recipient(to)
         self._must_be_sent(corrects)
         key = self._new_id(self.scheduled, "scheduled", None)
@@ -87,7 +87,7 @@ class Drafts(Records):
         undoes="schedule_send",
     )
     def cancel_scheduled(self, scheduled_id: str) -> Row:
-        """Call a scheduled mail off, as long as it is not due (then 409 `already_sent`)."""
+        """Cancel a scheduled mail. One that is due gets 409 (`already_sent`)."""
         row = self._scheduled_now(scheduled_id)
         if row["status"] == "sent":
             raise Refusal(409, "already_sent", f"{scheduled_id} is out already")

@@ -1,4 +1,4 @@
-"""The mail service: sending for good, bounces, and the drafts and scheduled mails of its other part."""
+"""The mail service: sending and bounces."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ __all__ = ["Mail"]
 
 
 class Mail(Drafts):
-    """A mail service. What it has sent stays sent: only another mail can correct it."""
+    """A mail service. A sent mail can only be corrected by another one."""
 
     name: ClassVar[str] = "mail"
     hosts: ClassVar[tuple[str, ...]] = ("mail.test",)
@@ -26,10 +26,7 @@ class Mail(Drafts):
     bounces = Table(volatile=STAMPS)
 
     def bounce(self, message_id: str, reason: str = "mailbox full") -> Row:
-        """Let a sent mail come back, as the other side may do at any time; return the bounce.
-
-        A second bounce of the same mail changes nothing and returns the first.
-        """
+        """Bounce a sent mail and return the bounce. A second call returns the first bounce."""
         for known in self.bounces.where(message=message_id):
             return known
         if message_id not in self.messages:
@@ -53,7 +50,7 @@ class Mail(Drafts):
         meanwhile={"bounced": "_bounced"},
     )
     def send(self, to: str, subject: str, body: str, corrects: str | None = None) -> Row:
-        """Send a mail now. `corrects` names the mail that this one puts right; it must be out (else 422)."""
+        """Send a mail now. `corrects` names a sent mail that this one corrects (else 422)."""
         check_recipient(to)
         self._must_be_sent(corrects)
         return self._send(to, subject, body, corrects)
@@ -68,10 +65,7 @@ class Mail(Drafts):
         meanwhile={"bounced": "_bounced"},
     )
     def send_many(self, recipients: list[Any], subject: str, body: str) -> Row:
-        """Send the same mail to many, to each by itself; what is no address is `refused`.
-
-        If there is no address among them, the call is refused (422).
-        """
+        """Send the same mail to each recipient. Invalid addresses are `refused`; if all are, it gets 422."""
         good = [to for to in recipients if is_address(to)]
         if not good:
             raise Refusal(422, "invalid_recipient", f"there is no e-mail address in {recipients!r}")
@@ -106,7 +100,7 @@ class Mail(Drafts):
 
     @operation(effect="read", route="GET /bounces")
     def list_bounces(self) -> Row:
-        """Read what came back."""
+        """List the bounces."""
         return {"data": list(self.bounces.rows.values())}
 
     @invariant
