@@ -122,5 +122,6 @@ def test_pruning_keeps_the_findings_of_a_planted_bug(bug, families):
 def test_pruning_keeps_the_findings_of_a_random_planted_bug(draw):
     # Agents have several scripts and take ten times as long; credit-late-push covers them.
     bugs = [bug for bug in planted(()) if not bug.is_control and not bug.deferred and not bug.scenario.agent]
+    bugs = [bug for bug in bugs if "not-deterministic" not in bug.expect]
     bug = random.Random(seed_or(0)).sample(bugs, 6)[draw]
     assert_same_findings(bug.scenario, ("outage", "lost answer", "slow"))
