@@ -114,7 +114,7 @@ class Candidates:
             return
         missing = [f.name for f in self._kinds if f.harm is not None and not applicable(f, operation, phase)]
         if missing:
-            reason = "world.durable was not response how: pass store="
+            reason = "world.durable was not told how: pass store="
             self.excluded[operation.full, ", ".join(missing)] = reason
 
     def _depends_on_call(self, operation: Operation, fault: Fault) -> bool:
