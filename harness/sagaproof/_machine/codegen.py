@@ -24,6 +24,8 @@ from sagaproof._model.script import (
 
 __all__ = ["as_replay", "as_test", "imports_of", "source_of", "test_name"]
 
+_INDENT = "    "
+
 
 def value_text(value: Any) -> str:
     """A value as the expression that makes it, as far as its own `repr` is one."""
@@ -61,9 +63,6 @@ def _inner(value: Any) -> Iterable[Any]:
     if isinstance(value, Enum) or type(value).__module__ == "builtins":
         return ()
     return getattr(value, "__dict__", {}).values()
-
-
-_INDENT = "    "
 
 
 def as_test(machine: type, script: Script, plan: Plan, name: str = "test_found") -> str:

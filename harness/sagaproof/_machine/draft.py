@@ -32,6 +32,15 @@ __all__ = ["THE_END", "UNKNOWN", "AnswerOf", "Asking", "Draft", "bound"]
 ARMS_MAX = 2
 """The most faults in one example. Without a bound a right saga fails too: no undo is tried for ever."""
 
+UNKNOWN = "nobody"
+"""An id that nothing has."""
+
+THE_END: Final = 10**9
+"""A place behind all turns."""
+
+Asking = tuple[str, Mapping[str, Any]]
+"""A tool and arguments; some of these may be an `AnswerOf`."""
+
 
 class Arm(NamedTuple):
     """A fault that lasts for `times` arrivals, at the `nth` (from 0) that it fits after a call was asked for.
@@ -80,16 +89,6 @@ def _since(arm: Arm, history: History) -> int:
         elif isinstance(event, Answered):
             last = at
     return last if not arm.after else len(history.events)
-
-
-UNKNOWN = "nobody"
-"""An id that nothing has."""
-
-THE_END: Final = 10**9
-"""A place behind all turns."""
-
-Asking = tuple[str, Mapping[str, Any]]
-"""A tool and arguments; some of these may be an `AnswerOf`."""
 
 
 @dataclass(frozen=True, slots=True)

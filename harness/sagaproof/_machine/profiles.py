@@ -25,6 +25,8 @@ PROFILES: Final[Mapping[str, Mapping[str, Any]]] = {
 _PROMOTED: Final = {"nightly": 40}
 """How many scripts that reached something new are explored with all single faults; elsewhere none."""
 
+_SAVED: Final = ContextVar("saved_only", default=False)
+
 
 def register() -> None:
     """Make the names of all profiles known to Hypothesis. One that is known already stays as it is.
@@ -53,9 +55,6 @@ def at_leisure(how: settings) -> settings:
 def promoted_at_most() -> int:
     """How many scripts are promoted under the profile that is loaded."""
     return _PROMOTED.get(settings.get_current_profile_name(), 0)
-
-
-_SAVED: Final = ContextVar("saved_only", default=False)
 
 
 def is_saved_only() -> bool:

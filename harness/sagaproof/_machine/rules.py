@@ -23,6 +23,10 @@ __all__ = ["RULES", "Rule", "Rules", "swarm"]
 
 
 Apply = TypeVar("Apply", bound=Callable[..., None])
+_WAITS_MAX: Final = 3
+"""No more, so that keys live: of what an agent did longer ago than that no undo by key can be sure."""
+
+_TOGETHER_MAX: Final = 3
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -57,12 +61,6 @@ def rule(*draws: str, can: Callable[[Draft], object], cuts_short: bool = False) 
         return apply
 
     return made
-
-
-_WAITS_MAX: Final = 3
-"""No more, so that keys live: of what an agent did longer ago than that no undo by key can be sure."""
-
-_TOGETHER_MAX: Final = 3
 
 
 def _is_open(draft: Draft) -> bool:

@@ -25,6 +25,16 @@ from sagaproof._machine.trials import Found
 
 __all__ = ["Player", "played"]
 
+_KINDS_MAX: Final = 5
+"""So many findings are enough for one go."""
+
+_PLAYS_MAX: Final = 2
+"""How many times the examples that were asked for are played in all, for the sake of further findings."""
+
+_LEFT_OUT: Final = frozenset({Phase.shrink, Phase.target})
+"""Shrinking is ours. Hill climbing adds small numbers to what was drawn, which changes the last step at most:
+it spends up to half of the examples on one script, and may go round in circles for ever."""
+
 
 class FurtherPlays(ExampleDatabase):
     """Saves what is found, and forgets nothing: what is passed over in such a play has not been mended."""
@@ -95,17 +105,6 @@ class Player(RuleBasedStateMachine):
         assert self.session is not None
         if not self.session.was_cut_off():
             self.session.take(self.draft)
-
-
-_KINDS_MAX: Final = 5
-"""So many findings are enough for one go."""
-
-_PLAYS_MAX: Final = 2
-"""How many times the examples that were asked for are played in all, for the sake of further findings."""
-
-_LEFT_OUT: Final = frozenset({Phase.shrink, Phase.target})
-"""Shrinking is ours. Hill climbing adds small numbers to what was drawn, which changes the last step at most:
-it spends up to half of the examples on one script, and may go round in circles for ever."""
 
 
 def played(machine: type[Player], session: Session, how: settings, promoted_max: int) -> None:

@@ -34,6 +34,18 @@ _VALUES_MAX: Final = 8
 Words = Mapping[str, Mapping[str, Sequence[Any]]]
 """For each tool, for each of its arguments: the values to choose from, the most sensible one first."""
 
+_JSON: Final = {str: "string", int: "integer", bool: "boolean"}
+Asked = tuple[str, Mapping[str, Any]]
+_WAITS: Final = (1.0, 60.0, 3600.0, 6 * 3600.0)
+_ALWAYS: Final[Mapping[str, Sequence[Any]]] = {
+    "back": range(4),
+    "nth": (0, 0, 0, 1, 1, 2, 3, 5),
+    "anew": (True, True, False),
+    "coin": (False, True),
+    "seconds": _WAITS,
+}
+"""Choices that are the same in every machine."""
+
 
 @dataclass(frozen=True, slots=True)
 class Vocabulary:
@@ -195,9 +207,6 @@ def _writes(history: History, trials: Trials, world: _World) -> Words:
     return found
 
 
-_JSON: Final = {str: "string", int: "integer", bool: "boolean"}
-
-
 def _is_ordinary(cls: EffectClass) -> bool:
     return cls in {EffectClass.CONVERGENT, EffectClass.REVERSIBLE}
 
@@ -219,20 +228,6 @@ def _unique(values: Iterable[Any]) -> tuple[Any, ...]:
         if not any(value == known and type(value) is type(known) for known in found):
             found.append(value)
     return tuple(found)
-
-
-Asked = tuple[str, Mapping[str, Any]]
-
-_WAITS: Final = (1.0, 60.0, 3600.0, 6 * 3600.0)
-
-_ALWAYS: Final[Mapping[str, Sequence[Any]]] = {
-    "back": range(4),
-    "nth": (0, 0, 0, 1, 1, 2, 3, 5),
-    "anew": (True, True, False),
-    "coin": (False, True),
-    "seconds": _WAITS,
-}
-"""Choices that are the same in every machine."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,6 +15,8 @@ from sagaproof.errors import PlanError
 
 __all__ = ["Known", "apply_baseline", "still_needed"]
 
+_NAMING = ("scenario", "plan", "where", "claim")
+
 
 class Known(NamedTuple):
     """A baseline entry. An omitted field matches every finding.
@@ -50,9 +52,6 @@ class Known(NamedTuple):
     def __str__(self) -> str:
         named = (f"{key} {value!r}" for key, value in self._asdict().items() if value and key in _NAMING)
         return ", ".join((self.check, *named))
-
-
-_NAMING = ("scenario", "plan", "where", "claim")
 
 
 def _classes(where: str) -> list[str]:

@@ -38,6 +38,7 @@ def explanation(check: Check) -> Explanation:
     words = inspect.getdoc(type(check)) or ""
     first, _, rest = words.partition("\n\n")
     applies = " ".join((inspect.getdoc(type(check).applies) or "").split())
+    page = files("sagaproof") / "_explain" / f"{check.slug}.md"
     return Explanation(
         slug=check.slug,
         effect=_effect(check),
@@ -45,7 +46,7 @@ def explanation(check: Check) -> Explanation:
         applies=applies,
         judged=_scope(check),
         faults_needed=getattr(check, "faults_needed", 1),
-        page=_page(check.slug),
+        page=page.read_text(encoding="utf-8") if page.is_file() else "",
     )
 
 
@@ -88,11 +89,6 @@ def _scope(check: Check) -> str:
     if by_run and over_runs:
         return "each run, and all runs of a test together"
     return "each run" if by_run else "all runs of a test together"
-
-
-def _page(slug: str) -> str:
-    path = files("sagaproof") / "_explain" / f"{slug}.md"
-    return path.read_text(encoding="utf-8") if path.is_file() else ""
 
 
 def _wrapped(text: str) -> str:

@@ -9,12 +9,13 @@ from pydantic import ConfigDict, Field
 
 from sagaproof._report.build.cells import COVERED
 from sagaproof._report.findings import finding_key
-from sagaproof._report.schema import FindingPart, GridCellPart, Part, Report, ScenarioPart
+from sagaproof._report.schema import GridCellPart, Part, Report, ScenarioPart
 
 __all__ = ["Diff", "diff_lines", "difference"]
 
 
 DIFF_SCHEMA: Final = "sagaproof-diff/1"
+_SHARED: Final = {"check", "claim", "where", "says", "plan", "replay"}
 
 
 class CellChange(Part):
@@ -116,7 +117,7 @@ def difference(old: Report, new: Report) -> Diff:
 
 def _cells(scenarios: Iterable[ScenarioPart]) -> dict[_CellKey, GridCellPart]:
     return {
-        _CellKey(scenario.name, row.operation, row.phase, row.attempt, row.position, fault): cell
+        _CellKey(scenario.name, *row.key, fault): cell
         for scenario in scenarios
         for row in scenario.grid.rows
         for fault, cell in zip(scenario.grid.faults, row.cells, strict=True)
@@ -145,7 +146,7 @@ def _change(place: _CellKey, before: GridCellPart | None, after: GridCellPart | 
 def _findings(was: Mapping[str, ScenarioPart], now: Mapping[str, ScenarioPart]) -> tuple[FindingChange, ...]:
     """Return the findings that are in `now` but not in `was`."""
     return tuple(
-        _finding(name, finding)
+        FindingChange(scenario=name, known=finding.known is not None, **finding.model_dump(include=_SHARED))
         for name, scenario in now.items()
         for finding in scenario.findings
         if name not in was or finding_key(finding) not in set(map(finding_key, was[name].findings))
@@ -162,11 +163,6 @@ def _is_fixed(gone: FindingChange, now: Mapping[str, ScenarioPart], uncovered: C
         _CellKey._make((gone.scenario, *where.split("/"), fault)) in uncovered
         for where, fault in zip(gone.where, faults, strict=False)
     )
-
-
-def _finding(name: str, finding: FindingPart) -> FindingChange:
-    shared = finding.model_dump(include={"check", "claim", "where", "says", "plan", "replay"})
-    return FindingChange(scenario=name, known=finding.known is not None, **shared)
 
 
 def _setup_differences(old: ScenarioPart, new: ScenarioPart) -> Iterator[str]:

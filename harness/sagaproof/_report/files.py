@@ -35,6 +35,9 @@ _RENDERERS: Final[Mapping[str, tuple[str, Callable[[Report], str]]]] = {
 FORMATS: Final = tuple(_RENDERERS)
 
 _ANOTHER_FOLDER: Final = "Choose another folder, or make this one writable."
+_SUFFIX = ".part.json"
+_BYTES_MAX: Final = 1024 * 1024
+"""GitHub does not show a larger step summary."""
 
 
 def write_reports(report: Report, folder: Path, formats: Iterable[str] = FORMATS) -> list[Path]:
@@ -81,9 +84,6 @@ def _write_temporary(path: Path, text: str, cleanup: ExitStack) -> Path:
     return draft
 
 
-_SUFFIX = ".part.json"
-
-
 def write_part(report: Report, folder: Path) -> Path:
     """Atomically write one process's partial report, replacing an earlier one of the same scenarios."""
     names = (scenario.name for scenario in report.scenarios)
@@ -118,10 +118,6 @@ def merge_reports(reports: list[Report], problems: list[str] | None = None) -> R
         scenarios=tuple(sorted(scenarios, key=lambda scenario: scenario.name)),
         problems=(*known, *(problems or ())),
     )
-
-
-_BYTES_MAX: Final = 1024 * 1024
-"""GitHub does not show a larger step summary."""
 
 
 def append_summary(path: Path, text: str) -> str:

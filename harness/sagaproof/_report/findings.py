@@ -22,39 +22,6 @@ __all__ = [
     "weak_steps",
 ]
 
-
-def finding_key(finding: FindingPart) -> str:
-    """Return the identity of a finding as used in lists of expected findings: `check [where] claim`."""
-    where = " + ".join(finding.where) or "no fault"
-    return f"{finding.check} [{where}] {finding.claim or 'no claim'}"
-
-
-def is_new(finding: FindingPart, scenario: ScenarioPart) -> bool:
-    """Return whether a finding is neither in the baseline nor expected by its scenario."""
-    if finding.known is not None:
-        return False
-    return scenario.expected_met is None or finding_key(finding) in scenario.surplus
-
-
-def new_findings(scenario: ScenarioPart) -> tuple[FindingPart, ...]:
-    """Return the findings that fail the scenario."""
-    return tuple(finding for finding in scenario.findings if is_new(finding, scenario))
-
-
-def exit_code(scenario: ScenarioPart) -> int:
-    """Return the exit code: 3 for a harness error, 1 for new or missing findings, 2 if incomplete, else 0."""
-    if scenario.errors or scenario.status == "error":
-        return 3
-    if new_findings(scenario) or scenario.missing:
-        return 1
-    return 2 if scenario.incomplete else 0
-
-
-def unmet_expectations(scenario: ScenarioPart) -> list[str]:
-    """Return a message for each expected finding that was not found."""
-    return [f"expected and not found: {text}" for text in scenario.missing]
-
-
 _PRIORITY: Final = (
     "user-assertion",
     "user-invariant",
@@ -87,6 +54,38 @@ _PRIORITY: Final = (
     "books-balance",
 )
 """Checks that name a cause come before those that name a consequence. Unlisted checks come last."""
+
+
+def finding_key(finding: FindingPart) -> str:
+    """Return the identity of a finding as used in lists of expected findings: `check [where] claim`."""
+    where = " + ".join(finding.where) or "no fault"
+    return f"{finding.check} [{where}] {finding.claim or 'no claim'}"
+
+
+def is_new(finding: FindingPart, scenario: ScenarioPart) -> bool:
+    """Return whether a finding is neither in the baseline nor expected by its scenario."""
+    if finding.known is not None:
+        return False
+    return scenario.expected_met is None or finding_key(finding) in scenario.surplus
+
+
+def new_findings(scenario: ScenarioPart) -> tuple[FindingPart, ...]:
+    """Return the findings that fail the scenario."""
+    return tuple(finding for finding in scenario.findings if is_new(finding, scenario))
+
+
+def exit_code(scenario: ScenarioPart) -> int:
+    """Return the exit code: 3 for a harness error, 1 for new or missing findings, 2 if incomplete, else 0."""
+    if scenario.errors or scenario.status == "error":
+        return 3
+    if new_findings(scenario) or scenario.missing:
+        return 1
+    return 2 if scenario.incomplete else 0
+
+
+def unmet_expectations(scenario: ScenarioPart) -> list[str]:
+    """Return a message for each expected finding that was not found."""
+    return [f"expected and not found: {text}" for text in scenario.missing]
 
 
 class Group(NamedTuple):

@@ -31,6 +31,12 @@ __all__ = [
 
 _DEPTH_MAX: Final = 12
 _ADDRESS: Final = re.compile(r" at 0x[0-9a-fA-F]+")
+_ROOTED: Final = re.compile(r"(?<![\w./:-])(?:[A-Za-z]:)?[/\\](?:[^:<>\"'\n]*[/\\])?(?=[\w.@+-]+\.py\b)")
+"""An absolute directory, possibly with spaces, before the name of a source file."""
+
+_FOLDERS: Final = re.compile(r"(?<![\w./-])(?:[A-Za-z]:)?(?:[\w.@+~-]*[/\\])+(?=[\w.@+-]+\.py\b)")
+_NAMES_MAX: Final = 3
+_UNDER: Final = re.compile(r"under plan '[^']*'")
 
 
 def to_json_value(value: object, *, depth: int = 0) -> JsonValue:
@@ -112,12 +118,6 @@ def _encodable(text: str) -> str:
     return str.__str__(text).encode("utf-8", "backslashreplace").decode("utf-8")
 
 
-_ROOTED: Final = re.compile(r"(?<![\w./:-])(?:[A-Za-z]:)?[/\\](?:[^:<>\"'\n]*[/\\])?(?=[\w.@+-]+\.py\b)")
-"""An absolute directory, possibly with spaces, before the name of a source file."""
-
-_FOLDERS: Final = re.compile(r"(?<![\w./-])(?:[A-Za-z]:)?(?:[\w.@+~-]*[/\\])+(?=[\w.@+-]+\.py\b)")
-
-
 class PathShortener:
     """Makes paths relative to the working directory or, with `stable`, reduces them to file names."""
 
@@ -130,10 +130,6 @@ class PathShortener:
         if self._stable:
             return _FOLDERS.sub("", _ROOTED.sub("", text))
         return text.replace(self._folder, "") if self._folder != os.sep else text
-
-
-_NAMES_MAX: Final = 3
-_UNDER: Final = re.compile(r"under plan '[^']*'")
 
 
 def collapse_errors(errors: Iterable[str], replays: Mapping[str, str]) -> list[str]:

@@ -59,7 +59,7 @@ class _Cell(NamedTuple):
         return self.is_covered or self.state is CellState.SKIPPED
 
     def belongs_to(self, name: str) -> bool:
-        return name in {self.phase, _family(self.fault)}
+        return name == self.phase or (self.fault in FAULTS and FAULTS[self.fault].family == name)
 
 
 def apply_gates(report: Report, gates: Gates) -> Report:
@@ -85,7 +85,7 @@ def _fail_under(cells: Iterable[_Cell], least: float) -> GatePart:
     covered = sum(cell.is_covered for cell in asked)
     # Not rounded: 94.96 per cent is not 95.
     passed = bool(asked) and 100 * covered >= least * len(asked)
-    share = f"{_floor_percent(100 * covered / len(asked))} %" if asked else "none"
+    share = f"{int(100 * covered / len(asked) * 10) / 10:.1f} %" if asked else "none"
     text = f"fail-under: {covered} of {len(asked)} cells are covered ({share}), at least {least:g} % wanted"
     return GatePart(gate="fail-under", passed=passed, text=text + _skipped_text(asked if not passed else ()))
 
@@ -122,10 +122,6 @@ def _skipped_text(cells: Iterable[_Cell]) -> str:
     return f"; skipped: {', '.join(left[:_NAMED_MAX])}{more}"
 
 
-def _family(fault: str) -> str:
-    return FAULTS[fault].family if fault in FAULTS else ""
-
-
 def _families(pattern: str) -> set[str]:
     """Return the fault families that an exclusion pattern matches."""
     kind = pattern.partition("/")[0]
@@ -135,7 +131,3 @@ def _families(pattern: str) -> set[str]:
 def _spaced(name: str) -> str:
     """Convert a family name from its command-line spelling, which has dashes for spaces."""
     return name.replace("-", " ")
-
-
-def _floor_percent(share: float) -> str:
-    return f"{int(share * 10) / 10:.1f}"

@@ -14,6 +14,12 @@ from sagaproof.errors import UsageError
 
 __all__ = ["as_json", "from_json", "json_schema"]
 
+_FAMILY: Final = "sagaproof-report/"
+_PREFIX: Final = f'{{"schema":"{_FAMILY}'
+_LITERALS: Final = ("true", "false", "null")
+_PARTIAL_NUMBER: Final = re.compile(r"-|\.|[eE][+-]?")
+_NOT_A_REPORT_ADVICE: Final = "Name the report.json that a run has written, or its folder."
+
 
 def as_json(report: Report) -> str:
     """Serialize a report with one field per line, so that reports can be diffed."""
@@ -44,13 +50,6 @@ def from_json(text: str, *, where: str = "") -> Report:
         raise UsageError(
             f"{place}: {first['msg']}", where=where, advice="Make the report again with this version."
         ) from error
-
-
-_FAMILY: Final = "sagaproof-report/"
-_PREFIX: Final = f'{{"schema":"{_FAMILY}'
-_LITERALS: Final = ("true", "false", "null")
-_PARTIAL_NUMBER: Final = re.compile(r"-|\.|[eE][+-]?")
-_NOT_A_REPORT_ADVICE: Final = "Name the report.json that a run has written, or its folder."
 
 
 def _syntax_error(text: str, error: ValueError, where: str) -> UsageError:

@@ -25,7 +25,6 @@ __all__ = [
     "GridRowPart",
     "OriginalPart",
     "Part",
-    "PrunedPart",
     "ReplayPart",
     "Report",
     "Residue",
@@ -212,6 +211,11 @@ class GridRowPart(Part):
     position: str
     cells: tuple[GridCellPart, ...]
     step: int = 0
+
+    @property
+    def key(self) -> tuple[str, str, str, str]:
+        """The identity of the row: its class of points."""
+        return (self.operation, self.phase, self.attempt, self.position)
 
 
 class GridPart(Part):

@@ -27,6 +27,9 @@ __all__ = ["Comparison", "Row", "by_single_errors", "compare", "is_error", "show
 FirstRun = int | None
 """The 1-based number of the first run with an expected finding, or None."""
 
+_ERRORS: Final = frozenset({Learnt.STATUS, Learnt.REFUSED, Learnt.TIMEOUT})
+_DETECTED = {TrialStatus.KILLED, TrialStatus.FALSE_ALARM}
+
 
 class Spread(NamedTuple):
     """The number of bugs killed, across seeds."""
@@ -103,9 +106,6 @@ def _count_killed(firsts: Iterable[FirstRun]) -> int:
     return sum(first is not None for first in firsts)
 
 
-_ERRORS: Final = frozenset({Learnt.STATUS, Learnt.REFUSED, Learnt.TIMEOUT})
-
-
 def is_error(fault: Fault) -> bool:
     """Return whether a fault only prevents a call, with an error response or none."""
     return fault.applied is Applied.NO and fault.learnt in _ERRORS
@@ -119,9 +119,6 @@ def by_single_errors(planted: Planted, subject: Subject) -> Trial:
     settings = replace(known, exclude=(*known.exclude, *others))
     scenario = replace(planted.scenario, settings=settings)
     return run_trial(replace(planted, scenario=scenario, faults=min(1, planted.faults)), subject)
-
-
-_DETECTED = {TrialStatus.KILLED, TrialStatus.FALSE_ALARM}
 
 
 def shows_in_a_run(planted: Planted, subject: Subject) -> bool:

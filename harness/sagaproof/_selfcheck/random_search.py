@@ -31,6 +31,13 @@ FAULTS_MAX: Final = 2
 Unlimited faults would fail a correct saga too, since its compensations never succeed.
 """
 
+Coin = Callable[[], bool]
+One = TypeVar("One")
+_HEADS: Final = 3
+"""This many heads in a row inject a fault: one call in eight."""
+
+_COIN: Final = st.booleans()
+
 
 class Outcome(NamedTuple):
     """The checks that a run violated, and the applicable faults at each point after its last fault."""
@@ -76,14 +83,6 @@ class OutcomeCache:
         return Outcome(violated, tuple(tuple(fitting) for _, fitting in by_point))
 
 
-Coin = Callable[[], bool]
-
-One = TypeVar("One")
-
-_HEADS: Final = 3
-"""This many heads in a row inject a fault: one call in eight."""
-
-
 def draw_run(outcomes: OutcomeCache, coin: Coin) -> Outcome:
     """Draw a script and then faults call by call, without knowledge of later calls.
 
@@ -113,9 +112,6 @@ def _one_of(these: Sequence[One], coin: Coin) -> One:
     throws = len(these).bit_length() + 2
     number = sum(1 << place for place in range(throws) if coin())
     return these[number % len(these)]
-
-
-_COIN: Final = st.booleans()
 
 
 class _Found(Exception):

@@ -9,7 +9,7 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from sagaproof._selfcheck.comparison import Comparison, Row
+from sagaproof._selfcheck.comparison import Comparison
 from sagaproof._selfcheck.trials import SelfCheck, Trial, TrialStatus
 
 __all__ = [
@@ -119,7 +119,8 @@ def comparison_rows(result: Comparison) -> Iterator[list[str]]:
     """Yield a row for each bug, and for each control with a finding."""
     for row in result.rows:
         if not row.planted.is_control or not row.is_silent:
-            yield _cells(row)
+            drawn = map(_seeds, row.machine.values())
+            yield [row.planted.id, _run_text(row.explored), _run_text(row.errors), *drawn]
 
 
 def comparison_totals(result: Comparison) -> list[str]:
@@ -144,11 +145,6 @@ def comparison_summary(result: Comparison) -> Iterator[str]:
     alarms = len(result.false_alarms)
     left_out = " ".join(result.left_out) or "none"
     yield f"{alarms} false alarms on {len(result.controls)} controls; not compared: {left_out}"
-
-
-def _cells(row: Row) -> list[str]:
-    drawn = (_seeds(by_seed) for by_seed in row.machine.values())
-    return [row.planted.id, _run_text(row.explored), _run_text(row.errors), *drawn]
 
 
 def _seeds(by_seed: Sequence[int | None]) -> str:

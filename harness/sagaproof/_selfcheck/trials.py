@@ -71,7 +71,14 @@ def run_trial(planted: Planted, subject: Subject, *, families: tuple[str, ...] =
     problem = "; ".join(e for e in campaign.errors if e.partition(":")[0] not in planted.expect)
     if planted.faults and any(f.plan == EMPTY and f.check in planted.expect for f in campaign.findings):
         problem = "it fails without any fault, so that nothing is proved"
-    fate = TrialStatus.BROKEN if problem else _status(planted, fired, plan)
+    if problem:
+        fate = TrialStatus.BROKEN
+    elif planted.is_control:
+        fate = TrialStatus.FALSE_ALARM if fired else TrialStatus.SILENT
+    elif plan is not None:
+        fate = TrialStatus.KILLED
+    else:
+        fate = TrialStatus.WRONG_CHECK if fired else TrialStatus.SURVIVED
     return Trial(planted, fate, fired, campaign.runs, plan, campaign.seconds, problem)
 
 
@@ -110,14 +117,6 @@ def _fired(campaign: Campaign) -> dict[str, Plan]:
     if any(text.startswith(UNDO_NEVER_RUN) for text in campaign.incomplete):
         fired.setdefault(UNDO_NEVER_RUN, EMPTY)
     return fired
-
-
-def _status(planted: Planted, fired: Mapping[str, Plan], plan: Plan | None) -> TrialStatus:
-    if planted.is_control:
-        return TrialStatus.FALSE_ALARM if fired else TrialStatus.SILENT
-    if plan is not None:
-        return TrialStatus.KILLED
-    return TrialStatus.WRONG_CHECK if fired else TrialStatus.SURVIVED
 
 
 @dataclass(frozen=True, slots=True)

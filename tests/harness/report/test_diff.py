@@ -1,148 +1,147 @@
-"""Where the world differs at the end of a run from its beginning."""
+"""Two reports held against each other: what the newer one has, what it lacks, and whether that is worse."""
 
 from __future__ import annotations
 
-import itertools
+import json
+from collections.abc import Callable
+from dataclasses import replace
 from typing import Any
 
 import pytest
 
-from sagaproof._model.diff import Difference, changed_fields, differences
-from sagaproof._model.effect import Change, Effect
-from sagaproof._model.event import Applied, Event, Wrote
-from sagaproof._model.operation import EffectClass, TableInfo
+from sagaproof import World
+from sagaproof._checks.builtin.compensated_is_clean import CompensatedIsClean
+from sagaproof._report.build.scenario import build
+from sagaproof._report.diff import Diff, diff_lines, difference
+from sagaproof._report.schema import Report
+from sagaproof._search.campaign import Campaign
+from sagaproof._search.expected import Outcome
+from sagaproof._search.settings import Exclusion, Settings
 
-INFO = TableInfo("shop", "orders", (("status", ("void", "cancelled")),), frozenset({"version"}))
-_ids = itertools.count()
-
-
-def change(before: Any, after: Any, key: str = "o_1") -> Change:
-    return Change("orders", key, before, after)
-
-
-def applied(*changes: Change, cls: int = 3, operation: str = "buy") -> Event:
-    effect = Effect(next(_ids), 0, "shop", operation, EffectClass(cls), None, None, None, {}, changes)
-    return Applied(0.0, effect, late=False, again=False)
+Explored = Callable[..., Campaign]
+SETTINGS = Settings(families=("outage",), faults=1)
 
 
-def wrote(before: Any, after: Any) -> Event:
-    return Wrote(0.0, "shop", change(before, after))
+def refuses(world: World) -> str:
+    """Right: it takes nothing back, for it does nothing before its last step."""
+    world.shop.add_ticket("9104")
+    try:
+        world.direct.shop.set_status(ticket="9104", status="solved")
+    except OSError:
+        return "refused"
+    return "completed"
 
 
-def diff(*events: Event, escalating: tuple[str, ...] = ()) -> list[str]:
-    return [str(d) for d in differences(events, {("shop", "orders"): INFO}, escalating)]
+def says_compensated(world: World) -> str:
+    """Planted: it says so whatever is left."""
+    world.shop.add_ticket("9104")
+    shop = world.direct.shop
+    shop.issue_credit(customer="cus_7", amount=1)
+    try:
+        shop.set_status(ticket="9104", status="solved")
+    except Exception:  # noqa: BLE001  # this is the bug
+        return "compensated"
+    return "completed"
 
 
-HERE, THERE = {"place": "here", "status": "ok"}, {"place": "there", "status": "ok"}
-VOID = {"place": "here", "status": "void"}
+def raises(world: World) -> str:
+    """The same without the bug."""
+    world.shop.add_ticket("9104")
+    world.direct.shop.issue_credit(customer="cus_7", amount=1)
+    world.direct.shop.set_status(ticket="9104", status="solved")
+    return "completed"
 
 
-def test_a_new_row_and_a_dropped_one_are_each_one_difference() -> None:
-    assert diff(applied(change(None, HERE))) == ["shop.orders[o_1] was added"]
-    assert diff(applied(change(HERE, None))) == ["shop.orders[o_1] was removed"]
+@pytest.fixture(scope="module")
+def made(explored: Explored) -> Callable[..., Report]:
+    def make(body: Callable[[World], str], settings: Settings = SETTINGS) -> Report:
+        campaign = explored(body, name="it", checks=(CompensatedIsClean(),), settings=settings)
+        return build([Outcome(campaign)], stable=True)
+
+    return make
 
 
-def test_a_changed_field_is_named_with_both_values() -> None:
-    assert diff(applied(change(HERE, {**THERE, "note": "x"}))) == [
-        "shop.orders[o_1].note: None -> 'x'",
-        "shop.orders[o_1].place: 'here' -> 'there'",
-    ]
+def text(diff: Diff) -> str:
+    return "\n".join(diff_lines(diff))
 
 
-def test_what_was_put_back_is_no_difference() -> None:
-    assert diff(applied(change(HERE, THERE)), applied(change(THERE, HERE))) == []
-    assert diff(applied(change(None, HERE)), applied(change(HERE, None))) == []
-    assert diff(applied(change(HERE, None)), applied(change(None, HERE))) == []
+def test_a_report_does_not_differ_from_itself(made: Callable[..., Report]) -> None:
+    found = difference(made(raises), made(raises))
+    assert found == Diff()
+    assert text(found) == "no difference"
+    assert found.exit_code == 0
 
 
-def test_only_first_and_last_count() -> None:
-    far = {**HERE, "place": "far"}
-    assert diff(applied(change(HERE, far)), applied(change(far, THERE))) == [
-        "shop.orders[o_1].place: 'here' -> 'there'"
-    ]
+def test_a_new_bug_is_newly_violated_and_a_new_finding(made: Callable[..., Report]) -> None:
+    found = difference(made(raises), made(says_compensated))
+    assert {cell.operation for cell in found.newly_violated} == {"shop.set_status"}
+    assert {(cell.before, cell.after) for cell in found.newly_violated} == {("held", "violated")}
+    assert {finding.check for finding in found.new_findings} == {"compensated-is-clean"}
+    assert found.exit_code == 1
+    assert "newly violated" in text(found)
+    assert "held -> violated" in text(found)
+    assert "sagaproof replay" in text(found) or "--saga-plan" in text(found)
 
 
-def test_versions_and_times_do_not_count() -> None:
-    assert diff(applied(change({**HERE, "version": 1}, {**HERE, "version": 2}))) == []
+def test_a_bug_that_is_mended_is_a_fixed_finding_and_nothing_worse(made: Callable[..., Report]) -> None:
+    found = difference(made(says_compensated), made(raises))
+    assert {cell.after for cell in found.no_longer_violated} == {"held"}
+    assert {finding.check for finding in found.fixed_findings} == {"compensated-is-clean"}
+    assert (found.newly_violated, found.newly_uncovered, found.new_findings) == ((), (), ())
+    assert found.exit_code == 0
 
 
-def test_a_void_row_is_no_row() -> None:
-    assert diff(applied(change(None, HERE)), applied(change(HERE, VOID))) == []
-    assert diff(applied(change(None, VOID))) == []
-    assert diff(applied(change(HERE, VOID))) == ["shop.orders[o_1] was removed"]
-    assert diff(applied(change(VOID, HERE))) == ["shop.orders[o_1] was added"]
-    assert diff(applied(change(VOID, {**VOID, "status": "cancelled"}))) == []
+def test_a_finding_that_the_baseline_lets_pass_is_told_and_fails_nothing(
+    made: Callable[..., Report],
+) -> None:
+    old = made(says_compensated)
+    part = old.scenarios[0]
+    known = tuple(one.model_copy(update={"known": "next week"}) for one in part.findings)
+    new = old.model_copy(update={"scenarios": (part.model_copy(update={"findings": known}),)})
+    without = old.model_copy(update={"scenarios": (part.model_copy(update={"findings": ()}),)})
+    found = difference(without, new)
+    assert all(finding.known for finding in found.new_findings)
+    assert found.new_findings
+    assert found.exit_code == 0
 
 
-def test_a_convergent_write_need_not_be_taken_back() -> None:
-    noted = {**HERE, "note": "x"}
-    assert diff(applied(change(HERE, noted), cls=2)) == []
-    assert diff(applied(change(HERE, noted), cls=2), applied(change(noted, {**THERE, "note": "y"}))) == [
-        "shop.orders[o_1].place: 'here' -> 'there'"
-    ]
+def test_what_is_excluded_now_is_newly_uncovered_with_its_reason(made: Callable[..., Report]) -> None:
+    exclude = (Exclusion("shop.set_status", "503", "retried by the gateway"),)
+    found = difference(made(raises), made(raises, replace(SETTINGS, exclude=exclude)))
+    (cell,) = found.newly_uncovered
+    assert (cell.fault, cell.after, cell.reason) == ("503", "excluded", "retried by the gateway")
+    assert found.exit_code == 1
+    assert "exclude was ()" in text(found)
 
 
-def test_what_was_written_for_a_person_to_read_does_not_count() -> None:
-    assert diff(applied(change(None, HERE), operation="tell"), escalating=("shop.tell",)) == []
+@pytest.mark.parametrize("less", [{"families": ("duplicate",)}, {"faults": 0}, {"runs_max": 2}])
+def test_a_finding_that_nobody_looked_for_again_is_not_fixed(
+    made: Callable[..., Report], less: dict[str, Any]
+) -> None:
+    found = difference(made(says_compensated), made(raises, replace(SETTINGS, **less)))
+    assert found.fixed_findings == ()
+    assert "shop.set_status" in {cell.operation for cell in found.newly_uncovered}
+    assert found.exit_code == 1
 
 
-def test_set_up_before_the_first_effect_is_how_things_were() -> None:
-    assert diff(wrote(None, HERE), applied(change(HERE, THERE))) == [
-        "shop.orders[o_1].place: 'here' -> 'there'"
-    ]
-    assert diff(wrote(None, HERE)) == []
+def test_a_step_that_is_no_more_is_gone_and_a_new_one_newly_covered(made: Callable[..., Report]) -> None:
+    found = difference(made(raises), made(refuses))
+    assert {cell.operation for cell in found.gone} == {"shop.issue_credit"}
+    assert found.newly_uncovered == ()
+    assert found.exit_code == 0
+    back = difference(made(refuses), made(raises))
+    assert {cell.operation for cell in back.newly_covered} == {"shop.issue_credit"}
 
 
-def test_a_field_that_another_writer_changed_is_not_ours_to_put_back() -> None:
-    far = {**THERE, "place": "far"}
-    assert diff(applied(change(HERE, THERE)), wrote(THERE, far)) == []
-    assert diff(
-        applied(change(HERE, {**THERE, "note": "x"})), wrote({**THERE, "note": "x"}, {**far, "note": "x"})
-    ) == ["shop.orders[o_1].note: None -> 'x'"]
+def test_scenarios_that_only_one_has_are_named(made: Callable[..., Report]) -> None:
+    found = difference(made(raises), Report())
+    assert found.gone_scenarios == ("it",)
+    assert found.gone
+    assert difference(Report(), made(raises)).new_scenarios == ("it",)
 
 
-def test_a_row_that_another_writer_changed_and_we_had_made_is_still_ours() -> None:
-    assert diff(applied(change(None, HERE)), wrote(HERE, THERE)) == ["shop.orders[o_1] was added"]
-
-
-@pytest.mark.parametrize("gone", [None, VOID])
-def test_a_row_that_another_writer_took_away_was_not_taken_away_by_us(gone: Any) -> None:
-    assert diff(applied(change(HERE, THERE)), wrote(THERE, gone)) == []
-    assert diff(applied(change(None, HERE)), wrote(HERE, gone)) == []
-
-
-def test_a_row_that_another_writer_put_back_is_there() -> None:
-    assert diff(applied(change(HERE, None)), wrote(None, HERE)) == []
-    assert diff(applied(change(HERE, VOID)), wrote(VOID, HERE)) == []
-
-
-def test_another_writer_alone_makes_no_difference() -> None:
-    touched = applied(change(HERE, HERE, key="o_2"))
-    assert diff(touched, wrote(HERE, THERE)) == []
-    assert diff(touched, wrote(HERE, THERE), applied(change(THERE, HERE))) == [
-        "shop.orders[o_1].place: 'there' -> 'here'"
-    ]
-
-
-def test_the_effect_named_is_the_last_that_touched_the_row() -> None:
-    first, last = applied(change(HERE, THERE)), applied(change(THERE, {**THERE, "place": "far"}))
-    (found,) = differences([first, last], {("shop", "orders"): INFO}, ())
-    assert isinstance(last, Applied)
-    assert found == Difference("shop", "orders", "o_1", "place", "here", "far", last.effect.id)
-
-
-@pytest.mark.parametrize(
-    ("before", "after", "fields"),
-    [
-        (None, HERE, {""}),
-        (HERE, None, {""}),
-        (HERE, VOID, {""}),
-        (VOID, {**VOID, "place": "x"}, set()),
-        (HERE, THERE, {"place"}),
-        ({**HERE, "version": 1}, {**THERE, "version": 2}, {"place"}),
-        ({**HERE, "version": 1}, {**HERE, "version": 2}, set()),
-        (HERE, {**HERE, "note": "x"}, {"note"}),
-    ],
-)
-def test_the_fields_that_a_change_made_different(before: Any, after: Any, fields: set[str]) -> None:
-    assert changed_fields(INFO, change(before, after)) == fields
+def test_it_is_json(made: Callable[..., Report]) -> None:
+    found = difference(made(raises), made(says_compensated))
+    text = json.dumps(found.model_dump(mode="json", by_alias=True))
+    assert Diff.model_validate_json(text) == found
+    assert json.loads(text)["schema"] == "sagaproof-diff/1"

@@ -16,6 +16,9 @@ from sagaproof._search.campaign import Campaign, Cell
 
 __all__ = ["COVERED", "GLYPHS", "NOT_IN_SHARD", "CellState", "empty_cell", "grid_cell", "state_of"]
 
+NOT_IN_SHARD: Final = "not in this shard: "
+"""Prefix of the reason for a cell that this shard has no plan for. The rest applies if no shard has one."""
+
 
 class CellState(StrEnum):
     """The result for a cell. `NOT_APPLICABLE` is a blank in the grid and is not counted as a cell."""
@@ -43,10 +46,6 @@ GLYPHS: Final[Mapping[CellState, str]] = {
 
 COVERED: Final = frozenset({CellState.HELD, CellState.VIOLATED, CellState.INERT, CellState.PRUNED})
 """The states for which a run, or the representative of a pruned plan, has shown the result."""
-
-
-NOT_IN_SHARD: Final = "not in this shard: "
-"""Prefix of the reason for a cell that this shard has no plan for. The rest applies if no shard has one."""
 
 
 def grid_cell(campaign: Campaign, operation: Operation, where: PointClass, fault: str) -> GridCellPart:

@@ -23,6 +23,9 @@ from sagaproof._report.timeline.rows import timeline
 
 __all__ = ["finding_part", "replay_line", "snippet", "world_rows"]
 
+_RowKey = tuple[str, str, str]
+_SAFE: Final = re.compile(r"[\w@%+=:,./-]+")
+
 
 def finding_part(finding: Finding, name: str, sites: PathShortener) -> FindingPart:
     """Convert a finding of the scenario `name`. Without a history it has no timeline or state diff."""
@@ -126,9 +129,6 @@ def _step_summary(step: Step | None, *, named: bool = True) -> str:
     return ": ".join(filter(None, (step.what if named or not told else "", told)))
 
 
-_RowKey = tuple[str, str, str]
-
-
 class _Ends(NamedTuple):
     before: Record | None
     after: Record | None
@@ -184,7 +184,11 @@ def _rows(
     start, here, free = (None if _is_deleted(info, row) else row for row in ends)
     if start is None or here is None or free is None:
         changed = any(at[:3] == place for at in owed)
-        differs = (here is None) != (free is None) or _differ(info, here or {}, free or {})
+        ours, theirs = here or {}, free or {}
+        names = (ours.keys() | theirs.keys()) - info.volatile
+        differs = (here is None) != (free is None) or any(
+            ours.get(name) != theirs.get(name) for name in names
+        )
         if changed or differs:
             shown = tuple(None if row is None else _without_volatile(info, row) for row in ends)
             yield _row(place, "", shown, changed=changed, differs=differs)
@@ -211,19 +215,12 @@ def _row(place: _RowKey, field: str, ends: tuple[object, ...], *, changed: bool,
     )
 
 
-def _differ(info: TableInfo, one: Record, other: Record) -> bool:
-    return any(one.get(f) != other.get(f) for f in (one.keys() | other.keys()) - info.volatile)
-
-
 def _without_volatile(info: TableInfo, row: Record) -> Record:
     return {field: value for field, value in row.items() if field not in info.volatile}
 
 
 def _is_deleted(info: TableInfo, row: Record | None) -> bool:
     return row is None or any(row.get(field) in values for field, values in info.gone)
-
-
-_SAFE: Final = re.compile(r"[\w@%+=:,./-]+")
 
 
 def replay_line(

@@ -42,6 +42,9 @@ from sagaproof._search.settings import Settings
 
 __all__ = ["build", "build_scenario", "check_state", "code_part"]
 
+REVISION_NAMES: Final = ("SAGAPROOF_REVISION", "GITHUB_SHA", "CI_COMMIT_SHA")
+"""Environment variables that may hold the code revision. The first one set is used."""
+
 
 def build(outcomes: Sequence[Outcome], *, stable: bool = False) -> Report:
     """Build a report. With `stable` it omits times, versions and directories, and is byte-reproducible."""
@@ -62,7 +65,9 @@ def _scenario(outcome: Outcome, campaign: Campaign, *, stable: bool) -> Scenario
     def texts(found: Sequence[str]) -> tuple[str, ...]:
         return tuple(dict.fromkeys(sites.short(printable(text)) for text in found))
 
-    found = grid(campaign)
+    found, replayed = grid(campaign), None
+    if (run := campaign.replayed) is not None:
+        replayed = ReplayPart(faults=fault_parts(run.plan, run), timeline=timeline(run, sites))
     return ScenarioPart(
         name=one_line(campaign.name),
         status=campaign.status.value,
@@ -85,20 +90,13 @@ def _scenario(outcome: Outcome, campaign: Campaign, *, stable: bool) -> Scenario
         incomplete=texts(campaign.incomplete),
         errors=texts(collapse_errors(campaign.errors, _error_replays(campaign))),
         seconds=None if stable else round(campaign.seconds, 3),
-        replayed=_replayed(campaign, sites),
+        replayed=replayed,
         settings=_settings_part(campaign.settings),
         shard=None if shard is None else ShardPart(parts=(shard.number,), of=shard.of),
         gaps=tuple(GapPart.model_validate(gap._asdict()) for gap in campaign.gaps),
         fault_free=_history_digest(campaign.baseline),
-        revision=None if stable else _revision(),
+        revision=None if stable else next(filter(None, map(os.environ.get, REVISION_NAMES)), None),
     )
-
-
-def _replayed(campaign: Campaign, sites: PathShortener) -> ReplayPart | None:
-    history = campaign.replayed
-    if history is None:
-        return None
-    return ReplayPart(faults=fault_parts(history.plan, history), timeline=timeline(history, sites))
 
 
 def _error_replays(campaign: Campaign) -> dict[str, str]:
@@ -160,10 +158,6 @@ def _version() -> str | None:
         return None
 
 
-REVISION_NAMES: Final = ("SAGAPROOF_REVISION", "GITHUB_SHA", "CI_COMMIT_SHA")
-"""Environment variables that may hold the code revision. The first one set is used."""
-
-
 def _settings_part(settings: Settings) -> SettingsPart:
     required = settings.require_sometimes
     return SettingsPart(
@@ -179,10 +173,6 @@ def _settings_part(settings: Settings) -> SettingsPart:
         crash=settings.crash,
         require_sometimes=required if isinstance(required, tuple) else None if required else (),
     )
-
-
-def _revision() -> str | None:
-    return next((os.environ[name] for name in REVISION_NAMES if os.environ.get(name)), None)
 
 
 def _history_digest(history: History | None) -> str | None:

@@ -16,6 +16,9 @@ __all__ = ["CardView", "anchors", "cards", "contrast", "lanes", "summarize", "wo
 
 
 _CONTRADICTIONS_MAX: Final = 4
+_WORDS: Final = re.compile(r"\s+|\w+|[^\w\s]")
+_SYSTEM_KINDS: Final = {"call", "landed", "noted", "event"}
+_WORST_MAX: Final = 5
 
 
 class Summary(NamedTuple):
@@ -78,9 +81,6 @@ def _describe(value: object) -> str:
     return "there" if isinstance(value, dict) else show(value)
 
 
-_WORDS: Final = re.compile(r"\s+|\w+|[^\w\s]")
-
-
 class Marked(NamedTuple):
     """A text split around the part that differs from another text."""
 
@@ -105,9 +105,6 @@ def _common_prefix(words: Sequence[str], others: Sequence[str]) -> int:
 def _marked(words: Sequence[str], begin: int, end: int) -> Marked:
     until = len(words) - end
     return Marked("".join(words[:begin]), "".join(words[begin:until]), "".join(words[until:]))
-
-
-_SYSTEM_KINDS: Final = {"call", "landed", "noted", "event"}
 
 
 class Row(NamedTuple):
@@ -151,9 +148,6 @@ def lanes(finding: FindingPart) -> Lanes:
 
 def _system(step: Step) -> str:
     return step.operation.partition(".")[0] if step.kind in _SYSTEM_KINDS else ""
-
-
-_WORST_MAX: Final = 5
 
 
 class CardView(NamedTuple):
@@ -203,16 +197,12 @@ def cards(scenario: ScenarioPart, findings: Mapping[str, FindingPart]) -> list[C
 
 def worst(found: Iterable[CardView]) -> list[CardView]:
     """Select the cards to read first: new ones, by fewest faults and check priority, varying the check."""
-    ordered = sorted(found, key=_severity)
+    ordered = sorted(found, key=lambda card: (len(card.lead.faults), rank(card.lead), -card.lead.plans))
     by_lead = {id(card.lead): card for card in ordered}
     chosen = distinct_checks_first(
         tuple(Group(card.lead) for card in ordered if card.classification == "new")
     ) + distinct_checks_first(tuple(Group(card.lead) for card in ordered if card.classification != "new"))
     return [by_lead[id(group.lead)] for group in chosen[:_WORST_MAX]]
-
-
-def _severity(card: CardView) -> tuple[int, tuple[int, str], int]:
-    return (len(card.lead.faults), rank(card.lead), -card.lead.plans)
 
 
 def _card(group: Group, scenario: ScenarioPart, anchor_of: Mapping[int, str]) -> CardView:

@@ -9,12 +9,22 @@ from typing import Final, NamedTuple, TypeAlias
 from sagaproof._model.faults import FAULTS
 from sagaproof._report.build.cells import GLYPHS, CellState
 from sagaproof._report.formatting import plural
-from sagaproof._report.schema import FindingPart, GridCellPart, GridPart, GridRowPart
+from sagaproof._report.schema import FindingPart, GridCellPart, GridPart
 
 __all__ = ["MEANINGS", "GridView", "grid_view"]
 
 
 _Position: TypeAlias = tuple[int, int]
+_CRASH: Final = "crash"
+MEANINGS: Final[Mapping[CellState, str]] = {
+    CellState.HELD: "runs had this fault here, and no rule was broken in any of them",
+    CellState.VIOLATED: "at least one run with this fault here broke a rule",
+    CellState.INERT: "the saga went on as it does without the fault: it could not notice",
+    CellState.PRUNED: "another fault that goes on alike was put instead; in red, that one broke a rule",
+    CellState.EXCLUDED: "left out on purpose",
+    CellState.SKIPPED: "not tried: the budget was used up, or the test ended first",
+    CellState.UNREACHABLE: "no run with so few faults comes to this",
+}
 
 
 class CellView(NamedTuple):
@@ -31,36 +41,6 @@ class CellView(NamedTuple):
     findings: tuple[str, ...] = ()
     instead: str = ""
     anchor: str = ""
-
-
-class Cells:
-    """Builds the cell views of one grid. `findings` is keyed by anchor; `anchor` prefixes those of cells."""
-
-    def __init__(self, grid: GridPart, findings: Mapping[str, FindingPart], anchor: str) -> None:
-        self._grid = grid
-        self._anchor = anchor
-        self._findings = _by_cell(findings)
-        self._instead = dict(_representatives(grid))
-        self._targets = frozenset(self._instead.values())
-
-    def cell(self, number: int, column: int) -> CellView:
-        """Return the view of the cell in row `number`."""
-        row = self._grid.rows[number]
-        cell = row.cells[column]
-        instead = self._instead.get((number, column))
-        where = f"{row.operation}/{row.phase}/{row.attempt}/{row.position}"
-        return CellView(
-            state=cell.state,
-            glyph=cell.glyph,
-            title=_title(cell),
-            suspect=cell.state == "pruned" and cell.suspect > 0,
-            findings=tuple(self._findings.get((where, self._grid.faults[column]), ())),
-            instead="" if instead is None else self._name(instead),
-            anchor=self._name((number, column)) if (number, column) in self._targets else "",
-        )
-
-    def _name(self, place: _Position) -> str:
-        return f"{self._anchor}c{place[0]}-{place[1]}"
 
 
 def _representatives(grid: GridPart) -> Iterator[tuple[_Position, _Position]]:
@@ -125,19 +105,6 @@ def _counts_text(cell: GridCellPart) -> str:
     return cell.reason or "no run had it here"
 
 
-_CRASH: Final = "crash"
-
-MEANINGS: Final[Mapping[CellState, str]] = {
-    CellState.HELD: "runs had this fault here, and no rule was broken in any of them",
-    CellState.VIOLATED: "at least one run with this fault here broke a rule",
-    CellState.INERT: "the saga went on as it does without the fault: it could not notice",
-    CellState.PRUNED: "another fault that goes on alike was put instead; in red, that one broke a rule",
-    CellState.EXCLUDED: "left out on purpose",
-    CellState.SKIPPED: "not tried: the budget was used up, or the test ended first",
-    CellState.UNREACHABLE: "no run with so few faults comes to this",
-}
-
-
 class RowView(NamedTuple):
     """The cells of one operation in one phase and position."""
 
@@ -175,11 +142,28 @@ def grid_view(grid: GridPart, findings: Mapping[str, FindingPart], anchor: str) 
     crashes = [fault for fault in grid.faults if fault in FAULTS and FAULTS[fault].family == _CRASH]
     others = [fault for fault in grid.faults if fault not in crashes]
     order = [grid.faults.index(fault) for fault in (*others, *crashes)]
-    made = Cells(grid, findings, anchor)
+    linked, instead = _by_cell(findings), dict(_representatives(grid))
+    anchors = {(number, column): f"{anchor}c{number}-{column}" for number, column in instead.values()}
+
+    def view(number: int, column: int) -> CellView:
+        row = grid.rows[number]
+        cell = row.cells[column]
+        return CellView(
+            state=cell.state,
+            glyph=cell.glyph,
+            title=_title(cell),
+            suspect=cell.state == "pruned" and cell.suspect > 0,
+            findings=tuple(linked.get(("/".join(row.key), grid.faults[column]), ())),
+            instead=anchors[instead[number, column]] if (number, column) in instead else "",
+            anchor=anchors.get((number, column), ""),
+        )
+
     steps: dict[str, list[RowView]] = {}
     for number, row in enumerate(grid.rows):
-        cells = tuple(made.cell(number, column) for column in order)
-        steps.setdefault(row.operation, []).append(RowView(_label(row), _position_label(row), cells))
+        label = f"{row.phase} retry" if row.attempt == "retry" else row.phase
+        position = "" if row.position == "before-pivot" else row.position.replace("-", " ")
+        cells = tuple(view(number, column) for column in order)
+        steps.setdefault(row.operation, []).append(RowView(label, position, cells))
     counted = [cell.state for row in grid.rows for cell in row.cells]
     return GridView(
         (tuple(others), tuple(crashes)),
@@ -190,11 +174,3 @@ def grid_view(grid: GridPart, findings: Mapping[str, FindingPart], anchor: str) 
             if state is not CellState.NOT_APPLICABLE and state.value in counted
         ),
     )
-
-
-def _label(row: GridRowPart) -> str:
-    return f"{row.phase} retry" if row.attempt == "retry" else row.phase
-
-
-def _position_label(row: GridRowPart) -> str:
-    return "" if row.position == "before-pivot" else row.position.replace("-", " ")

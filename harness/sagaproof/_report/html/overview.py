@@ -39,11 +39,20 @@ def overview(report: Report) -> Overview:
     scenarios = report.scenarios
     new = {f"{number} {one.name}": new_findings(one) for number, one in enumerate(scenarios)}
     every = {f"{number} {one.name}": one.findings for number, one in enumerate(scenarios)}
+    rows = [row for one in scenarios for row in one.tally if row.attempted]
+    plans = Plans(
+        reachable=sum(row.reachable for row in rows),
+        run=sum(row.run for row in rows),
+        pruned=sum(row.pruned for row in rows),
+        skipped=sum(row.skipped for row in rows),
+        faults=max((row.k for row in rows), default=0),
+        lower_bound=any(row.bound == "lower" for row in rows),
+    )
     return Overview(
         findings=sum(len(one.findings) for one in scenarios),
         new=sum(map(len, new.values())),
         runs=sum(one.runs for one in scenarios),
-        plans=_plans(report),
+        plans=plans,
         cells={name: sum(getattr(one.cells, name) for one in scenarios) for name in CellsPart.model_fields},
         verdicts=Counter(verdict(one) for one in scenarios),
         weak=weak_steps(new if any(new.values()) else every),
@@ -59,15 +68,3 @@ def verdict(scenario: ScenarioPart) -> str:
     if not scenario.expected_met:
         return "not as expected"
     return "incomplete" if scenario.incomplete else "as expected"
-
-
-def _plans(report: Report) -> Plans:
-    rows = [row for one in report.scenarios for row in one.tally if row.attempted]
-    return Plans(
-        reachable=sum(row.reachable for row in rows),
-        run=sum(row.run for row in rows),
-        pruned=sum(row.pruned for row in rows),
-        skipped=sum(row.skipped for row in rows),
-        faults=max((row.k for row in rows), default=0),
-        lower_bound=any(row.bound == "lower" for row in rows),
-    )

@@ -40,28 +40,21 @@ _OPEN_MAX = 5
 
 def as_html(report: Report) -> str:
     """Render the page. All user data is escaped, and only the page's own script may run."""
-    views = [
-        _scenario_view(number, scenario, findings)
-        for number, (scenario, findings) in enumerate(
-            zip(report.scenarios, anchors(report.scenarios), strict=True), start=1
-        )
-    ]
+    pairs = zip(report.scenarios, anchors(report.scenarios), strict=True)
+    views = [_scenario_view(number, *pair) for number, pair in enumerate(pairs, start=1)]
     every: list[CardView] = [card for view in views for card in view["cards"]]
     script = _script()
-    return (
-        _environment()
-        .get_template("report.html.jinja")
-        .render(
-            report=report,
-            views=views,
-            sums=overview(report),
-            worst=worst(every),
-            filters=_filters(report, every),
-            script=Markup(script),  # noqa: S704  # our own file, with no report data in it
-            script_hash=base64.b64encode(hashlib.sha256(script.encode()).digest()).decode(),
-            open_max=_OPEN_MAX,
-            states=[(GLYPHS[state], state.value, text) for state, text in MEANINGS.items()],
-        )
+    template = _environment().get_template("report.html.jinja")
+    return template.render(
+        report=report,
+        views=views,
+        sums=overview(report),
+        worst=worst(every),
+        filters=_filters(report, every),
+        script=Markup(script),  # noqa: S704  # our own file, with no report data in it
+        script_hash=base64.b64encode(hashlib.sha256(script.encode()).digest()).decode(),
+        open_max=_OPEN_MAX,
+        states=[(GLYPHS[state], state.value, text) for state, text in MEANINGS.items()],
     )
 
 
@@ -75,11 +68,8 @@ def _environment() -> Environment:
         lstrip_blocks=True,
         keep_trailing_newline=True,
     )
-    found.filters["value"] = value_text
-    found.filters["here"] = final_lines
-    found.filters["effect"] = effect_of
-    found.filters["meaning"] = meaning_of
-    found.filters["place"] = _file_names
+    found.filters.update(value=value_text, here=final_lines, place=_file_names)
+    found.filters.update(effect=effect_of, meaning=meaning_of)
     return found
 
 
@@ -168,9 +158,7 @@ def _check_view(one: CheckPart) -> CheckView:
 
 def code_view(part: CodePart | None) -> dict[str, Any] | None:
     """Return the summary lines and per-function rows for compensation coverage, if it was measured."""
-    if part is None:
-        return None
-    return {"lines": code_lines([part]), "rows": [_code_row(undo) for undo in part.undos]}
+    return None if part is None else {"lines": code_lines([part]), "rows": list(map(_code_row, part.undos))}
 
 
 def _code_row(undo: UndoCodePart) -> dict[str, object]:

@@ -42,6 +42,9 @@ __all__ = [
 
 
 T = TypeVar("T")
+_BOUNDS: Final = ("exact", "by_rule", "lower")
+_CHECKS: Final = ("violated", "held", "not reached", "not applicable")
+_SOMETIMES: Final = ("reached", "not reached", "too few faults", "not applicable")
 
 
 @lru_cache(maxsize=4096)
@@ -57,11 +60,6 @@ def smallest(found: Iterable[tuple[str | None, T]]) -> T | None:
     """Return the first value paired with the smallest plan, or None if there is no plan."""
     with_plan = [(plan, beside) for plan, beside in found if plan is not None]
     return min(with_plan, key=lambda pair: plan_key(pair[0]))[1] if with_plan else None
-
-
-_BOUNDS: Final = ("exact", "by_rule", "lower")
-_CHECKS: Final = ("violated", "held", "not reached", "not applicable")
-_SOMETIMES: Final = ("reached", "not reached", "too few faults", "not applicable")
 
 
 def _group(rows: Iterable[tuple[object, T]]) -> list[list[T]]:
@@ -93,12 +91,11 @@ def _sum(rows: Sequence[TallyPart]) -> TallyPart:
 
 def best_tally(tallies: Sequence[Sequence[TallyPart]]) -> tuple[TallyPart, ...]:
     """For each number of faults, pick the complete row, or else the fullest."""
-    rows = _group((row.k, row) for tally in tallies for row in tally)
-    found = (
-        max(rows_of_k, key=lambda row: (row.attempted, row.complete, row.run + row.pruned, row.reachable))
-        for rows_of_k in rows
+    by_k = _group((row.k, row) for tally in tallies for row in tally)
+    return tuple(
+        max(rows, key=lambda row: (row.attempted, row.complete, row.run + row.pruned, row.reachable))
+        for rows in sorted(by_k, key=lambda rows: rows[0].k)
     )
-    return tuple(sorted(found, key=lambda row: row.k))
 
 
 def sum_checks(checks: Sequence[Sequence[CheckPart]]) -> tuple[CheckPart, ...]:
@@ -134,16 +131,12 @@ def best_checks(checks: Sequence[Sequence[CheckPart]]) -> tuple[CheckPart, ...]:
 
 def sum_sometimes(rows: Sequence[Sequence[SometimesPart]]) -> tuple[SometimesPart, ...]:
     """Add up the counts of each sometimes-assertion, keeping the earliest run that got furthest."""
-    return tuple(
-        best.model_copy(
-            update={
-                "count": sum(row.count for row in found),
-                "state": min((row.state for row in found), key=_SOMETIMES.index),
-            }
-        )
-        for found in _group((row.sometimes, row) for part in rows for row in part)
-        for best in [min(found, key=lambda row: (-row.best, row.number))]
-    )
+    merged = []
+    for same in _group((row.sometimes, row) for part in rows for row in part):
+        best = min(same, key=lambda row: (-row.best, row.number))
+        state = min((row.state for row in same), key=_SOMETIMES.index)
+        merged.append(best.model_copy(update={"count": sum(row.count for row in same), "state": state}))
+    return tuple(merged)
 
 
 def best_sometimes(rows: Sequence[Sequence[SometimesPart]]) -> tuple[SometimesPart, ...]:

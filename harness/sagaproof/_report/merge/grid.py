@@ -12,18 +12,13 @@ from sagaproof._report.build.grid import row_order
 from sagaproof._report.merge.counts import smallest
 from sagaproof._report.schema import GridCellPart, GridPart, GridRowPart
 
-__all__ = ["RowKey", "finalize_cell", "merge_grids", "row_key", "sum_cells", "worst_cell"]
+__all__ = ["RowKey", "finalize_cell", "merge_grids", "sum_cells", "worst_cell"]
 
 RowKey = tuple[str, str, str, str]
 CellMerger = Callable[[Sequence[GridCellPart]], GridCellPart]
 
 _BLANK: Final = empty_cell(CellState.NOT_APPLICABLE)
 _RANKS: Final = ("violated", "inert", "held", "pruned", "skipped", "excluded", "unreachable")
-
-
-def row_key(row: GridRowPart) -> RowKey:
-    """Return the identity of a row."""
-    return (row.operation, row.phase, row.attempt, row.position)
 
 
 def merge_grids(grids: Sequence[GridPart], one_of: CellMerger) -> GridPart:
@@ -35,7 +30,7 @@ def merge_grids(grids: Sequence[GridPart], one_of: CellMerger) -> GridPart:
     for grid in grids:
         for row in grid.rows:
             cells = dict(zip(grid.faults, row.cells, strict=True))
-            places.setdefault(row_key(row), []).append((row, cells))
+            places.setdefault(row.key, []).append((row, cells))
     rows = [
         found[0][0].model_copy(
             update={

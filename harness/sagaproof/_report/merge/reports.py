@@ -7,12 +7,16 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import groupby
 from typing import Final, Literal, NamedTuple, TypeAlias
 
-from sagaproof._report.merge.grid import RowKey, row_key
+from sagaproof._report.merge.grid import RowKey
 from sagaproof._report.merge.scenario import overlay, sum_shards
 from sagaproof._report.merge.sources import Original, Source, as_parts, names_of, originals_of
-from sagaproof._report.schema import ConflictPart, GridCellPart, Report, ScenarioPart, TallyPart
+from sagaproof._report.schema import ConflictPart, Report, ScenarioPart, TallyPart
 
 __all__ = ["Source", "merge"]
+
+_What: TypeAlias = Literal["settings", "code", "shards"]
+_COUNTED: Final = frozenset({"held", "inert", "pruned"})
+_OVERLAY_NOTE: Final = "they are laid over each other, not added up"
 
 
 def merge(sources: Sequence[Source]) -> Report:
@@ -77,11 +81,6 @@ def _can_be_added(one: Original, other: Original) -> bool:
 
 def _origin(part: ScenarioPart) -> tuple[object, ...]:
     return (part.settings, part.scripts, part.fault_free, part.revision)
-
-
-_What: TypeAlias = Literal["settings", "code", "shards"]
-_COUNTED: Final = frozenset({"held", "inert", "pruned"})
-_OVERLAY_NOTE: Final = "they are laid over each other, not added up"
 
 
 class _Labelled(NamedTuple):
@@ -157,23 +156,17 @@ def _cell_conflicts(name: str, reports: Sequence[_Labelled]) -> Iterator[Conflic
     """Find cells that are violated in one report and covered without a violation in another."""
     places: dict[tuple[RowKey, str], list[tuple[_Labelled, str]]] = {}
     for report in reports if len(reports) > 1 else ():
-        for place, cell in _cells_by_key(report.part).items():
-            if cell.state == "violated" or (cell.state in _COUNTED and not cell.suspect):
-                places.setdefault(place, []).append((report, cell.state))
+        grid = report.part.grid
+        for row in grid.rows:
+            for fault, cell in zip(grid.faults, row.cells, strict=True):
+                if cell.state == "violated" or (cell.state in _COUNTED and not cell.suspect):
+                    places.setdefault((row.key, fault), []).append((report, cell.state))
     for place, found in places.items():
         states = {state for _, state in found}
         if "violated" in states and states & _COUNTED:
             text = f"{_listed(_labels_by_value(found))}: kept as violated"
             where = f"{'/'.join(place[0])}={place[1]}"
             yield ConflictPart(scenario=name, what="cell", where=where, text=text)
-
-
-def _cells_by_key(part: ScenarioPart) -> dict[tuple[RowKey, str], GridCellPart]:
-    return {
-        (row_key(row), fault): cell
-        for row in part.grid.rows
-        for fault, cell in zip(part.grid.faults, row.cells, strict=True)
-    }
 
 
 def _labels_by_value(labels: Iterable[tuple[Original | _Labelled, str]]) -> dict[str, list[str]]:

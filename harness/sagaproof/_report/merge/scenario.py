@@ -28,6 +28,9 @@ from sagaproof._search.sometimes import never_reached
 
 __all__ = ["overlay", "sum_shards"]
 
+_SKIPPED: Final = re.compile(r"\d+ plans were skipped: (.+)")
+_LISTS: Final = {"taken back": never_taken_back, "called": never_called}
+
 
 def sum_shards(parts: Sequence[ScenarioPart]) -> ScenarioPart:
     """Add up disjoint shards. With all of them present, the result equals an unsharded run."""
@@ -141,15 +144,12 @@ def _unique(lines: Iterable[str]) -> tuple[str, ...]:
     return tuple(dict.fromkeys(lines))
 
 
-_SKIPPED: Final = re.compile(r"\d+ plans were skipped: (.+)")
-_LISTS: Final = {"taken back": never_taken_back, "called": never_called}
-
-
 def _remaining_gaps(parts: Sequence[ScenarioPart], merged: ScenarioPart) -> tuple[GapPart, ...]:
     """Return the gaps that remain given the merged counts."""
     states = {row.check: row.state for row in merged.checks}
     reached = {row.sometimes: row for row in merged.sometimes}
     has_faults = any(row.run for row in merged.tally if row.k)
+    keys = [{(gap.kind, gap.about) for gap in part.gaps} for part in parts]
     left: dict[tuple[str, str], GapPart] = {}
     for gap in (gap for part in parts for gap in part.gaps):
         match gap.kind:
@@ -163,14 +163,10 @@ def _remaining_gaps(parts: Sequence[ScenarioPart], merged: ScenarioPart) -> tupl
             case "taken back" | "called":
                 is_left, gap = _intersect_list_gap(gap, parts)  # noqa: PLW2901  # as above
             case _:
-                is_left = all((gap.kind, gap.about) in _gap_keys(part) for part in parts)
+                is_left = all((gap.kind, gap.about) in of_part for of_part in keys)
         if is_left:
             left.setdefault((gap.kind, gap.about), gap)
     return tuple(left.values())
-
-
-def _gap_keys(part: ScenarioPart) -> set[tuple[str, str]]:
-    return {(gap.kind, gap.about) for gap in part.gaps}
 
 
 def _reworded(gap: GapPart, row: SometimesPart) -> GapPart:

@@ -29,6 +29,11 @@ _MARKS: Final = {
     "event": "<",
     "ended": "=",
 }
+_ROWS_MAX: Final = 24
+_KEPT_AT_ENDS: Final = 2
+_ALWAYS_SHOWN: Final = {"landed", "broke", "died", "spoiled", "restarted"}
+_OUTCOMES: Final = {"completed", "compensated", "escalated", "refused"}
+_CRASH_KINDS: Final = {"died", "spoiled"}
 
 
 class _Columns(NamedTuple):
@@ -115,15 +120,6 @@ def _with_fault_labels(line: str, step: Step, words: dict[int, str], width: int)
     if arrows and len(line) + 3 + len(arrows[0]) <= width:
         line += "   " + arrows.pop(0)
     return [line.rstrip(), *(shorten(f"         {arrow}", width) for arrow in arrows)]
-
-
-_ROWS_MAX: Final = 24
-_KEPT_AT_ENDS: Final = 2
-_ALWAYS_SHOWN: Final = {"landed", "broke", "died", "spoiled", "restarted"}
-
-
-_OUTCOMES: Final = {"completed", "compensated", "escalated", "refused"}
-_CRASH_KINDS: Final = {"died", "spoiled"}
 
 
 class Block(NamedTuple):

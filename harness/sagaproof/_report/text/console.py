@@ -15,7 +15,7 @@ from sagaproof._model.script import OPAQUE
 from sagaproof._printable import printable
 from sagaproof._report.findings import Group, distinct_checks_first, group_by_run
 from sagaproof._report.formatting import group_by_message, plural
-from sagaproof._report.schema import FindingPart, Report, ScenarioPart, TallyPart
+from sagaproof._report.schema import FindingPart, Report, ScenarioPart
 from sagaproof._report.text.card import card, replay_lines
 from sagaproof._report.text.undo_coverage import code_lines
 
@@ -48,9 +48,8 @@ class EscapingConsole(Console):
     def render(self, renderable: RenderableType, options: ConsoleOptions | None = None) -> Iterable[Segment]:
         """Render as usual, and escape the text."""
         for segment in super().render(renderable, options):
-            yield (
-                segment if segment.control else segment._replace(text=printable(segment.text, self.encoding))
-            )
+            escaped = printable(segment.text, self.encoding)
+            yield segment if segment.control else segment._replace(text=escaped)
 
 
 def headline(scenario: ScenarioPart) -> str:
@@ -85,7 +84,10 @@ def tally_line(scenario: ScenarioPart) -> str:
     more = ">=" if any(row.bound == "lower" for row in tried) else ""
     differ = sum(row.mismatched for row in tried)
     audit = f", audit: {differ} of {sum(row.audited for row in tried)} differ" if differ else ""
-    return f"{_shard_prefix(scenario)}{_depth_text(tried)}: {more}{reachable} = {' + '.join(parts)}{audit}"
+    complete = all(row.complete for row in tried)
+    depth = f"k<={tried[-1].k}" if tried[-1].k or not complete else "k=0"
+    depth += " complete" if complete else " not complete"
+    return f"{_shard_prefix(scenario)}{depth}: {more}{reachable} = {' + '.join(parts)}{audit}"
 
 
 def _shard_prefix(scenario: ScenarioPart) -> str:
@@ -199,13 +201,6 @@ def as_text(report: Report, *, width: int = 100) -> str:
     print_summary(report, console)
     assert isinstance(console.file, StringIO)
     return "\n".join(line.rstrip() for line in console.file.getvalue().splitlines()) + "\n"
-
-
-def _depth_text(tried: list[TallyPart]) -> str:
-    complete = [row.k for row in tried if row.complete]
-    if len(complete) == len(tried):
-        return f"k<={tried[-1].k} complete" if tried[-1].k else "k=0 complete"
-    return f"k<={tried[-1].k} not complete"
 
 
 def _flat(groups: tuple[Group, ...]) -> Iterator[FindingPart]:

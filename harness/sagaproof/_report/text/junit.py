@@ -41,21 +41,16 @@ def _suite(scenario: ScenarioPart) -> ET.Element:
     suite = ET.Element("testsuite", name=_xml_safe(scenario.name))
     if scenario.seconds is not None:
         suite.set("time", f"{scenario.seconds:.3f}")
-    _properties(suite, scenario)
+    texts = {f"plans of {row.k} faults": row.text for row in scenario.tally}
+    texts["cells"] = f"{scenario.cells.covered} of {scenario.cells.coverable} covered"
+    properties = ET.SubElement(suite, "properties")
+    for name, value in texts.items():
+        ET.SubElement(properties, "property", name=_xml_safe(name), value=_xml_safe(value))
     suite.append(_campaign(scenario))
     for check in scenario.checks:
         if check.state != "not applicable":
             suite.append(_check(check, scenario))
     return _with_counts(suite)
-
-
-def _properties(suite: ET.Element, scenario: ScenarioPart) -> None:
-    cells = scenario.cells
-    texts = {f"plans of {row.k} faults": row.text for row in scenario.tally}
-    texts["cells"] = f"{cells.covered} of {cells.coverable} covered"
-    found = ET.SubElement(suite, "properties")
-    for name, value in texts.items():
-        ET.SubElement(found, "property", name=_xml_safe(name), value=_xml_safe(value))
 
 
 def _campaign(scenario: ScenarioPart) -> ET.Element:

@@ -59,8 +59,10 @@ def _table(report: Report) -> Iterator[str]:
     yield "| scenario | status | findings | cells covered | plans |"
     yield "| --- | --- | --- | --- | --- |"
     for one in report.scenarios[:_ROWS_MAX]:
+        known = sum(finding.known is not None for finding in one.findings)
+        found = f"{len(one.findings)}" + (f" ({known} known)" if known else "")
         cells = f"{one.cells.covered} of {one.cells.coverable}"
-        row = (_code(one.name), _status(one), _count(one), cells, _escaped(tally_line(one) + gaps_text(one)))
+        row = (_code(one.name), _status(one), found, cells, _escaped(tally_line(one) + gaps_text(one)))
         yield f"| {' | '.join(row)} |"
     if len(report.scenarios) > _ROWS_MAX:
         yield f"\n... and {len(report.scenarios) - _ROWS_MAX} more scenarios."
@@ -72,11 +74,6 @@ def _status(scenario: ScenarioPart) -> str:
     if scenario.expected_met is None or scenario.status in {"error", "empty"}:
         return scenario.status
     return "as expected" if scenario.expected_met else "not as expected"
-
-
-def _count(scenario: ScenarioPart) -> str:
-    known = sum(finding.known is not None for finding in scenario.findings)
-    return f"{len(scenario.findings)}" + (f" ({known} known)" if known else "")
 
 
 def _problems(report: Report) -> Iterator[str]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
 from itertools import groupby
 from typing import Final, TypeAlias
 
@@ -30,17 +31,30 @@ from sagaproof._report.timeline.faults import FaultIndex
 
 __all__ = ["CallRows", "args_text", "brief_args", "changes_text"]
 
+Tables: TypeAlias = Mapping[tuple[str, str], TableInfo]
+_RESPONSES: Final = {
+    "answer": "ok",
+    "connection refused": "refused",
+    "timeout": "timeout",
+    "connection reset": "reset",
+    "answer torn off": "torn",
+    "garbage": "garbage",
+    "200 with an error inside": "200 with an error",
+    "raised": "raised",
+}
+_VALUE_MAX: Final = 24
+_BRIEF_MAX: Final = 40
+_CHANGES_MAX: Final = 4
 
+
+@dataclass(slots=True)
 class _Attempts:
     """Consecutive attempts of one logical call, with their immediate effects and rejections."""
 
-    __slots__ = ("arrivals", "call", "effects", "rejections")
-
-    def __init__(self, call: Call) -> None:
-        self.call = call
-        self.arrivals: list[Arrival] = []
-        self.effects: list[Effect] = []
-        self.rejections: list[Rejected] = []
+    call: Call
+    arrivals: list[Arrival] = field(default_factory=list)
+    effects: list[Effect] = field(default_factory=list)
+    rejections: list[Rejected] = field(default_factory=list)
 
     @property
     def first(self) -> Called:
@@ -152,23 +166,6 @@ class CallRows:
             undoes=None if call.undoes is None or call.undoes.call is None else call.undoes.call + 1,
             about=event.call in self._about,
         )
-
-
-Tables: TypeAlias = Mapping[tuple[str, str], TableInfo]
-
-_RESPONSES: Final = {
-    "answer": "ok",
-    "connection refused": "refused",
-    "timeout": "timeout",
-    "connection reset": "reset",
-    "answer torn off": "torn",
-    "garbage": "garbage",
-    "200 with an error inside": "200 with an error",
-    "raised": "raised",
-}
-_VALUE_MAX: Final = 24
-_BRIEF_MAX: Final = 40
-_CHANGES_MAX: Final = 4
 
 
 def _responses(attempts: _Attempts) -> str:

@@ -32,6 +32,9 @@ __all__ = ["EventRows", "agent_rows", "can_fold", "process_row", "writes_row"]
 
 
 _TEXT_MAX: Final = 80
+_WORD_MAX: Final = 24
+_WORDS_MAX: Final = 3
+_SUMMARY_MAX: Final = 60
 
 
 def agent_rows(events: Iterable[Event]) -> dict[int, Step]:
@@ -51,7 +54,10 @@ def agent_rows(events: Iterable[Event]) -> dict[int, Step]:
 
 
 def _agent_row(asked: Asked, answered: Answered | None) -> Step:
-    brief = brief_args(asked.args)
+    brief, response = brief_args(asked.args), "nothing"
+    if answered is not None:
+        text = shorten(one_line(answered.text), _TEXT_MAX)
+        response = f"{answered.outcome}: {text}" if text else answered.outcome
     return Step(
         kind="asked",
         at=round_time(asked.at),
@@ -60,14 +66,9 @@ def _agent_row(asked: Asked, answered: Answered | None) -> Step:
         args=args_text(asked.args),
         brief=brief,
         key=one_line(asked.call_id) or None,
-        told="nothing" if answered is None else _agent_response(answered),
+        told=response,
         ok=answered is not None and answered.outcome == "ok",
     )
-
-
-def _agent_response(answered: Answered) -> str:
-    text = shorten(one_line(answered.text), _TEXT_MAX)
-    return f"{answered.outcome}: {text}" if text else answered.outcome
 
 
 class EventRows:
@@ -120,11 +121,6 @@ class EventRows:
         )
 
 
-_WORD_MAX: Final = 24
-_WORDS_MAX: Final = 3
-_SUMMARY_MAX: Final = 60
-
-
 def can_fold(one: Noted, other: Noted) -> bool:
     """Return whether two consecutive store writes can share a row."""
     same = one.point.operation == other.point.operation and one.kept == other.kept
@@ -135,7 +131,8 @@ def writes_row(writes: Sequence[Noted], fault: int | None, sites: PathShortener)
     """Return the row for consecutive store writes. `fault` is the number of the fault they met."""
     first, last = writes[0], writes[-1]
     until = f" to {last.point.n}" if len(writes) > 1 else ""
-    became = "written" if first.kept else "lost" if _is_crash(first.fault) else "failed"
+    crashed = first.fault is not None and FAULTS[first.fault].learnt is Learnt.DEATH
+    became = "written" if first.kept else "lost" if crashed else "failed"
     return Step(
         kind="noted",
         at=round_time(first.at),
@@ -168,10 +165,6 @@ def process_row(_: int, event: Died | Spoiled | Paused | Restarted | Woke) -> St
         return Step(kind="spoiled", at=at, what=what, operation=point.operation, n=point.n)
     what = f"the process {'died' if isinstance(event, Died) else 'stands still'} at {_name(point)}"
     return Step(kind="died", at=at, what=what, operation=point.operation, n=point.n)
-
-
-def _is_crash(fault: str | None) -> bool:
-    return fault is not None and FAULTS[fault].learnt is Learnt.DEATH
 
 
 def _name(point: Point) -> str:

@@ -20,9 +20,6 @@ _CRASH_TEXTS: Final = {
 """Descriptions by (fault, whether the point is a store write)."""
 
 
-_POINTS: Final = frozenset({Called, Noted, Sent})
-
-
 class FaultIndex:
     """Maps calls, store writes and events to the number of the fault they met."""
 
@@ -69,8 +66,7 @@ def fault_parts(plan: Plan, history: History | None) -> tuple[FaultPart, ...]:
 def _in_order(plan: Plan, history: History | None) -> list[Injection]:
     met: dict[object, int] = {}
     for position, event in enumerate(() if history is None else history.events):
-        if event.__class__ in _POINTS:
-            assert isinstance(event, Called | Noted | Sent)
+        if isinstance(event, Called | Noted | Sent):
             met.setdefault(event.point, position)
     return sorted(plan, key=lambda injection: (met.get(injection.point, len(met)), injection))
 
