@@ -283,7 +283,7 @@ def test_a_number_that_draws_nothing_is_wrong_use(option: str, capsys: pytest.Ca
 @pytest.mark.slow
 def test_hypothesis_is_only_loaded_when_it_is_needed_and_leaves_no_files(tmp_path: Path) -> None:
     code = (
-        "import sys; from sagaproof._cli import main; assert 'hypothesis' not in sys.modules; "
+        "import sys; from sagaproof._cli import main as cli; assert 'hypothesis' not in sys.modules; "
         "cli.main(['selfcheck', 'M61', '--no-ablation', '--baseline', '--examples', '20', '--seeds', '1'])"
     )
     subprocess.run([sys.executable, "-c", code], cwd=tmp_path, check=True, capture_output=True)
