@@ -17,7 +17,6 @@ from sagaproof._cli.common import Output
 from sagaproof._cli.run import IN_PROCESS_ARGUMENTS, is_test, replay_scenario, run_tests
 from sagaproof._input import REPORT_BYTES_MAX, parse_json, read_text
 from sagaproof._machine.codegen import as_replay, test_name
-from sagaproof._machine.profiles import saved_only
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE, Script
 from sagaproof._plugin.regression_file import append_tests
@@ -124,6 +123,8 @@ class _Collector:
 
 def _from_machines(target: str, plan: str | None) -> list[str]:
     """Return the tests for the examples that Hypothesis has saved, without generating new ones."""
+    from sagaproof._machine.profiles import saved_only  # noqa: PLC0415  # it loads Hypothesis
+
     collector = _Collector()
     with saved_only():
         code = pytest.main([target, "-q", *IN_PROCESS_ARGUMENTS], plugins=[collector])
