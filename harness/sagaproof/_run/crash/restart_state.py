@@ -1,8 +1,8 @@
-"""Fingerprint everything that a restarted process can find, so that equivalent crashes can be pruned.
+"""Fingerprint everything that a restarted process can find, for `History.crash_state`.
 
 It covers the rows and keys of the systems, the durable writes, the journal's leases, the files in
 `world.path`, delayed deliveries and lasting faults. Of time, only the elapsed seconds count. Only a hash is
-kept, because a campaign holds one for each run and sends it between processes.
+kept, because it is sent between processes. Tests use it to compare simulated with real crashes.
 """
 
 from __future__ import annotations
