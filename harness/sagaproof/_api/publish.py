@@ -75,7 +75,7 @@ class Publisher:
             return report
         return apply_baseline(report, self.known, self.day).model_copy(update={"gates": report.gates})
 
-    def judged(self, report: Report) -> Report:
+    def evaluate(self, report: Report) -> Report:
         """Return the complete report with its gates evaluated and its known findings marked."""
         found = apply_gates(report, self.gates)
         return found if self.baseline is None else apply_baseline(found, self.known, self.day)

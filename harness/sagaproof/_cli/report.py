@@ -60,7 +60,7 @@ def report_command(
             raise CommandExit(_print_diff(sources, output))
         publisher = Publisher.read(parse_arguments(options))
         merged = merge(sources) if merges else sources[0].report
-        report = preserve_originals(publisher.judged(merged), merged)
+        report = preserve_originals(publisher.evaluate(merged), merged)
         texts = {} if out is None else {out: as_json(report)}
         texts |= {} if html is None else {html: as_html(report)}
         write_atomically(texts)

@@ -88,7 +88,7 @@ def _run(targets: Sequence[str], given: Mapping[str, Any], output: Output, *, ac
         raise UsageError("no scenario is registered", advice="Install a package with some, or name a test.")
     reports = [run_tests(tests, given, show_all=output.show_all)] if tests else []
     if outcomes := explore_scenarios(chosen, options, output, accept=accept):
-        reports.append(publisher.judged(build(outcomes, stable="stable" in given)))
+        reports.append(publisher.evaluate(build(outcomes, stable="stable" in given)))
     gates = tuple(gate for one in reports for gate in one.gates)
     report = merge_reports(reports).model_copy(update={"gates": gates})
     for line in (*publisher.write(report), *publisher.summarize(report)):

@@ -39,7 +39,7 @@ class ReportFolder:
         """Write the part of one test."""
         write_part(report, self._parts)
 
-    def whole(self) -> Report:
+    def merged(self) -> Report:
         """Return the merged parts."""
         return merge_parts(self._parts)
 
@@ -77,11 +77,11 @@ class SessionReport:
 
     def finish(self, *, verbose: bool) -> Iterator[Line]:
         """Evaluate the gates, write the files and yield the messages. Raises `UsageError`."""
-        report = merge_reports(list(self._parts.values())) if self._folder is None else self._folder.whole()
+        report = merge_reports(list(self._parts.values())) if self._folder is None else self._folder.merged()
         if not report.scenarios and not report.problems:
             yield from self._lines_without_report()
             return
-        report = self.publisher.judged(report)
+        report = self.publisher.evaluate(report)
         self.gates = report.gates
         if self._folder is not None:
             yield from (Line(f"report: {_relative_path(path)}") for path in self._folder.write(report))

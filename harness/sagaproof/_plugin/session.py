@@ -56,6 +56,7 @@ __all__ = ["PytestSession", "session_of", "show_progress"]
 _NAME = "sagaproof-session"
 _WIDTH_MAX = 110
 _CALLS_MAX = 1_000_000
+_COMPLETED = {pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED, pytest.ExitCode.NO_TESTS_COLLECTED}
 _REDACTOR = pytest.StashKey[Redactor]()
 
 
@@ -96,16 +97,16 @@ class PytestSession:
     def _read_options(self) -> PytestOptions | None:
         """Read the options. A pytest-xdist worker cannot report a usage error, so its tests fail with it."""
         try:
-            settings = PytestOptions(self._config)
+            options = PytestOptions(self._config)
         except UsageError as error:
             self._reject(error)
             return None
-        if settings.report is not None:
-            self._folder = ReportFolder(settings.report)
+        if options.report is not None:
+            self._folder = ReportFolder(options.report)
             self.listeners.append(self._folder.add)
             if not self._is_worker:
                 self._folder.begin()
-        return settings
+        return options
 
     def _reject(self, error: UsageError) -> None:
         if not self._is_worker:
@@ -172,10 +173,10 @@ class PytestSession:
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_call(self, item: pytest.Item) -> Generator[None, object, object]:
         __tracebackhide__ = True
-        answer = yield
+        result = yield
         if item.nodeid in self._worlds:
             self._worlds.pop(item.nodeid).fail_on_leaks()
-        return answer
+        return result
 
     # Explored tests -------------------------------------------------------------------------------------
 
@@ -298,9 +299,9 @@ class PytestSession:
 
     def record(self, report: pytest.TestReport) -> None:
         """Record the result of an explored test that ran in this process or in a worker."""
-        summaries: CampaignSummary = report.sagaproof  # see makereport
-        self._summaries[report.nodeid] = summaries
-        self.session_report.record(report.nodeid, summaries["whole"])
+        summary: CampaignSummary = report.sagaproof  # see makereport
+        self._summaries[report.nodeid] = summary
+        self.session_report.record(report.nodeid, summary["whole"])
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
@@ -328,9 +329,6 @@ class PytestSession:
         terminalreporter.section("sagaproof", sep="-")
         for line in lines:
             terminalreporter.write_line(printable(line))
-
-
-_COMPLETED = {pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED, pytest.ExitCode.NO_TESTS_COLLECTED}
 
 
 class FaultFreeWorld:

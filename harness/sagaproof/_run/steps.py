@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import sys
 from collections.abc import Coroutine
 from typing import Any, TypeVar
 
@@ -49,5 +50,8 @@ def is_outcome(error: BaseException) -> bool:
 
 
 def tells_pytest(error: BaseException) -> bool:
-    """Return whether an exception is any pytest outcome. Some of them claim to be builtins."""
-    return any(cls.__module__ == "_pytest.outcomes" for cls in type(error).__mro__)
+    """Return whether an exception is any pytest outcome. Those of xfail derive from those of fail."""
+    pytest = sys.modules.get("pytest")  # if it is not loaded, it has raised nothing
+    return pytest is not None and isinstance(
+        error, (pytest.skip.Exception, pytest.fail.Exception, pytest.exit.Exception)
+    )

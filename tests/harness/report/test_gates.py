@@ -342,7 +342,7 @@ def test_the_last_day_is_over_when_it_is_over_here_and_not_in_the_middle_of_a_se
     try:
         closing = Publisher(baseline=Path("known.toml"), known=(known(expires=date(2030, 6, 14)),))
         monkeypatch.setattr(real_time, "time", lambda: half_past_ten + 24 * 3600)
-        report = closing.judged(
+        report = closing.evaluate(
             closing.mark_known(Report(scenarios=(scenario_of(findings=(finding_of(),)),)))
         )
     finally:
