@@ -142,7 +142,7 @@ class _ReportListener:
 
 @pytest.fixture
 def world(request: pytest.FixtureRequest) -> Iterator[WorldHandle | None]:
-    """The fake systems of this test: `world.crm`, `world.billing`, `world.mail` and so on, initially empty.
+    """The fake systems of this test: `world.crm`, `world.billing`, `world.mail`, ..., all empty.
 
     HTTP requests to their hosts reach them, and a connection to any other host except loopback fails. Under
     `@explore` each run gets a fresh world. In other tests no fault is injected.
