@@ -146,7 +146,13 @@ class CampaignOptions:
     seconds_max: float | None = option(
         None, "S", "Stop each campaign after S seconds of real time.", name="seconds", gt=0
     )
-    reduce: bool = True
+    reduce: bool = option(
+        default=True,
+        metavar="",
+        text="Prune plans that look equivalent. Set it to false to run every reachable plan.",
+        sources=_NO_FLAG,
+        page="../internals/pruning.md",
+    )
     audit: float = 0.02
     seed: int = option(0, "N", "Seed that selects the pruned plans to audit.")
     require_sometimes: _AllOrNames = option(
@@ -195,6 +201,7 @@ class ExploreOptions(TypedDict, total=False):
     exclude: Mapping[str, str] | None
     runs: int | None
     seconds: float | None
+    reduce: bool | None
     seed: int | None
     require_sometimes: bool | Sequence[str] | None
     crash: str | None

@@ -2,6 +2,7 @@
 
 import dataclasses
 import inspect
+import json
 import os
 import subprocess
 import sys
@@ -119,3 +120,26 @@ def test_a_new_row_reaches_the_settings_from_every_source(tmp_path):
     )
 
     assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.parametrize("reduce", [True, False])
+def test_a_test_can_turn_pruning_off(pytester, reduce):
+    pytester.makepyfile(f"""
+        from sagaproof import explore
+
+        @explore(reduce={reduce}, families=["outage"], durations=["once"])
+        def test_read(world):
+            world.crm.add_ticket("1")
+            for _ in range(3):
+                try:
+                    world.direct.crm.get_ticket(ticket_id="1")
+                    return
+                except Exception:
+                    pass
+    """)
+
+    pytester.runpytest("--saga-report=out")
+
+    (scenario,) = json.loads((pytester.path / "out/report.json").read_text())["scenarios"]
+    pairs = scenario["tally"][2]
+    assert (pairs["run"] < pairs["reachable"]) is reduce

@@ -123,6 +123,7 @@ def explore(
         exclude: Faults to omit, each with a reason: `{"mail.send=503": "reason"}`. Globs are allowed.
         runs: Stop after this many runs. Remaining plans make the test incomplete.
         seconds: Stop after this much real time. Remaining plans make the test incomplete.
+        reduce: Whether to prune plans that look equivalent.
         seed: Selects the pruned plans that are audited.
         require_sometimes: The sometimes properties that must be reached for the test to be complete: their
             slugs, or True for all that apply.
