@@ -21,7 +21,7 @@ import pytest
 from _sagaproof_options import PYTEST, options_for
 
 if TYPE_CHECKING:
-    from sagaproof._intercept.handle import WorldHandle
+    from sagaproof._intercept.world_handle import WorldHandle
     from sagaproof._plugin.session import PytestSession
 
 _SETTINGS_BYTES_MAX = 16 * 1024 * 1024

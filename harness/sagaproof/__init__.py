@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from sagaproof._checks.campaign_check import CampaignCheck
     from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, RunCheck, Verdict, violated
     from sagaproof._intercept.direct import ToolError
-    from sagaproof._intercept.handle import WorldHandle as World
+    from sagaproof._intercept.world_handle import WorldHandle as World
     from sagaproof._model.claim import Claim
     from sagaproof._model.history import History
     from sagaproof._model.plan import Plan
@@ -50,7 +50,7 @@ _WHERE = {
     "ToolCall": "_model.script",
     "ToolError": "_intercept.direct",
     "Verdict": "_checks.protocol",
-    "World": "_intercept.handle",
+    "World": "_intercept.world_handle",
     "explore": "_api.explore",
     "invariant": "_world.operation",
     "observed": "_wire.declarations",

@@ -7,6 +7,6 @@ Use `file` for a file that is appended to or rewritten, `database` for SQLite, `
 from __future__ import annotations
 
 from sagaproof._inject.storage_faults import Store
-from sagaproof._intercept.ready_stores import database, file, mapping, sequence
+from sagaproof._intercept.builtin_stores import database, file, mapping, sequence
 
 __all__ = ["Store", "database", "file", "mapping", "sequence"]

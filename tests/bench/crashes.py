@@ -12,7 +12,7 @@ from tests.bench.rounds import Once
 from tests.bench.saga import set_up, systems
 
 from sagaproof._drivers.callable import CallableDriver
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import OPAQUE
 from sagaproof._run.runner import Runner

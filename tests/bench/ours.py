@@ -11,7 +11,7 @@ from tests.bench.saga import in_world, over_http, set_up, systems
 
 from sagaproof._checks.catalogue import checks
 from sagaproof._drivers.callable import CallableDriver
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.plan import EMPTY
 from sagaproof._model.script import OPAQUE
 from sagaproof._run.runner import Runner

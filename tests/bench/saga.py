@@ -6,7 +6,7 @@ from typing import Any, Final
 
 import httpx
 
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._world.system import System
 from sagaproof_fakes.billing import Billing
 from sagaproof_fakes.crm import Crm

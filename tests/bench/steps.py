@@ -17,8 +17,8 @@ from typing import Any, Final
 from sagaproof import ToolError
 from sagaproof._checks.catalogue import checks
 from sagaproof._drivers.callable import CallableDriver
-from sagaproof._intercept.handle import WorldHandle
-from sagaproof._model.faults import FAULTS
+from sagaproof._intercept.world_handle import WorldHandle
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._search.settings import Exclusion, Settings
 from sagaproof._search.subject import Subject
 from sagaproof_fakes.billing import Billing

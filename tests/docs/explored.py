@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from sagaproof._api.campaigns import run_campaign
-from sagaproof._api.exploration import Exploration
+from sagaproof._api.explored_test import Exploration
 from sagaproof._api.options import ProjectOptions, merge_settings
 from sagaproof._api.subjects import subject_of_test, systems_of_test
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._search.campaign import Campaign
 
 __all__ = ["campaign_of"]

@@ -23,7 +23,7 @@ from sagaproof._api.registry import planted, systems
 from sagaproof._cli.explain import explanation_page
 from sagaproof._cli.main import app
 from sagaproof._model.fault import Applied, Fault, Harm, Learnt
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import STORE_HOOKS
 from sagaproof._model.point import Phase
 from sagaproof._report.check_docs import error_pages, explanations

@@ -12,13 +12,13 @@ from tests.snapshot import FOLDER, require_kept
 
 import sagaproof
 from sagaproof import SagaproofError
-from sagaproof._api.exploration import exploration_of
+from sagaproof._api.explored_test import exploration_of
 from sagaproof._checks import catalogue
 from sagaproof._cli.explain import explanation_page
 from sagaproof._report.build.scenario import build_scenario
 from sagaproof._report.text.card import card
 from sagaproof._search.campaign import Campaign, Status
-from sagaproof._search.expected import Outcome
+from sagaproof._search.expected_findings import Outcome
 
 PAGES = "harness/sagaproof/_explain"
 INDEX = "docs/reference/checks/README.md"

@@ -10,7 +10,7 @@ from sagaproof import Claim, machine, observed, saga, stores, write
 from sagaproof._api.registry import systems
 from sagaproof._checks import catalogue
 from sagaproof._machine.rules import RULES
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import EffectClass
 from sagaproof._search.campaign import Status
 from sagaproof.saga.journal import KINDS

@@ -18,7 +18,7 @@ from tests.docs.explored import campaign_of
 from tests.snapshot import FOLDER, require_kept
 
 from sagaproof import Script, ToolCall, explore
-from sagaproof._api.exploration import exploration_of
+from sagaproof._api.explored_test import exploration_of
 
 PAGE: Final = "docs/reference/errors.md"
 HERE: Final = Path(__file__).parent

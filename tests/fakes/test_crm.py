@@ -9,7 +9,7 @@ import pytest
 
 import sagaproof_fakes.crm
 from sagaproof._intercept.direct import ToolError
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.operation import EffectClass
 from sagaproof.errors import UsageError
 from sagaproof.testing import check_system

@@ -9,7 +9,7 @@ import pytest
 
 import sagaproof_fakes.desk
 from sagaproof._intercept.direct import ToolError
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.operation import EffectClass
 from sagaproof.testing import check_system
 from sagaproof_fakes.desk import Desk

@@ -11,7 +11,7 @@ import pytest
 from sagaproof._checks.catalogue import checks
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._intercept.direct import ToolError
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Ended, Notified, Sent
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan

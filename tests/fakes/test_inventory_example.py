@@ -13,7 +13,7 @@ from types import ModuleType
 import pytest
 
 from sagaproof._intercept.direct import ToolError
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof.testing import ContractBroken
 
 PAGE = Path(__file__).parents[2] / "docs" / "guides" / "custom-fakes.md"

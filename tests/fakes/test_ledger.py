@@ -15,7 +15,7 @@ from tests.seeds import property_settings
 
 import sagaproof_fakes.ledger
 from sagaproof._intercept.direct import ToolError
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.diff import differences
 from sagaproof._model.operation import EffectClass
 from sagaproof._world.delivery import Delivery

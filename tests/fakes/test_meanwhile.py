@@ -9,7 +9,7 @@ import pytest
 
 from sagaproof._inject.gate import Gate
 from sagaproof._intercept.direct import ToolError
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Applied, Meddled, Wrote
 from sagaproof._model.plan import Plan
 from sagaproof._world.system import System

@@ -8,7 +8,7 @@ from typing import Any, ClassVar
 import pytest
 
 from sagaproof._inject.gate import Gate
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.plan import Plan
 from sagaproof._report.schema import FindingPart, GridPart, ScenarioPart
 from sagaproof._world.operation import Refusal, invariant, operation

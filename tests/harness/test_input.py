@@ -21,7 +21,7 @@ from sagaproof._report.json_file import as_json
 from sagaproof._report.known_file import read_known, write_known
 from sagaproof._report.schema import Report
 from sagaproof._scaffold.settings import add_sagaproof_table, read_config
-from sagaproof._search.expected import compare
+from sagaproof._search.expected_findings import compare
 from sagaproof.errors import PlanError, UsageError
 from sagaproof.machine import recorded
 

@@ -7,7 +7,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 
 from sagaproof import explore
 from sagaproof._api.campaigns import campaign_of_call
-from sagaproof._api.exploration import exploration_of
+from sagaproof._api.explored_test import exploration_of
 
 
 class Shop:

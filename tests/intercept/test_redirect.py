@@ -11,7 +11,7 @@ from tests.intercept.support import explored, findings
 
 from sagaproof import observed, write
 from sagaproof._report.build.scenario import build_scenario
-from sagaproof._search.expected import Outcome
+from sagaproof._search.expected_findings import Outcome
 from sagaproof.saga import CallableDesk, Runtime, Tool
 
 CREDIT = {"customer": "c", "amount": 5}

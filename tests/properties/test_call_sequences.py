@@ -13,10 +13,10 @@ from tests.seeds import property_settings
 
 from sagaproof._inject.gate import Gate
 from sagaproof._intercept.direct import ToolError
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Applied, Called, Told
 from sagaproof._model.fault import Learnt, applicable
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.plan import ALL, EMPTY, Injection, Plan
 from sagaproof._model.point import Phase, Point
 from sagaproof._world.operation import Refusal, operation

@@ -13,7 +13,7 @@ from sagaproof._api.registry import scenario
 from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._model.plan import Plan
 from sagaproof._search.campaign import Campaign
-from sagaproof._search.expected import compare
+from sagaproof._search.expected_findings import compare
 from sagaproof._search.explorer import explore
 
 __all__ = [

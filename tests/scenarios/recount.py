@@ -15,7 +15,7 @@ from sagaproof import History, Verdict
 from sagaproof._checks.campaign_check import Check
 from sagaproof._checks.protocol import HELD, Facts, RunCheck
 from sagaproof._model.event import Called, Noted, Sent
-from sagaproof._model.faults import simplicity
+from sagaproof._model.fault_table import simplicity
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.plan import ALL
 

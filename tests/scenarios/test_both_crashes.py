@@ -16,10 +16,10 @@ from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._checks.catalogue import checks
 from sagaproof._checks.protocol import RunCheck, State
 from sagaproof._drivers.callable import CallableDriver
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Called, Died, Noted
 from sagaproof._model.fault import Learnt
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.point import Phase

@@ -15,7 +15,7 @@ from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._checks.catalogue import ALL
 from sagaproof._cli.common import Output
 from sagaproof._cli.selfcheck import run_selfcheck
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.plan import Plan
 from sagaproof._search.explorer import replay
 from sagaproof._selfcheck.trials import SelfCheck, TrialStatus, run_trial, settings_of

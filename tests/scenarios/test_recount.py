@@ -14,7 +14,7 @@ from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._report.build.scenario import build
 from sagaproof._report.html.overview import overview
 from sagaproof._report.schema import GridCellPart, Report, ScenarioPart
-from sagaproof._search.expected import Outcome
+from sagaproof._search.expected_findings import Outcome
 from sagaproof._search.explorer import explore
 from sagaproof._search.settings import Settings
 

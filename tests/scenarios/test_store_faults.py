@@ -10,7 +10,7 @@ import pytest
 from sagaproof._api.registry import scenarios
 from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._model.event import Called, Died, Noted, Restarted, Spoiled
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.plan import Plan
 from sagaproof._search.explorer import explore, replay
 

@@ -16,12 +16,12 @@ from tests.intercept.support import explored, findings, serving
 
 from sagaproof import AgentMachine, explore
 from sagaproof._api.campaigns import campaign_of_call
-from sagaproof._api.exploration import exploration_of
+from sagaproof._api.explored_test import exploration_of
 from sagaproof._api.machine_results import RESULTS
 from sagaproof._plugin.machines import machine_lines
 from sagaproof._report.build.scenario import build_scenario
 from sagaproof._report.text.console import headline
-from sagaproof._search.expected import Outcome
+from sagaproof._search.expected_findings import Outcome
 from sagaproof.saga import Runtime, tool
 
 

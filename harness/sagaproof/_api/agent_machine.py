@@ -13,14 +13,14 @@ from unittest import SkipTest
 
 from hypothesis import settings
 
-from sagaproof._api.exploration import Exploration
+from sagaproof._api.explored_test import Exploration
 from sagaproof._api.machine_results import RESULTS, MachineResult, failure_report, regression_test
 from sagaproof._api.options import Options, ProjectOptions, merge_settings, read_project_options, validate
 from sagaproof._api.registry import SystemSpec
 from sagaproof._api.subjects import subject_of_scenario, subject_of_test, systems_of_test
 from sagaproof._checks.campaign_check import Check
 from sagaproof._drivers.tool_dispatcher import FedSaga
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._machine.decisions import Decisions
 from sagaproof._machine.profiles import PROFILES, at_leisure, promoted_at_most, register, usual
 from sagaproof._machine.runner import Player, played

@@ -9,16 +9,16 @@ from pathlib import Path
 from typing import Any, Final
 from unittest import SkipTest
 
-from sagaproof._api.exploration import Exploration, exploration_of
+from sagaproof._api.explored_test import Exploration, exploration_of
 from sagaproof._api.failure import CampaignFailed, failure_text
 from sagaproof._api.options import ProjectOptions, merge_settings, read_project_options
 from sagaproof._api.registry import scenario
 from sagaproof._api.subjects import subject_of_scenario, subject_of_test, systems_of_test, user_check_errors
 from sagaproof._drivers.existing_test import DirectCall
 from sagaproof._drivers.protocol import no_recovery
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.fault import applicable
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import STORE_HOOKS, durable_write
 from sagaproof._model.plan import Injection, Plan
 from sagaproof._model.point import Phase
@@ -27,7 +27,7 @@ from sagaproof._printable import printable
 from sagaproof._report.build.scenario import build_scenario
 from sagaproof._search.campaign import Campaign, Gap
 from sagaproof._search.collector import Collector
-from sagaproof._search.expected import Outcome
+from sagaproof._search.expected_findings import Outcome
 from sagaproof._search.explorer import Progress, explore
 from sagaproof._search.explorer import replay as replay_plan
 from sagaproof._search.scenario import Scenario

@@ -8,14 +8,14 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, ParamSpec, Unpack, overload
 
 from _sagaproof_options import ExploreOptions
-from sagaproof._api.exploration import MARK, Exploration
+from sagaproof._api.explored_test import MARK, Exploration
 from sagaproof._api.options import validate
 from sagaproof._api.pytest_compat import current_call
 from sagaproof._api.registry import SystemSpec
 from sagaproof._checks.campaign_check import Check
-from sagaproof._drivers.entry_point import saga_of
+from sagaproof._drivers.saga_call import saga_of
 from sagaproof._drivers.tool_dispatcher import FedSaga
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Called
 from sagaproof._model.script import Script
 from sagaproof._sometimes.protocol import Sometimes

@@ -13,7 +13,7 @@ from pydantic import ConfigDict, Field, ValidationError, create_model
 from _sagaproof_options import CAMPAIGN_OPTIONS, PYPROJECT, Option, options_for
 from sagaproof._input import parse_toml, read_text
 from sagaproof._model.event import Called
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._search.settings import Condition, Exclusion, Settings, Shard
 from sagaproof.errors import UsageError, suggest
 

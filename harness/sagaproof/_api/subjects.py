@@ -9,7 +9,7 @@ from fnmatch import fnmatchcase
 from types import MappingProxyType
 from typing import Any
 
-from sagaproof._api.exploration import Exploration
+from sagaproof._api.explored_test import Exploration
 from sagaproof._api.options import ProjectOptions, merge_hosts
 from sagaproof._api.registry import systems
 from sagaproof._checks import catalogue
@@ -19,7 +19,7 @@ from sagaproof._drivers.callable import CallableDriver
 from sagaproof._drivers.existing_test import HostedBody, HostedSaga, HostedTest, TestRuns
 from sagaproof._drivers.protocol import Driver
 from sagaproof._drivers.tool_dispatcher import FedDriver
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.script import OPAQUE, Script
 from sagaproof._search.scenario import Scenario
 from sagaproof._search.subject import Subject

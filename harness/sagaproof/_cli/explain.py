@@ -16,7 +16,7 @@ from rich.text import Text
 from sagaproof._api.registry import planted
 from sagaproof._cli.common import Output
 from sagaproof._cli.listing import fault_data
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._report.check_docs import Explanation, error_pages, explanations
 from sagaproof.errors import UsageError, suggest
 

@@ -10,7 +10,7 @@ import pytest
 import typer
 
 from sagaproof._api.campaigns import Selection
-from sagaproof._api.exploration import Exploration, exploration_of
+from sagaproof._api.explored_test import Exploration, exploration_of
 from sagaproof._api.options import Options
 from sagaproof._api.registry import scenario
 from sagaproof._cli.common import Output

@@ -17,7 +17,7 @@ from sagaproof._api.registry import scenarios, systems
 from sagaproof._checks import catalogue
 from sagaproof._cli.common import JsonFlag, Output
 from sagaproof._model.fault import Fault, applicable
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import STORE_HOOKS, EffectClass, Operation, durable_write, event_source
 from sagaproof._model.point import Phase
 from sagaproof._search.scenario import Scenario

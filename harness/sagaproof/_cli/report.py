@@ -9,7 +9,7 @@ from typing import Annotated, Any
 import typer
 
 from _sagaproof_options import REPORT, parse_arguments
-from sagaproof._api.publish import Publisher
+from sagaproof._api.report_outputs import Publisher
 from sagaproof._cli.common import CommandExit, JsonFlag, Output, table_options
 from sagaproof._input import REPORT_BYTES_MAX, read_text, reason
 from sagaproof._report.diff import diff_lines, difference

@@ -14,9 +14,9 @@ import typer
 from _sagaproof_options import OPTIONS, RUN, parse_arguments
 from sagaproof._api.campaigns import Selection, failed_campaign, run_campaign
 from sagaproof._api.options import Options, campaign_options, merge_settings, read_project_options
-from sagaproof._api.publish import Publisher
 from sagaproof._api.registry import scenario as find_scenario
 from sagaproof._api.registry import scenarios
+from sagaproof._api.report_outputs import Publisher
 from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._cli.common import CommandExit, JsonFlag, Output, table_options
 from sagaproof._plugin.reports import SessionReport
@@ -27,7 +27,7 @@ from sagaproof._report.schema import GatePart, Report
 from sagaproof._report.text.console import CARDS_MAX, print_scenario, print_summary
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.collector import Collector
-from sagaproof._search.expected import Expectation, Outcome, compare, write_expected
+from sagaproof._search.expected_findings import Expectation, Outcome, compare, write_expected
 from sagaproof._search.scenario import Scenario
 from sagaproof._search.settings import Settings
 from sagaproof.errors import SagaproofError, UsageError, suggest

@@ -13,7 +13,7 @@ from sagaproof._coverage.results import RanUnder
 from sagaproof._model.operation import Operation
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.point import Phase
-from sagaproof._sandbox.stacks import is_foreign
+from sagaproof._sandbox.call_sites import is_foreign
 
 __all__ = ["Arc", "Hits", "Sites", "code_of"]
 

@@ -15,11 +15,11 @@ from types import FunctionType
 from typing import Any, Protocol
 
 from sagaproof._drivers.callable import CallableDriver
-from sagaproof._drivers.entry_point import EntryPoint
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._drivers.saga_call import EntryPoint
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.claim import Claim
+from sagaproof._sandbox.call_sites import is_foreign
 from sagaproof._sandbox.greenlet_bridge import bridged
-from sagaproof._sandbox.stacks import is_foreign
 from sagaproof._wire.declarations import Route
 from sagaproof.errors import SagaproofError, UsageError
 

@@ -9,8 +9,8 @@ from sqlite3 import connect
 from typing import TYPE_CHECKING, Any
 
 from sagaproof._inject.storage_faults import Store
-from sagaproof._intercept.handle import WorldHandle
-from sagaproof._intercept.ready_stores import database
+from sagaproof._intercept.builtin_stores import database
+from sagaproof._intercept.world_handle import WorldHandle
 
 __all__ = ["Journals", "WorldJournal", "journal_store"]
 

@@ -13,7 +13,7 @@ from sagaproof._model.event import Ended, Landed, Meddled, Rejected
 from sagaproof._model.fault import Applied, Fault, Lands, Learnt
 from sagaproof._model.operation import Operation
 from sagaproof._model.point import Phase
-from sagaproof._sandbox.stacks import is_foreign
+from sagaproof._sandbox.call_sites import is_foreign
 from sagaproof._world.delivery import Delivery, Handled
 from sagaproof._world.system import System
 from sagaproof._world.world import World

@@ -26,8 +26,8 @@ from sagaproof._model.fault import Applied, Fault, Lands, Learnt
 from sagaproof._model.operation import Operation
 from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.point import Phase, Point
+from sagaproof._sandbox.call_sites import caller_site
 from sagaproof._sandbox.interrupts import SagaStopped
-from sagaproof._sandbox.stacks import caller_site
 from sagaproof._world.delivery import Delivery
 from sagaproof._world.keys import LIFETIME_S
 from sagaproof._world.system import System

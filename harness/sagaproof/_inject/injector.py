@@ -7,7 +7,7 @@ from math import inf
 
 from sagaproof._inject.logical_calls import LogicalCall
 from sagaproof._model.fault import CALLABLE, REDIRECTS, Fault, can_forward
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import Operation
 from sagaproof._model.plan import ALL, Injection, Plan
 from sagaproof._model.point import Point

@@ -9,8 +9,8 @@ from typing import Any, Final
 
 from sagaproof._inject.reply import Admission, Reply, service_reply
 from sagaproof._model.fault import REDIRECTS, Fault, Learnt
+from sagaproof._model.field_paths import read_path, with_path, without_path
 from sagaproof._model.operation import Operation
-from sagaproof._model.paths import read_path, with_path, without_path
 from sagaproof._world.delivery import Handled
 from sagaproof._world.system import System
 from sagaproof._world.world import World

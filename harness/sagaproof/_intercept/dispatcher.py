@@ -11,13 +11,13 @@ from typing import Final, NamedTuple, Self
 
 from sagaproof._inject.gate import Gate
 from sagaproof._inject.reply import Reply
-from sagaproof._intercept.audit_targets import is_loopback
 from sagaproof._intercept.forwarding import forward, send_to_app
 from sagaproof._intercept.interceptors import Result, intercepting
 from sagaproof._intercept.methods import intercepting_methods
+from sagaproof._intercept.socket_addresses import is_loopback
 from sagaproof._model.fault import REDIRECTS, Learnt
+from sagaproof._sandbox.call_sites import caller_site
 from sagaproof._sandbox.greenlet_bridge import bridged, wait
-from sagaproof._sandbox.stacks import caller_site
 from sagaproof._wire.arguments import Misfit
 from sagaproof._wire.dialect import json_response, outcome_of
 from sagaproof._wire.hosts import Found, Hosts

@@ -14,7 +14,7 @@ from typing import Any, Final, NoReturn, TypeAlias
 
 import httpx
 
-from sagaproof._intercept.audit_targets import is_loopback
+from sagaproof._intercept.socket_addresses import is_loopback
 from sagaproof._sandbox.greenlet_bridge import wait
 from sagaproof._wire.messages import Failure, Request, Response, Target, Truncated
 from sagaproof._wire.observed import NotMocked

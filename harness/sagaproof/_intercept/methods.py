@@ -14,10 +14,10 @@ from unittest import mock
 from sagaproof._inject.reply import Reply
 from sagaproof._intercept.direct import result_or_raise
 from sagaproof._intercept.forwarding import is_forwarding
-from sagaproof._model.paths import read_path
+from sagaproof._model.field_paths import read_path
+from sagaproof._sandbox.call_sites import caller_site, is_foreign
 from sagaproof._sandbox.greenlet_bridge import wait
 from sagaproof._sandbox.patching import hooked
-from sagaproof._sandbox.stacks import caller_site, is_foreign
 from sagaproof._wire.messages import Request, Response, Target
 from sagaproof._wire.observed import ObservedSystem
 from sagaproof._wire.suggestions import quoted

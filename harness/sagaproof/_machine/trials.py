@@ -17,7 +17,7 @@ from typing import ClassVar, NamedTuple
 from sagaproof._checks.protocol import Verdict
 from sagaproof._model.event import Called, Noted, Sent
 from sagaproof._model.fault import Fault, Learnt
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.plan import EMPTY, Injection, Plan

@@ -10,7 +10,7 @@ from typing import Final
 
 from sagaproof._model.event import Told
 from sagaproof._model.fault import Applied, Fault, Learnt
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 
 __all__ = [
     "SILENT_FAULTS",

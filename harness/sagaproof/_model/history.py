@@ -13,8 +13,8 @@ from sagaproof._model.diff import Difference, changed_fields, differences
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Applied, Asked, Died, Ended, Event, Noted, Spoiled
 from sagaproof._model.fault import Harm
-from sagaproof._model.faults import FAULTS
-from sagaproof._model.index import Arrival, Call, Index
+from sagaproof._model.fault_table import FAULTS
+from sagaproof._model.history_index import Arrival, Call, Index
 from sagaproof._model.matching import Request, match_requests
 from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.operation import EffectClass, Operation, TableInfo

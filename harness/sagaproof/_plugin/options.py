@@ -10,9 +10,9 @@ import pytest
 
 from _sagaproof_options import PYTEST, options_for, parse_arguments
 from sagaproof._api.campaigns import Selection, deferred_operations, has_crash
-from sagaproof._api.exploration import Exploration, exploration_of
+from sagaproof._api.explored_test import Exploration, exploration_of
 from sagaproof._api.options import ProjectOptions, campaign_options, merge_settings, read_project_options
-from sagaproof._api.publish import Publisher
+from sagaproof._api.report_outputs import Publisher
 from sagaproof._api.subjects import systems_of_test
 from sagaproof._model.operation import event_source
 from sagaproof._model.plan import Plan

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final, NamedTuple, TypedDict
 
-from sagaproof._api.publish import Publisher
+from sagaproof._api.report_outputs import Publisher
 from sagaproof._report.files import merge_parts, merge_reports, write_part, write_reports
 from sagaproof._report.formatting import group_by_message
 from sagaproof._report.gates import Gates

@@ -12,8 +12,8 @@ from typing import Any, Final
 
 import pytest
 
-from sagaproof._intercept.audit_targets import is_loopback
 from sagaproof._intercept.interceptors import is_active
+from sagaproof._intercept.socket_addresses import is_loopback
 from sagaproof._plugin.write_watcher import WriteWatcher, safe_route
 from sagaproof._printable import printable
 from sagaproof._wire.messages import Target

@@ -11,11 +11,10 @@ from typing import Any
 import pytest
 
 from sagaproof._api.campaigns import failed_campaign, plan_did_not_apply, run_campaign
-from sagaproof._api.exploration import Exploration, exploration_of
+from sagaproof._api.explored_test import Exploration, exploration_of
 from sagaproof._api.failure import CampaignFailed, failure_text, first_line
 from sagaproof._api.options import merge_hosts
 from sagaproof._api.progress import ProgressLine
-from sagaproof._api.publish import Publisher
 from sagaproof._api.pytest_compat import (
     ItemRuns,
     capture_disabled,
@@ -24,11 +23,12 @@ from sagaproof._api.pytest_compat import (
     plain_failure,
     uses_our_world,
 )
+from sagaproof._api.report_outputs import Publisher
 from sagaproof._api.subjects import subject_of_test, systems_of_test
 from sagaproof._inject.gate import Gate
 from sagaproof._intercept.dispatcher import Dispatcher
-from sagaproof._intercept.handle import WorldHandle
-from sagaproof._intercept.leaks import LeakGuard
+from sagaproof._intercept.network_guard import LeakGuard
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.plan import EMPTY
 from sagaproof._plugin.options import PytestOptions, select_for_plan
 from sagaproof._plugin.reports import (
@@ -45,7 +45,7 @@ from sagaproof._report.redactor import Redactor
 from sagaproof._report.schema import Report
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.collector import Collector
-from sagaproof._search.expected import Outcome
+from sagaproof._search.expected_findings import Outcome
 from sagaproof._search.settings import Settings
 from sagaproof._world.system import System
 from sagaproof.errors import SagaproofError, UsageError

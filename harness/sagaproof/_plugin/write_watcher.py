@@ -20,9 +20,9 @@ import pytest
 from greenlet import getcurrent
 
 from sagaproof._api.pytest_compat import fixture_caller_name
-from sagaproof._drivers.entry_point import address_of, request_line, watching_test_clients
+from sagaproof._drivers.saga_call import address_of, request_line, watching_test_clients
 from sagaproof._intercept.interceptors import intercepting
-from sagaproof._sandbox.stacks import is_foreign
+from sagaproof._sandbox.call_sites import is_foreign
 from sagaproof._wire.messages import Request, Target
 from sagaproof._wire.suggestions import route_for
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from typing import Final, NamedTuple
 
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.point import Phase
 from sagaproof._report.build.cells import COVERED, CellState
 from sagaproof._report.formatting import shorten

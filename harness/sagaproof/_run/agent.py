@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from sagaproof._drivers.protocol import Driver
 from sagaproof._inject.logical_calls import RequestedCall
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Answered, Asked, Wrote
 from sagaproof._model.script import Answer, OtherWrite, Script, ToolCall, Turn, Wait, calls_of
 from sagaproof._run.steps import result_of, tells_pytest

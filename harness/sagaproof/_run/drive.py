@@ -10,13 +10,13 @@ from typing import Any
 
 from sagaproof._drivers.protocol import Driver
 from sagaproof._drivers.reported_outcome import error_links, read_claim
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.claim import Claim, Ending
 from sagaproof._model.script import AfterRestart, Script
 from sagaproof._run.agent import feed
 from sagaproof._run.steps import is_outcome, result_of, tells_pytest
+from sagaproof._sandbox.call_sites import is_of_user
 from sagaproof._sandbox.interrupts import SagaStopped
-from sagaproof._sandbox.stacks import is_of_user
 from sagaproof.errors import SagaproofError
 
 __all__ = ["drive", "drive_after_crash", "recover_only"]

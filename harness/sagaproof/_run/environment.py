@@ -10,13 +10,13 @@ from typing import Any, NamedTuple, Protocol, Self
 
 from sagaproof._drivers.journal import Journals
 from sagaproof._intercept.dispatcher import Dispatcher
-from sagaproof._intercept.handle import WorldHandle
-from sagaproof._intercept.leaks import Leak, LeakGuard
+from sagaproof._intercept.network_guard import Leak, LeakGuard
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.operation import Operation
 from sagaproof._model.plan import Plan
 from sagaproof._model.point import Phase
-from sagaproof._run.bypasses import traffic_gap
 from sagaproof._run.crash.dead_process import DeadProcess
+from sagaproof._run.unintercepted_writes import traffic_gap
 from sagaproof._sandbox.active_run import run_of_thread
 from sagaproof._sandbox.background_tasks import BackgroundTasks
 from sagaproof._sandbox.leftover_threads import ThreadsOfRun

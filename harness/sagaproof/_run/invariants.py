@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Broke, Called, Wrote
 from sagaproof._model.plan import Plan
 from sagaproof._sandbox.interrupts import SagaStopped

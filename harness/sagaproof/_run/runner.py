@@ -10,14 +10,13 @@ from typing import Final, Self
 from sagaproof._drivers.existing_test import HostedTest
 from sagaproof._drivers.protocol import Driver
 from sagaproof._inject.gate import Hooks
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Called, Heard, Noted, Rested, Sent
 from sagaproof._model.fault import Learnt
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.script import Script
-from sagaproof._run.bypasses import Bypasses
 from sagaproof._run.crash.real_crash import RealCrash
 from sagaproof._run.drive import ReadClaim
 from sagaproof._run.effective_script import FaultFreeRuns
@@ -25,6 +24,7 @@ from sagaproof._run.environment import Environment, Limits, Notes, Observer
 from sagaproof._run.invariants import Invariant, check_system_invariants, check_user_invariants
 from sagaproof._run.late_errors import report_late_errors
 from sagaproof._run.supervisor import Supervisor
+from sagaproof._run.unintercepted_writes import Bypasses
 from sagaproof.errors import NotInjected, SagaproofError, UsageError, suggest
 
 __all__ = ["Limits", "Runner"]

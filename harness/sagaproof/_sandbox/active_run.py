@@ -7,8 +7,8 @@ from collections.abc import Callable
 from threading import get_ident
 from typing import ClassVar, Final
 
+from sagaproof._sandbox.call_sites import stacks
 from sagaproof._sandbox.idle_threads import busy_threads, loop_thread_of
-from sagaproof._sandbox.stacks import stacks
 from sagaproof._world.clock import Clock
 
 __all__ = ["MONOTONIC_START", "SECONDS_MAX", "ActiveRun", "OnSleep", "run_of_thread"]

@@ -12,7 +12,7 @@ from threading import get_ident
 from types import FrameType
 from typing import Final
 
-from sagaproof._sandbox.stacks import frames_of, stacks
+from sagaproof._sandbox.call_sites import frames_of, stacks
 
 __all__ = [
     "busy_threads",

@@ -10,7 +10,7 @@ from functools import partial
 from types import FrameType
 from typing import Any, Final
 
-from sagaproof._sandbox.stacks import frames_of, is_of_user
+from sagaproof._sandbox.call_sites import frames_of, is_of_user
 
 __all__ = ["Insistence", "InsistentStop", "ProcessDied", "SagaStopped", "raise_in", "stop_because"]
 

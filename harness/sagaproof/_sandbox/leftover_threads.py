@@ -8,10 +8,10 @@ from collections.abc import Callable
 from typing import Any, Final, NamedTuple
 
 from sagaproof._sandbox import real_time
+from sagaproof._sandbox.call_sites import site_of_frame, stacks
 from sagaproof._sandbox.cpu_time import CpuAwareStopwatch
 from sagaproof._sandbox.idle_threads import is_idle
-from sagaproof._sandbox.pool_work import jobs_about_to_start, used_workers
-from sagaproof._sandbox.stacks import site_of_frame, stacks
+from sagaproof._sandbox.thread_pools import jobs_about_to_start, used_workers
 
 __all__ = ["Straggler", "ThreadsOfRun"]
 

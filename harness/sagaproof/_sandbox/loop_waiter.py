@@ -12,11 +12,11 @@ from threading import get_ident
 from typing import Any, Final
 
 from sagaproof._sandbox.active_run import ActiveRun
+from sagaproof._sandbox.call_sites import frames_of, is_of_user, stacks, tasks_of_user
 from sagaproof._sandbox.cpu_time import CpuAwareStopwatch
 from sagaproof._sandbox.idle_threads import is_blocked, is_idle, is_polling
 from sagaproof._sandbox.interrupts import SagaStopped
-from sagaproof._sandbox.pool_work import current_job, jobs_about_to_start, pending_jobs
-from sagaproof._sandbox.stacks import frames_of, is_of_user, stacks, tasks_of_user
+from sagaproof._sandbox.thread_pools import current_job, jobs_about_to_start, pending_jobs
 from sagaproof._world.clock import Clock
 
 __all__ = ["GRACE_S", "Events", "LoopWaiter", "next_timer", "too_long"]

@@ -10,7 +10,7 @@ import sys
 from types import FrameType
 from typing import Any, Final, Self
 
-from sagaproof._sandbox.stacks import frames_of, is_of_user, place
+from sagaproof._sandbox.call_sites import frames_of, is_of_user, place
 
 __all__ = ["NondeterminismDetector"]
 

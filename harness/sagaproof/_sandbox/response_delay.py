@@ -7,10 +7,10 @@ import threading
 from contextlib import suppress
 from typing import Any, Final
 
+from sagaproof._sandbox.call_sites import tasks_of_user
 from sagaproof._sandbox.cpu_time import CpuAwareStopwatch
 from sagaproof._sandbox.loop_waiter import next_timer
-from sagaproof._sandbox.pool_work import current_job
-from sagaproof._sandbox.stacks import tasks_of_user
+from sagaproof._sandbox.thread_pools import current_job
 from sagaproof._sandbox.user_loops import follows_run
 from sagaproof._sandbox.virtual_loop import VirtualLoop
 from sagaproof._world.clock import Clock

@@ -13,10 +13,10 @@ from weakref import ref
 
 from sagaproof._sandbox import real_time
 from sagaproof._sandbox.active_run import MONOTONIC_START, ActiveRun, run_of_thread
+from sagaproof._sandbox.call_sites import frames_of, sites_of_loop, tasks_of_user
 from sagaproof._sandbox.interrupts import SagaStopped
 from sagaproof._sandbox.loop_waiter import Events, LoopWaiter, too_long
-from sagaproof._sandbox.pool_work import current_job, pending_jobs
-from sagaproof._sandbox.stacks import frames_of, sites_of_loop, tasks_of_user
+from sagaproof._sandbox.thread_pools import current_job, pending_jobs
 from sagaproof._world.clock import Clock
 
 __all__ = ["follows_run", "loops_follow_runs", "switch_loops"]

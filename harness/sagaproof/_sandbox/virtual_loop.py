@@ -13,11 +13,11 @@ from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple, TypeVar, TypeVarTuple
 
 from sagaproof._sandbox.active_run import MONOTONIC_START, SECONDS_MAX, OnSleep
+from sagaproof._sandbox.call_sites import is_foreign, site_of_task, sites_of_loop
 from sagaproof._sandbox.greenlet_bridge import wait
 from sagaproof._sandbox.idle_threads import busy_threads
 from sagaproof._sandbox.interrupts import ProcessDied, SagaStopped
 from sagaproof._sandbox.loop_waiter import GRACE_S, Events, LoopWaiter, too_long
-from sagaproof._sandbox.stacks import is_foreign, site_of_task, sites_of_loop
 from sagaproof._world.clock import Clock
 from sagaproof.errors import UsageError
 

@@ -19,10 +19,10 @@ from typing import Final, Self, SupportsIndex
 
 from sagaproof._sandbox import real_time
 from sagaproof._sandbox.active_run import MONOTONIC_START, SECONDS_MAX, ActiveRun, OnSleep, run_of_thread
+from sagaproof._sandbox.call_sites import caller_site
 from sagaproof._sandbox.interrupts import SagaStopped
-from sagaproof._sandbox.pool_work import current_job, pending_jobs, pools_follow_runs
-from sagaproof._sandbox.rebind import Rebinding
-from sagaproof._sandbox.stacks import caller_site
+from sagaproof._sandbox.thread_pools import current_job, pending_jobs, pools_follow_runs
+from sagaproof._sandbox.time_imports import Rebinding
 from sagaproof._sandbox.user_loops import loops_follow_runs, switch_loops
 from sagaproof._sandbox.wall_clock import is_frozen, patch_freezegun, unfrozen, wall_clock
 from sagaproof._world.clock import START, Clock

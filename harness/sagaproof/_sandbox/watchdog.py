@@ -11,9 +11,9 @@ from types import FrameType
 from typing import Any, Final, NamedTuple, Self
 
 from sagaproof._sandbox import real_time
+from sagaproof._sandbox.call_sites import frames_of, is_of_user, site_of_frame, stacks
 from sagaproof._sandbox.cpu_time import CpuTimes, cpu_times
 from sagaproof._sandbox.interrupts import Insistence, SagaStopped, raise_in, stop_because
-from sagaproof._sandbox.stacks import frames_of, is_of_user, site_of_frame, stacks
 
 __all__ = ["RealWait", "SignalAlarm", "ThreadAlarm", "WaitSampler", "Watchdog"]
 

@@ -12,11 +12,11 @@ from typing import Any, Final, NamedTuple
 import pytest
 
 from sagaproof._api.pytest_compat import run_copy
-from sagaproof._drivers.entry_point import EntryPoint
-from sagaproof._intercept.audit_targets import is_loopback
+from sagaproof._drivers.saga_call import EntryPoint
 from sagaproof._intercept.forwarding import forward
 from sagaproof._intercept.interceptors import Result, intercepting
-from sagaproof._intercept.leaks import LeakGuard
+from sagaproof._intercept.network_guard import LeakGuard
+from sagaproof._intercept.socket_addresses import is_loopback
 from sagaproof._plugin.write_watcher import WriteWatcher, safe_route
 from sagaproof._sandbox.greenlet_bridge import bridged
 from sagaproof._sandbox.virtual_time import VirtualTime

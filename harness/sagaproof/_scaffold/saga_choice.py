@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from types import CodeType
 from typing import Any, Final
 
-from sagaproof._drivers.entry_point import saga_of
+from sagaproof._drivers.saga_call import saga_of
 from sagaproof._plugin.write_watcher import Caller, SeenWrite
 from sagaproof._wire.declarations import Route
 from sagaproof.errors import UsageError

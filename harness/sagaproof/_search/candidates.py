@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from sagaproof._model.event import Called, Ended, Noted, Sent, Told
 from sagaproof._model.fault import CALLABLE, FORWARDED, RAISES, REDIRECTS, Applied, Fault, Learnt, applicable
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.plan import ALL, Injection, Plan

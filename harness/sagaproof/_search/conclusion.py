@@ -7,7 +7,7 @@ from typing import Final
 
 from sagaproof._checks.campaign_check import Check
 from sagaproof._checks.protocol import Facts, RunName
-from sagaproof._drivers.advice import advice_for
+from sagaproof._drivers.simpler_alternatives import advice_for
 from sagaproof._model.finding import Finding
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan

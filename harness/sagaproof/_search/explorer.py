@@ -14,17 +14,17 @@ from contextlib import closing
 from itertools import islice
 from typing import Final, NamedTuple
 
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import Script
 from sagaproof._run.runner import Runner
 from sagaproof._sandbox.nondeterminism import NondeterminismDetector
-from sagaproof._search.baseline import describe_exception, describe_unsuccessful, require_deterministic
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.collector import Collector
 from sagaproof._search.conclusion import Conclusion
 from sagaproof._search.evaluate import Evaluator
+from sagaproof._search.fault_free import describe_exception, describe_unsuccessful, require_deterministic
 from sagaproof._search.frontier import Frontier, Job, Turn
 from sagaproof._search.parallel.executor import Worker, executor_for
 from sagaproof._search.pruning import Pruner

@@ -6,7 +6,7 @@ from collections.abc import Hashable, Mapping
 from itertools import pairwise
 from typing import Any, NamedTuple
 
-from sagaproof._checks.analysis.failure_account import failed_before
+from sagaproof._checks.analysis.escalation_cause import failed_before
 from sagaproof._checks.analysis.responses import POOR
 from sagaproof._model.certainty import SILENT_FAULTS, says_not_applied
 from sagaproof._model.event import (
@@ -29,7 +29,7 @@ from sagaproof._model.event import (
     Woke,
 )
 from sagaproof._model.fault import Fault, Learnt
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History, mask
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.point import Phase, Point

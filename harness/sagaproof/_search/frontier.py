@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 
 from sagaproof._model.certainty import says_not_applied
 from sagaproof._model.fault import Learnt
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.plan import Injection, Plan

@@ -23,7 +23,7 @@ from functools import cache
 from typing import Final, NamedTuple, TypeAlias
 
 from sagaproof._model.fault import Applied, Fault, Learnt
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._search.campaign import StandIn

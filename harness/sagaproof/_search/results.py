@@ -11,7 +11,7 @@ from typing import Any, NamedTuple, TypeAlias, TypeVar
 
 from sagaproof._checks.protocol import Verdict
 from sagaproof._model.claim import Claim
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.plan import Injection, Plan
 from sagaproof._model.point import PointClass
 from sagaproof._model.script import Script

@@ -10,7 +10,7 @@ from typing import Any
 
 from sagaproof._checks.campaign_check import Check
 from sagaproof._drivers.tool_dispatcher import FedSaga
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.script import OPAQUE, Script
 from sagaproof._search.settings import Settings
 from sagaproof._sometimes.protocol import Sometimes

@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 from _sagaproof_options import CampaignOptions
 from sagaproof._model.event import Called
 from sagaproof._model.fault import Fault
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.plan import ALL, Plan
 from sagaproof._run.runner import Limits
 from sagaproof.errors import UsageError, suggest

@@ -11,7 +11,7 @@ from sagaproof._checks.campaign_check import Check
 from sagaproof._coverage.results import CodeFound
 from sagaproof._drivers.existing_test import HostedTest
 from sagaproof._drivers.protocol import Driver
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.script import OPAQUE, Script
 from sagaproof._run.runner import Runner
 from sagaproof._search.settings import Settings

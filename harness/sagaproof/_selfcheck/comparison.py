@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from sagaproof._api.registry import Planted
 from sagaproof._checks.protocol import RunCheck
 from sagaproof._model.fault import Applied, Fault, Learnt
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._search.settings import Exclusion
 from sagaproof._search.subject import Subject
 from sagaproof._selfcheck.trials import Trial, TrialStatus, run_trial

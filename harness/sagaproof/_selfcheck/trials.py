@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from sagaproof._api.registry import Planted
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.coverage import UNDO_NEVER_RUN

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Final
 
 from sagaproof._model.fault import Applied, Fault
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 
 __all__ = [

@@ -9,8 +9,8 @@ from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
 from sagaproof._model.fault import FORWARDED, NO_HTTP
+from sagaproof._model.field_paths import read_path
 from sagaproof._model.operation import EffectClass, Operation
-from sagaproof._model.paths import read_path
 from sagaproof._wire.declarations import Observed, Route, Write
 from sagaproof._wire.messages import Response, header
 from sagaproof._wire.normalize import leaves, plain, prints_itself

@@ -7,9 +7,9 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final, NamedTuple
 
 from sagaproof._inject.reply import Reply
+from sagaproof._model.field_paths import read_path
 from sagaproof._model.history import mask
 from sagaproof._model.operation import Operation
-from sagaproof._model.paths import read_path
 from sagaproof._wire.declarations import Address, Observed, Route, Write
 from sagaproof._wire.dialect import json_response
 from sagaproof._wire.endpoints import READ, REF, Endpoint, endpoints_of, link_of, read_operation, reference_of

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from typing import Any
 from uuid import UUID
 
+from sagaproof._model.field_paths import field_paths, read_path
 from sagaproof._model.operation import Operation
-from sagaproof._model.paths import field_paths, read_path
 from sagaproof.errors import UsageError
 
 __all__ = ["amount_of", "reference_of", "unread_declaration"]

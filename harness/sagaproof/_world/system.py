@@ -14,8 +14,15 @@ from typing import Any, ClassVar, NamedTuple
 from sagaproof._model.effect import Change, Effect, Record
 from sagaproof._model.operation import Operation, TableInfo
 from sagaproof._model.timestamps import volatile_fields
-from sagaproof._world.built_in import LOOKUP, built_in, check_args, is_built_in_undo, next_version, put_back
 from sagaproof._world.clock import Clock, Ids
+from sagaproof._world.default_operations import (
+    LOOKUP,
+    built_in,
+    check_args,
+    is_built_in_undo,
+    next_version,
+    put_back,
+)
 from sagaproof._world.delivery import Delivery, Emission, Handled, from_memory, refused
 from sagaproof._world.keys import LIFETIME_S, KeyMemory, Remembered, key_flaw
 from sagaproof._world.operation import Declared, Refusal, declared, undo_of

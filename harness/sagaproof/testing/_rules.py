@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from importlib.metadata import entry_points
 from typing import Any, Final
 
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.operation import MEANWHILE, EffectClass, Operation
 from sagaproof._wire.routes import Routes
 from sagaproof._world.delivery import Handled

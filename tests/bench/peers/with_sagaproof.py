@@ -12,7 +12,7 @@ from tests.bench.peers.toy import BUGS, Saga, drive
 from sagaproof._api.registry import systems
 from sagaproof._checks.catalogue import checks
 from sagaproof._drivers.callable import CallableDriver
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.explorer import explore
 from sagaproof._search.settings import Settings

@@ -12,7 +12,7 @@ from sagaproof._checks.protocol import RunCheck, Verdict
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._drivers.protocol import Driver
 from sagaproof._drivers.tool_dispatcher import FedDriver
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import OPAQUE, Script

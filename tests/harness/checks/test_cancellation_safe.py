@@ -12,7 +12,7 @@ import pytest
 from sagaproof._checks.builtin.cancellation_safe import CancellationSafe
 from sagaproof._checks.protocol import Facts, State, Verdict
 from sagaproof._intercept.direct import ToolError
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 
 Judged = Callable[..., dict[str, Verdict]]
 SLUG = "cancellation-safe"

@@ -11,7 +11,7 @@ import pytest
 from sagaproof._checks.catalogue import checks
 from sagaproof._drivers.tool_dispatcher import FedDriver
 from sagaproof._intercept.direct import ToolError
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.script import AfterRestart, Script, ToolCall
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.explorer import explore

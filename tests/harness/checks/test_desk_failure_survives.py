@@ -12,7 +12,7 @@ from sagaproof._checks.builtin.desk_failure_survives import DeskFailureSurvives
 from sagaproof._checks.protocol import State
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._intercept.direct import ToolError
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE

@@ -15,7 +15,7 @@ from sagaproof._checks.builtin.errors_classified import ErrorsClassified
 from sagaproof._checks.protocol import State, Verdict
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._intercept.direct import ToolError
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import OPAQUE
 from sagaproof._run.runner import Runner

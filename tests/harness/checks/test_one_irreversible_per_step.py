@@ -11,7 +11,7 @@ from sagaproof._checks.builtin.one_irreversible_per_step import OneIrreversibleP
 from sagaproof._checks.protocol import State
 from sagaproof._drivers.tool_dispatcher import FedDriver
 from sagaproof._intercept.direct import ToolError
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import Script, ToolCall

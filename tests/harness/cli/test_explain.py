@@ -14,13 +14,13 @@ from sagaproof._api.failure import CampaignFailed
 from sagaproof._checks import catalogue
 from sagaproof._cli import main as cli
 from sagaproof._cli.explain import explanation_page, print_explanation
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._report.build.scenario import build
 from sagaproof._report.check_docs import effect_of, explain_command, explanations
 from sagaproof._report.html.page import as_html
 from sagaproof._report.json_file import as_json
 from sagaproof._report.schema import Report
-from sagaproof._search.expected import Outcome
+from sagaproof._search.expected_findings import Outcome
 from sagaproof.errors import UsageError
 
 SLUG = "truthful-claim"

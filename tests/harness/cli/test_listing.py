@@ -9,7 +9,7 @@ import pytest
 from tests.harness.cli.till import RIGHT, Register
 
 from sagaproof._cli import main as cli
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 
 
 def test_list_shows_scenarios_systems_and_checks_with_their_meaning(

@@ -20,7 +20,7 @@ pytest.importorskip("dbos", reason="needs dbos")
 from dbos import DBOS
 
 from sagaproof._drivers.callable import CallableDriver
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.claim import Claim
 from sagaproof._model.event import Called, Noted, Slept
 from sagaproof._model.history import History

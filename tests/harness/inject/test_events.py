@@ -16,10 +16,10 @@ from sagaproof._checks.catalogue import checks
 from sagaproof._checks.protocol import State
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._drivers.tool_dispatcher import FedDriver
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.claim import Claim
 from sagaproof._model.event import Called, Ended, Heard, Notified, Restarted, Sent
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE, Script, ToolCall

@@ -11,7 +11,7 @@ import pytest
 from sagaproof._inject.gate import DEFAULT_TIMEOUT_S, LATENCY_S
 from sagaproof._inject.logical_calls import RequestedCall
 from sagaproof._intercept.direct import ToolError
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.effect import Binding
 from sagaproof._model.event import Applied, Called, Landed, Rejected, Told
 from sagaproof._model.point import Phase

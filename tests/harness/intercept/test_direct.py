@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from sagaproof._intercept.direct import ToolError
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.effect import Binding
 from sagaproof._model.event import Applied, Called, Told
 from sagaproof._model.point import Phase

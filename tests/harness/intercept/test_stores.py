@@ -14,7 +14,7 @@ import pytest
 from sagaproof import stores
 from sagaproof._checks.catalogue import checks
 from sagaproof._drivers.callable import CallableDriver
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Died, Noted, Restarted, Spoiled
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan

@@ -11,7 +11,7 @@ from hypothesis import HealthCheck, Phase, seed, settings
 
 from sagaproof import AgentMachine
 from sagaproof._api.machine_results import RESULTS, MachineResult
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._machine.rules import Rule
 from sagaproof._machine.trials import Found
 from sagaproof._search.scenario import Scenario

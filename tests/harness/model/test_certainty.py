@@ -6,7 +6,7 @@ import pytest
 
 from sagaproof._model.certainty import SILENT_FAULTS, Certainty, certainty_of, says_not_applied
 from sagaproof._model.fault import Applied, Learnt
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof.saga._tools.classify import Verdict, classify
 
 

@@ -8,11 +8,11 @@ from typing import Any, NamedTuple
 import pytest
 
 from sagaproof._intercept.direct import ToolError
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Applied, Called, Landed, Rejected
 from sagaproof._model.fault import CALLS, Fault, Learnt, applicable
 from sagaproof._model.fault import Applied as Half
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import STORE_HOOKS, EffectClass, Operation, durable_write
 from sagaproof._model.point import Phase
 from sagaproof._sandbox.interrupts import ProcessDied

@@ -12,14 +12,14 @@ from sagaproof import Claim, History, System, Table, ToolError, Verdict, World, 
 from sagaproof._checks.builtin.compensated_is_clean import CompensatedIsClean
 from sagaproof._checks.protocol import HELD, Facts, RunCheck, violated
 from sagaproof._drivers.callable import CallableDriver
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import OPAQUE
 from sagaproof._report.build.scenario import build
 from sagaproof._report.schema import Report
 from sagaproof._run.runner import Runner
 from sagaproof._search.campaign import Campaign
-from sagaproof._search.expected import Outcome
+from sagaproof._search.expected_findings import Outcome
 from sagaproof._search.explorer import explore
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject

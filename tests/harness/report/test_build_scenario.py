@@ -12,7 +12,7 @@ from sagaproof._checks.protocol import HELD, Facts, violated
 from sagaproof._report.build.scenario import build
 from sagaproof._report.schema import Report, ScenarioPart
 from sagaproof._search.campaign import Campaign
-from sagaproof._search.expected import Expectation, Outcome
+from sagaproof._search.expected_findings import Expectation, Outcome
 from sagaproof._search.settings import Settings
 
 Explored = Callable[..., Campaign]

@@ -15,7 +15,7 @@ from sagaproof._report.build.scenario import build
 from sagaproof._report.diff import Diff, diff_lines, difference
 from sagaproof._report.schema import Report
 from sagaproof._search.campaign import Campaign
-from sagaproof._search.expected import Outcome
+from sagaproof._search.expected_findings import Outcome
 from sagaproof._search.settings import Exclusion, Settings
 
 Explored = Callable[..., Campaign]

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from sagaproof._api.publish import Publisher
+from sagaproof._api.report_outputs import Publisher
 from sagaproof._report.baseline import Known, apply_baseline, still_needed
 from sagaproof._report.gates import Gates, apply_gates
 from sagaproof._report.known_file import read_known, write_known

@@ -12,7 +12,7 @@ import pytest
 
 from sagaproof import History, Verdict, World
 from sagaproof._checks.protocol import Facts, violated
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._report.build.cells import GLYPHS, CellState
 from sagaproof._report.build.scenario import build
 from sagaproof._report.html.grid import MEANINGS
@@ -20,7 +20,7 @@ from sagaproof._report.html.page import CheckView, as_html, check_table
 from sagaproof._report.schema import CheckPart, Report
 from sagaproof._report.timeline.faults import meaning_of
 from sagaproof._search.campaign import Campaign
-from sagaproof._search.expected import Expectation, Outcome
+from sagaproof._search.expected_findings import Expectation, Outcome
 from sagaproof._search.settings import Exclusion, Settings
 
 EVIL: Final = "<script>alert(1)</script>\"'&{{ 12345 * 1001 }}"

@@ -19,7 +19,7 @@ from sagaproof._report.schema import GridCellPart, Report, ScenarioPart
 from sagaproof._report.text.console import as_text
 from sagaproof._report.text.markdown import as_markdown
 from sagaproof._search.campaign import Campaign
-from sagaproof._search.expected import Outcome
+from sagaproof._search.expected_findings import Outcome
 from sagaproof._search.explorer import explore
 from sagaproof._search.settings import Settings, Shard
 from sagaproof._search.subject import Subject

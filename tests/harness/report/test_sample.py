@@ -19,7 +19,7 @@ from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._report.build.scenario import build
 from sagaproof._report.files import write_reports
 from sagaproof._report.json_file import from_json
-from sagaproof._search.expected import Outcome
+from sagaproof._search.expected_findings import Outcome
 from sagaproof._search.explorer import explore
 from sagaproof._search.settings import Settings
 

@@ -13,7 +13,7 @@ from sagaproof._report.html.page import as_html
 from sagaproof._report.schema import Report, ScenarioPart
 from sagaproof._report.text.console import as_text, findings_text, headline, print_summary, tally_line
 from sagaproof._search.campaign import Campaign
-from sagaproof._search.expected import Outcome
+from sagaproof._search.expected_findings import Outcome
 from sagaproof._search.settings import Settings
 
 

@@ -11,7 +11,7 @@ from sagaproof import AfterRestart, History, Script, ToolCall, ToolError, World
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._drivers.protocol import Driver
 from sagaproof._drivers.tool_dispatcher import FedDriver
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import OPAQUE
 from sagaproof._report.formatting import PathShortener

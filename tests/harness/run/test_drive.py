@@ -13,7 +13,7 @@ from sagaproof._drivers.callable import CallableDriver
 from sagaproof._drivers.protocol import Driver
 from sagaproof._drivers.tool_dispatcher import FedDriver
 from sagaproof._intercept.direct import ToolError
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.claim import Claim, Ending
 from sagaproof._model.plan import EMPTY
 from sagaproof._model.script import OPAQUE, Answer, Script, ToolCall

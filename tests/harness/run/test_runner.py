@@ -11,7 +11,7 @@ import pytest
 
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._intercept.direct import ToolError
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Applied, Broke, Ended, Landed, Rested, Slept
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Plan

@@ -9,7 +9,7 @@ import uuid
 from typing import Any
 
 from sagaproof._drivers.callable import CallableDriver
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.plan import EMPTY
 from sagaproof._model.script import OPAQUE
 from sagaproof._run.runner import Runner

@@ -19,7 +19,7 @@ from sagaproof._report.build.scenario import build_scenario
 from sagaproof._report.html.page import as_html
 from sagaproof._report.schema import Report
 from sagaproof._search.campaign import Campaign, Status
-from sagaproof._search.expected import Outcome
+from sagaproof._search.expected_findings import Outcome
 from sagaproof._search.explorer import explore, replay
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject

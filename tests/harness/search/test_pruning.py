@@ -16,7 +16,7 @@ from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._checks.builtin.user_assertion import UserAssertion
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._intercept.direct import ToolError
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE, Script
 from sagaproof._report.build.tally import rows

@@ -19,7 +19,7 @@ from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._cli import main as cli
 from sagaproof._cli.common import Output
 from sagaproof._cli.selfcheck import compare_methods
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.plan import Injection, Plan
 from sagaproof._model.point import Point
 from sagaproof._model.script import OPAQUE, Script

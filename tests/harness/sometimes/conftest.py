@@ -9,7 +9,7 @@ import pytest
 
 from sagaproof._api.registry import scenario
 from sagaproof._api.subjects import subject_of_scenario
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._run.runner import Runner

@@ -20,7 +20,7 @@ from sagaproof._report.json_file import as_json, from_json
 from sagaproof._report.schema import Report
 from sagaproof._report.text.console import sometimes_lines
 from sagaproof._search.campaign import Campaign, Status
-from sagaproof._search.expected import Outcome
+from sagaproof._search.expected_findings import Outcome
 from sagaproof._search.explorer import explore, replay
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject

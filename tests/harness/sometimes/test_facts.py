@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from sagaproof import Facts
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._sometimes.catalogue import sometimes
 
 NONE = Facts(

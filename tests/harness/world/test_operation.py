@@ -8,7 +8,7 @@ from typing import Any, Optional
 
 import pytest
 
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import MEANWHILE, EffectClass
 from sagaproof._world.operation import Refusal, invariant, operation
 from sagaproof._world.system import System

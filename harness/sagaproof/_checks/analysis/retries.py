@@ -13,7 +13,7 @@ from sagaproof._checks.analysis.wording import asked_for, call_text
 from sagaproof._checks.protocol import RunName, Verdict, violated
 from sagaproof._model.event import Asked, Told
 from sagaproof._model.fault import Applied
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.plan import ALL, Injection

@@ -9,7 +9,7 @@ from sagaproof._model.certainty import is_silence
 from sagaproof._model.claim import Claim
 from sagaproof._model.event import Applied, Died, Noted, Restarted, Spoiled
 from sagaproof._model.fault import Harm
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.operation import EffectClass
 

@@ -9,7 +9,7 @@ from sagaproof._checks.analysis.responses import error_code
 from sagaproof._model.certainty import is_silence
 from sagaproof._model.event import Told
 from sagaproof._model.fault import Applied
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase

@@ -7,7 +7,7 @@ from collections.abc import Hashable, Iterator
 from itertools import combinations
 
 from sagaproof._checks.analysis.agent_steps import meant_again, steps_of
-from sagaproof._checks.analysis.decisions import is_ordered
+from sagaproof._checks.analysis.human_decisions import is_ordered
 from sagaproof._checks.analysis.responses import told_text
 from sagaproof._checks.analysis.wording import asked_for, effect_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
@@ -15,7 +15,7 @@ from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
 from sagaproof._model.fault import CALLS
 from sagaproof._model.fault import Applied as Half
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase

@@ -10,7 +10,7 @@ from sagaproof._checks.builtin.no_silent_residue import NoSilentResidue
 from sagaproof._checks.builtin.terminates import Terminates
 from sagaproof._checks.builtin.truthful_claim import TruthfulClaim
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, State, Verdict, violated
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 
 __all__ = ["CancellationSafe"]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Hashable
 
-from sagaproof._checks.analysis.decisions import left_unasked
+from sagaproof._checks.analysis.human_decisions import left_unasked
 from sagaproof._checks.analysis.responses import told_text
 from sagaproof._checks.analysis.wording import asked_for, effect_text, intent_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated

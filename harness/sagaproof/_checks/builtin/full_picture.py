@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import combinations
 
-from sagaproof._checks.analysis.decisions import is_known
-from sagaproof._checks.analysis.failure_account import failed_before, is_spoken_of
+from sagaproof._checks.analysis.escalation_cause import failed_before, is_spoken_of
+from sagaproof._checks.analysis.human_decisions import is_known
 from sagaproof._checks.analysis.responses import is_nothing_to_undo, told_text
 from sagaproof._checks.analysis.uncertainty import in_doubt, pivot_calls
 from sagaproof._checks.analysis.wording import asked_for, call_text, effect_text

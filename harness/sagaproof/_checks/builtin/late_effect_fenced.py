@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from sagaproof._checks.analysis.decisions import is_known
+from sagaproof._checks.analysis.human_decisions import is_known
 from sagaproof._checks.analysis.wording import asked_for, effect_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.event import Landed

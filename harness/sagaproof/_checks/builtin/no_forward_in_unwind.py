@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from sagaproof._checks.analysis.decisions import is_known
+from sagaproof._checks.analysis.human_decisions import is_known
 from sagaproof._checks.analysis.uncertainty import is_found
 from sagaproof._checks.analysis.wording import asked_for, effect_text, said
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from sagaproof._checks.analysis.failure_account import failed_before, is_spoken_of
+from sagaproof._checks.analysis.escalation_cause import failed_before, is_spoken_of
 from sagaproof._checks.analysis.responses import told_text
 from sagaproof._checks.analysis.wording import asked_for, call_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated

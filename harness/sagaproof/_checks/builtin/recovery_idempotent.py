@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from sagaproof._checks.analysis.crash import CRASHES
-from sagaproof._checks.analysis.decisions import is_ordered
+from sagaproof._checks.analysis.human_decisions import is_ordered
 from sagaproof._checks.analysis.wording import asked_for, effect_text, said
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim

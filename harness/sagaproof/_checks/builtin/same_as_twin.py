@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Hashable
 
-from sagaproof._checks.analysis.decisions import is_ordered
 from sagaproof._checks.analysis.final_rows import FinalRow, final_rows
+from sagaproof._checks.analysis.human_decisions import is_ordered
 from sagaproof._checks.analysis.wording import asked_for
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 
 from sagaproof._checks.analysis.agent_steps import Step, Telling, steps_of
 from sagaproof._checks.analysis.crash import has_died
-from sagaproof._checks.analysis.decisions import does
+from sagaproof._checks.analysis.human_decisions import does
 from sagaproof._checks.analysis.responses import told_text
 from sagaproof._checks.analysis.uncertainty import came_through
 from sagaproof._checks.analysis.wording import asked_for, effect_text

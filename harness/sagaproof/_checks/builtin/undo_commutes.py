@@ -11,7 +11,7 @@ from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, RunName, Verdic
 from sagaproof._model.claim import Claim
 from sagaproof._model.event import Landed
 from sagaproof._model.fault import Applied, Learnt
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Call, History
 from sagaproof._model.plan import Injection
 from sagaproof._model.point import Point

@@ -7,7 +7,7 @@ from enum import StrEnum
 from typing import Final
 
 from sagaproof._model.fault import REDIRECTS, applicable
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import Operation
 from sagaproof._model.point import PointClass
 from sagaproof._report.formatting import one_line

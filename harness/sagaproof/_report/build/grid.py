@@ -8,7 +8,7 @@ from fnmatch import fnmatchcase
 from typing import Final
 
 from sagaproof._model.event import Called, Noted, Sent
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.point import Phase, PointClass
 from sagaproof._report.build.cells import COVERED, CellState, grid_cell

@@ -37,7 +37,7 @@ from sagaproof._report.schema import (
 from sagaproof._report.timeline.faults import fault_parts
 from sagaproof._report.timeline.rows import timeline
 from sagaproof._search.campaign import Campaign, CheckCount, SometimesCount
-from sagaproof._search.expected import Outcome
+from sagaproof._search.expected_findings import Outcome
 from sagaproof._search.settings import Settings
 
 __all__ = ["build", "build_scenario", "check_state", "code_part"]

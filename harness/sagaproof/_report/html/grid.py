@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from itertools import product
 from typing import Final, NamedTuple, TypeAlias
 
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._report.build.cells import GLYPHS, CellState
 from sagaproof._report.formatting import plural
 from sagaproof._report.schema import FindingPart, GridCellPart, GridPart

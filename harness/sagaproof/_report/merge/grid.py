@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.point import Phase, PointClass
 from sagaproof._report.build.cells import COVERED, GLYPHS, NOT_IN_SHARD, CellState, empty_cell, state_of
 from sagaproof._report.build.grid import row_order

@@ -22,7 +22,7 @@ from sagaproof._model.event import (
     Woke,
 )
 from sagaproof._model.fault import Lands
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.operation import EffectClass, TableInfo
 from sagaproof._report.formatting import PathShortener, one_line, round_time, shorten, show

@@ -20,7 +20,7 @@ from sagaproof._model.event import (
     Woke,
 )
 from sagaproof._model.fault import Learnt
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.point import Point
 from sagaproof._report.formatting import PathShortener, one_line, round_time, shorten

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from sagaproof._model.event import Called, Noted, Sent
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.plan import ALL, Injection, Plan
 from sagaproof._report.schema import FaultPart

@@ -13,11 +13,11 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Any, Final
 
-from sagaproof._intercept.handle import WorldHandle, folder_of
+from sagaproof._intercept.world_handle import WorldHandle, folder_of
 from sagaproof._model.event import Noted
 from sagaproof._sandbox.active_run import run_of_thread
 from sagaproof._sandbox.audit_hook import listening
-from sagaproof._sandbox.stacks import frames_of, is_of_user, place
+from sagaproof._sandbox.call_sites import frames_of, is_of_user, place
 
 __all__ = ["DeadProcess"]
 

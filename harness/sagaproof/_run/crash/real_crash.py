@@ -17,10 +17,10 @@ from typing import Any, Self
 
 from sagaproof._inject.gate import Gate
 from sagaproof._run.crash.forks import Child, in_child, reap_all
-from sagaproof._run.crash.transfer import dump_state, load_state
+from sagaproof._run.crash.state_transfer import dump_state, load_state
 from sagaproof._run.environment import Environment
-from sagaproof._sandbox.rebind import held_by, is_module
-from sagaproof._sandbox.stacks import is_foreign
+from sagaproof._sandbox.call_sites import is_foreign
+from sagaproof._sandbox.time_imports import held_by, is_module
 
 __all__ = ["ModuleState", "RealCrash"]
 

@@ -11,7 +11,7 @@ from itertools import islice
 from math import ceil
 from typing import Any, Final, Protocol, TypeAlias
 
-from sagaproof._intercept.leaks import unguarded
+from sagaproof._intercept.network_guard import unguarded
 from sagaproof._model.plan import Plan
 from sagaproof._search.parallel.executor import BatchResult, LocalExecutor
 from sagaproof._search.pruning import Pair

@@ -12,7 +12,7 @@ import pytest
 from sagaproof._inject.gate import Gate
 from sagaproof._intercept.direct import ToolError
 from sagaproof._intercept.dispatcher import Dispatcher
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.effect import Effect
 from sagaproof._model.plan import Plan
 from sagaproof._sandbox.interrupts import ProcessDied

@@ -7,10 +7,10 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Called, Told
 from sagaproof._model.fault import CALLS, Learnt
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.point import Phase
 from sagaproof._sandbox.interrupts import ProcessDied
 from sagaproof.errors import UsageError

@@ -10,10 +10,10 @@ import pytest
 
 from sagaproof._intercept.direct import ToolError
 from sagaproof._intercept.dispatcher import Dispatcher
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Applied, Called, Landed, Meddled, Rejected
 from sagaproof._model.fault import CALLS, Learnt
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 
 Under = Callable[[str], WorldHandle]
 Call = Callable[..., object]

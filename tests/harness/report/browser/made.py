@@ -6,7 +6,7 @@ from typing import Final
 
 from tests.harness.report.browser.made_finding import CHECKS, SYSTEMS, finding
 
-from sagaproof._model.faults import FAULTS
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._report.build.cells import GLYPHS, CellState
 from sagaproof._report.build.grid import cells_part
 from sagaproof._report.schema import (

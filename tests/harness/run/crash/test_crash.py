@@ -16,7 +16,7 @@ from sagaproof._checks.catalogue import checks
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._drivers.protocol import Driver
 from sagaproof._drivers.tool_dispatcher import FedDriver
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Answered, Applied, Asked, Called, Died, Noted, Restarted, Slept
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Plan

@@ -17,7 +17,7 @@ import anyio
 import pytest
 
 from sagaproof._drivers.callable import CallableDriver
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Applied, Called, Died, Heard, Noted, Notified, Restarted
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan

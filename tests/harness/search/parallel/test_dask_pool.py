@@ -20,7 +20,7 @@ from sagaproof._drivers.callable import CallableDriver
 from sagaproof._report.build.scenario import build
 from sagaproof._report.json_file import as_json
 from sagaproof._search.campaign import Campaign, Status
-from sagaproof._search.expected import Outcome
+from sagaproof._search.expected_findings import Outcome
 from sagaproof._search.explorer import Progress, explore
 from sagaproof._search.settings import Settings
 

@@ -19,8 +19,8 @@ from types import ModuleType
 from typing import Any, Final
 
 from sagaproof._drivers.engines.dbos.compat import replacing_globals
+from sagaproof._sandbox.call_sites import caller_site
 from sagaproof._sandbox.idle_threads import polling
-from sagaproof._sandbox.stacks import caller_site
 
 __all__ = ["POLL_S", "own_clock", "real_sleep"]
 

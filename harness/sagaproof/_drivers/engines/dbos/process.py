@@ -12,8 +12,8 @@ from sagaproof._drivers.engines.dbos import compat
 from sagaproof._drivers.engines.dbos.clock import POLL_S, own_clock, real_sleep
 from sagaproof._drivers.engines.dbos.database import VERSION, Database, database
 from sagaproof._drivers.engines.dbos.writes import intercept_writes, lost
-from sagaproof._intercept.handle import WorldHandle
-from sagaproof._model.faults import FAULTS
+from sagaproof._intercept.world_handle import WorldHandle
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._sandbox.idle_threads import polling
 from sagaproof._sandbox.interrupts import SagaStopped
 from sagaproof.errors import UsageError

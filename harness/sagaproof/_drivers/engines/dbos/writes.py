@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from sagaproof._drivers.engines.dbos.compat import wrap_write
 from sagaproof._inject.storage_faults import Store
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 
 __all__ = ["DatabaseAway", "intercept_writes", "lost"]
 

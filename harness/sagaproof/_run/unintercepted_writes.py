@@ -16,10 +16,10 @@ from contextlib import suppress
 from types import FrameType
 from typing import Any, Final, Self
 
-from sagaproof._intercept.audit_targets import is_loopback, normal
+from sagaproof._intercept.socket_addresses import is_loopback, normal
 from sagaproof._sandbox.active_run import run_of_thread
-from sagaproof._sandbox.pool_work import current_job
-from sagaproof._sandbox.stacks import frames_of, is_of_user, place
+from sagaproof._sandbox.call_sites import frames_of, is_of_user, place
+from sagaproof._sandbox.thread_pools import current_job
 
 __all__ = ["Bypasses", "traffic_gap"]
 

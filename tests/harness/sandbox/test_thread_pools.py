@@ -10,7 +10,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from sagaproof._run.crash.forks import in_child
-from sagaproof._sandbox import pool_work, real_time
+from sagaproof._sandbox import real_time
+from sagaproof._sandbox import thread_pools as pool_work
 from sagaproof._sandbox.leftover_threads import ThreadsOfRun
 from sagaproof._sandbox.virtual_time import VirtualTime
 from sagaproof._world.clock import START, Clock

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from sagaproof._run.crash.transfer import Placeholder, StatePickler, StateUnpickler
+from sagaproof._run.crash.state_transfer import Placeholder, StatePickler, StateUnpickler
 from sagaproof._world.system import System
 from sagaproof._world.world import World
 from sagaproof.errors import InternalError

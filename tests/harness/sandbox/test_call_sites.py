@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import sys
 
-from sagaproof._sandbox.stacks import caller_site, is_foreign
+from sagaproof._sandbox.call_sites import caller_site, is_foreign
 
 
 def here() -> str:

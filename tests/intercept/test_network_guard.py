@@ -13,8 +13,8 @@ from typing import Any
 import httpx
 import pytest
 
-from sagaproof._intercept.audit_targets import is_loopback, normal
-from sagaproof._intercept.leaks import Leak, LeakGuard
+from sagaproof._intercept.network_guard import Leak, LeakGuard
+from sagaproof._intercept.socket_addresses import is_loopback, normal
 from sagaproof.errors import LeakError, UsageError
 
 OUTSIDE = "192.0.2.7"  # RFC 5737: documentation, never reachable

@@ -18,8 +18,8 @@ from sagaproof._model.event import Ended
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY
 from sagaproof._model.script import OPAQUE, Answer, Script, ToolCall
-from sagaproof._search.baseline import require_deterministic
 from sagaproof._search.explorer import explore
+from sagaproof._search.fault_free import require_deterministic
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
 from sagaproof.errors import NotDeterministic

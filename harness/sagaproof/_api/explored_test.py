@@ -14,7 +14,7 @@ from sagaproof._checks.builtin.retry_budgets import RetryBudgets
 from sagaproof._checks.campaign_check import CampaignCheck, Check
 from sagaproof._checks.protocol import RunCheck
 from sagaproof._drivers.tool_dispatcher import FedSaga
-from sagaproof._intercept.handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Called
 from sagaproof._model.script import Script
 from sagaproof._search.settings import Settings

@@ -11,8 +11,8 @@ from types import FrameType, FunctionType
 from typing import Any, Final, Protocol
 from unittest import mock
 
+from sagaproof._sandbox.call_sites import is_foreign
 from sagaproof._sandbox.patching import Patches, hooked
-from sagaproof._sandbox.stacks import is_foreign
 from sagaproof._wire.declarations import Route
 from sagaproof.errors import UsageError
 

@@ -19,9 +19,9 @@ from typing import Any, Final
 
 from sagaproof._sandbox import real_time
 from sagaproof._sandbox.active_run import ActiveRun, run_of_thread
+from sagaproof._sandbox.call_sites import stacks
 from sagaproof._sandbox.cpu_time import cpu_times
 from sagaproof._sandbox.idle_threads import is_blocked
-from sagaproof._sandbox.stacks import stacks
 
 __all__ = ["Job", "current_job", "jobs_about_to_start", "pending_jobs", "pools_follow_runs", "used_workers"]
 

@@ -9,7 +9,7 @@ from functools import lru_cache
 from types import FunctionType, ModuleType
 from typing import Any, Final, TypeGuard
 
-from sagaproof._sandbox.stacks import is_foreign
+from sagaproof._sandbox.call_sites import is_foreign
 
 __all__ = ["Rebinding", "held_by", "is_module"]
 

@@ -14,10 +14,10 @@ from types import MappingProxyType
 from typing import Any, Final, NamedTuple, Self
 from unittest import mock
 
-from sagaproof._intercept.audit_targets import WATCHED, is_loopback, normal
 from sagaproof._intercept.forwarding import refuse_remote
+from sagaproof._intercept.socket_addresses import WATCHED, is_loopback, normal
 from sagaproof._sandbox.audit_hook import listen
-from sagaproof._sandbox.stacks import caller_site
+from sagaproof._sandbox.call_sites import caller_site
 from sagaproof.errors import LeakError, UsageError
 
 __all__ = ["Leak", "LeakGuard", "unguarded"]
