@@ -15,10 +15,10 @@ from sagaproof._model.point import Phase, PointClass
 from sagaproof._model.script import OPAQUE
 from sagaproof._plugin.regression_file import append_tests
 from sagaproof._report.baseline import Known
+from sagaproof._report.baseline_file import read_known, write_known
 from sagaproof._report.build.finding import finding_part
 from sagaproof._report.formatting import PathShortener
 from sagaproof._report.json_file import as_json
-from sagaproof._report.known_file import read_known, write_known
 from sagaproof._report.schema import Report
 from sagaproof._scaffold.settings import add_sagaproof_table, read_config
 from sagaproof._search.expected_findings import compare

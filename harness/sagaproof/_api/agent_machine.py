@@ -21,12 +21,12 @@ from sagaproof._api.subjects import subject_of_scenario, subject_of_test, system
 from sagaproof._checks.campaign_check import Check
 from sagaproof._drivers.tool_dispatcher import FedSaga
 from sagaproof._intercept.world_handle import WorldHandle
+from sagaproof._machine.choices import Choices, found_out
 from sagaproof._machine.decisions import Decisions
 from sagaproof._machine.profiles import PROFILES, at_leisure, promoted_at_most, register, usual
+from sagaproof._machine.run_script import Kind, Trial, Trials, kind_of
 from sagaproof._machine.runner import Player, played
 from sagaproof._machine.session import Session
-from sagaproof._machine.trials import Kind, Trial, Trials, kind_of
-from sagaproof._machine.vocabulary import Choices, found_out
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import Script
 from sagaproof._search.scenario import Scenario

@@ -6,8 +6,8 @@ from dataclasses import asdict, dataclass, replace
 from typing import Any, Final
 
 from sagaproof._machine.codegen import as_test, test_name
+from sagaproof._machine.run_script import Kind, Trial, Trials, kind_of
 from sagaproof._machine.session import Session
-from sagaproof._machine.trials import Kind, Trial, Trials, kind_of
 from sagaproof._model.event import Answered, Asked, Restarted
 from sagaproof._model.script import Answer, OtherWrite, Script, ToolCall
 from sagaproof._printable import printable

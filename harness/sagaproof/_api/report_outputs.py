@@ -10,9 +10,9 @@ from pathlib import Path
 from typing import Any, Final
 
 from sagaproof._report.baseline import Known, apply_baseline, still_needed
+from sagaproof._report.baseline_file import read_known, write_known
 from sagaproof._report.files import append_summary, write_atomically
 from sagaproof._report.gates import Gates, apply_gates
-from sagaproof._report.known_file import read_known, write_known
 from sagaproof._report.schema import Report
 from sagaproof._report.text.junit import as_junit
 from sagaproof._report.text.markdown import as_markdown

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Final, NamedTuple, TypeVar
 
-from sagaproof._machine.draft import Draft
+from sagaproof._machine.choices import Choices
 from sagaproof._machine.rules import RULES, Rule, Rules, swarm
-from sagaproof._machine.vocabulary import Choices
+from sagaproof._machine.script_draft import Draft
 
 __all__ = ["Decisions", "Number"]
 

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from itertools import product
 from typing import Any, Final, TypeVar
 
-from sagaproof._machine.draft import THE_END, Asking, Draft
+from sagaproof._machine.script_draft import THE_END, Asking, Draft
 from sagaproof._model.script import AfterRestart, IfFailed
 
 __all__ = ["RULES", "Rule", "Rules", "swarm"]

@@ -16,12 +16,12 @@ from hypothesis.database import ExampleDatabase
 from hypothesis.stateful import RuleBasedStateMachine, initialize, rule, run_state_machine_as_test
 
 from sagaproof._machine.decisions import Number
-from sagaproof._machine.draft import Draft
+from sagaproof._machine.explore_new_scripts import promote
 from sagaproof._machine.profiles import is_saved_only
-from sagaproof._machine.promotion import promote
 from sagaproof._machine.rules import Rules
+from sagaproof._machine.run_script import Found
+from sagaproof._machine.script_draft import Draft
 from sagaproof._machine.session import Session
-from sagaproof._machine.trials import Found
 
 __all__ = ["Player", "played"]
 

@@ -9,19 +9,19 @@ from typing import TYPE_CHECKING, Final
 
 from hypothesis import event, target
 
+from sagaproof._machine.choices import Vocabulary
 from sagaproof._machine.decisions import Decisions
-from sagaproof._machine.draft import Draft, bound
+from sagaproof._machine.run_script import Found, Kind, Trial, Trials, kind_of
+from sagaproof._machine.script_draft import Draft, bound
 from sagaproof._machine.shrinking import shrunk
 from sagaproof._machine.statistics import Tables
-from sagaproof._machine.trials import Found, Kind, Trial, Trials, kind_of
-from sagaproof._machine.vocabulary import Vocabulary
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import Script, Turn
 from sagaproof._search.candidates import cells_of
 
 if TYPE_CHECKING:
-    from sagaproof._machine.promotion import Promotion
+    from sagaproof._machine.explore_new_scripts import Promotion
 
 __all__ = ["Session"]
 

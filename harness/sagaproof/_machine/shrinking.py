@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import Final, TypeVar
 
 from sagaproof._machine.references import is_whole
-from sagaproof._machine.trials import Trial, Trials, classes_by_point
+from sagaproof._machine.run_script import Trial, Trials, classes_by_point
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.script import AfterRestart, IfFailed, OtherWrite, Script, ToolCall, Turn, Wait, calls_of

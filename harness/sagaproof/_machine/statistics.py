@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from sagaproof._machine.trials import Trial, classes_by_point
+from sagaproof._machine.run_script import Trial, classes_by_point
 from sagaproof._model.event import Answered, Asked, Rejected
 
 __all__ = ["Tables"]

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from sagaproof._api.pytest_compat import plain_failure
-from sagaproof._machine.trials import Found
+from sagaproof._machine.run_script import Found
 from sagaproof._plugin.regression_file import append_tests
 from sagaproof._printable import printable
 from sagaproof._report.check_docs import explain_command

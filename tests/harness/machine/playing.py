@@ -13,7 +13,7 @@ from sagaproof import AgentMachine
 from sagaproof._api.machine_results import RESULTS, MachineResult
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._machine.rules import Rule
-from sagaproof._machine.trials import Found
+from sagaproof._machine.run_script import Found
 from sagaproof._search.scenario import Scenario
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject

@@ -11,7 +11,7 @@ import pytest
 from sagaproof import AgentMachine, Script, ToolCall
 from sagaproof._api.registry import scenario
 from sagaproof._api.subjects import subject_of_scenario
-from sagaproof._machine.trials import Trial, Trials
+from sagaproof._machine.run_script import Trial, Trials
 from sagaproof._model.plan import Plan
 from sagaproof._search.explorer import explore
 from sagaproof._search.scenario import Scenario

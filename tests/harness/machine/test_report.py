@@ -13,7 +13,7 @@ from sagaproof import AgentMachine, Answer, Script, ToolCall
 from sagaproof._api.machine_results import RESULTS, VacuousMachine
 from sagaproof._api.registry import scenario
 from sagaproof._machine.codegen import as_test, imports_of, source_of
-from sagaproof._machine.trials import Found, Kind
+from sagaproof._machine.run_script import Found, Kind
 from sagaproof._model.plan import Plan
 from sagaproof.errors import UsageError
 from sagaproof.machine import IfFailed, OtherWrite, Wait

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from sagaproof import AgentMachine, Answer, Script, ToolCall
-from sagaproof._machine.trials import Trial
+from sagaproof._machine.run_script import Trial
 from sagaproof._model.event import Answered, Asked, Called, Wrote
 from sagaproof._model.plan import Plan
 from sagaproof.errors import UsageError

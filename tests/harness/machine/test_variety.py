@@ -8,7 +8,7 @@ from hypothesis import Phase, seed, settings
 from sagaproof import AgentMachine
 from sagaproof._api.machine_results import RESULTS
 from sagaproof._api.registry import scenario
-from sagaproof._machine.draft import Draft
+from sagaproof._machine.script_draft import Draft
 from sagaproof._machine.session import Session
 
 

@@ -13,8 +13,8 @@ import pytest
 
 from sagaproof._api.report_outputs import Publisher
 from sagaproof._report.baseline import Known, apply_baseline, still_needed
+from sagaproof._report.baseline_file import read_known, write_known
 from sagaproof._report.gates import Gates, apply_gates
-from sagaproof._report.known_file import read_known, write_known
 from sagaproof._report.schema import (
     CheckPart,
     ExclusionPart,

@@ -10,8 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from sagaproof._run.crash.forks import in_child
-from sagaproof._sandbox import real_time
-from sagaproof._sandbox import thread_pools as pool_work
+from sagaproof._sandbox import real_time, thread_pools
 from sagaproof._sandbox.leftover_threads import ThreadsOfRun
 from sagaproof._sandbox.virtual_time import VirtualTime
 from sagaproof._world.clock import START, Clock
@@ -72,7 +71,7 @@ def test_jobs_run_in_the_order_of_submission(
         real_time.sleep(0.001 * (6 - number))
         order.append(number)
 
-    monkeypatch.setattr(pool_work, "_STALLED_S", 3600)
+    monkeypatch.setattr(thread_pools, "_STALLED_S", 3600)
     order: list[int] = []
     virtual.begin(Clock(), ignore)
     list(pool.map(job, range(6)))
@@ -99,7 +98,7 @@ def test_jobs_can_wait_for_each_other(pool: ThreadPoolExecutor, virtual: Virtual
 def test_a_sleeping_job_does_not_wait_for_one_that_has_no_worker(
     virtual: VirtualTime, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(pool_work, "_TURN_S", 3600)
+    monkeypatch.setattr(thread_pools, "_TURN_S", 3600)
     clock = Clock()
     with ThreadPoolExecutor(2) as pool:
         pool.submit(int).result()

@@ -12,9 +12,9 @@ from dataclasses import dataclass, field
 from itertools import cycle, islice
 from typing import Any, Final
 
-from sagaproof._machine.draft import UNKNOWN, AnswerOf
 from sagaproof._machine.references import by_call_id
-from sagaproof._machine.trials import Trials
+from sagaproof._machine.run_script import Trials
+from sagaproof._machine.script_draft import UNKNOWN, AnswerOf
 from sagaproof._model.event import Wrote
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass

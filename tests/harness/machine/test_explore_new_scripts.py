@@ -9,11 +9,11 @@ from typing import ClassVar
 from tests.harness.machine.till import Seller, Till
 
 from sagaproof import AgentMachine, Script, ToolCall
+from sagaproof._machine.choices import Choices, found_out
 from sagaproof._machine.decisions import Decisions
-from sagaproof._machine.promotion import Promotion, promote
+from sagaproof._machine.explore_new_scripts import Promotion, promote
+from sagaproof._machine.run_script import Kind
 from sagaproof._machine.session import Session
-from sagaproof._machine.trials import Kind
-from sagaproof._machine.vocabulary import Choices, found_out
 from sagaproof._model.plan import EMPTY
 
 

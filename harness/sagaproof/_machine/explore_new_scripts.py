@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from itertools import chain, zip_longest
 from typing import Final
 
+from sagaproof._machine.run_script import Found
 from sagaproof._machine.session import Session
-from sagaproof._machine.trials import Found
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Injection
 from sagaproof._model.script import Script

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
-from sagaproof._machine.trials import Place, Trials
+from sagaproof._machine.run_script import Place, Trials
 from sagaproof._model.event import Answered, Asked
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Injection

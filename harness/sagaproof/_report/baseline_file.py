@@ -12,11 +12,11 @@ from typing import Any, Final
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from sagaproof._input import parse_toml, read_text, reason, toml_tokens
-from sagaproof._report.known import Known
-from sagaproof._report.plain import one_line
+from sagaproof._report.baseline import Known
+from sagaproof._report.files import write_atomically
+from sagaproof._report.findings import new_findings
+from sagaproof._report.formatting import one_line
 from sagaproof._report.schema import Report
-from sagaproof._report.standing import counting
-from sagaproof._report.whole import write_whole
 from sagaproof.errors import UsageError, suggest
 
 __all__ = ["read_known", "write_known"]
@@ -104,7 +104,7 @@ def write_known(
     texts = [text.rstrip() + "\n" if text.strip() else _HEAD]
     texts += [_text(one) for one in before if one not in written]
     texts += [f"# {about}\n{_text(one)}" for one, about in new]
-    write_whole({path: "\n".join(texts).replace("\n", "\r\n" if "\r\n" in old else "\n")})
+    write_atomically({path: "\n".join(texts).replace("\n", "\r\n" if "\r\n" in old else "\n")})
     return len(new)
 
 
@@ -134,7 +134,7 @@ def _pruned(text: str, entries: list[Known], keep: Sequence[Known]) -> tuple[str
 
 def _new(report: Report, expires: date) -> Iterator[tuple[Known, str]]:
     for scenario in report.scenarios:
-        for one in counting(scenario):
+        for one in new_findings(scenario):
             where = " + ".join(one.where)
             about = one_line(f"{one.plan or 'no fault'}: {one.says}")
             yield Known(one.check, "", expires, scenario.name, None, where, one.claim or ""), about
