@@ -12,7 +12,7 @@ from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.plan import Injection
 from sagaproof._model.point import Phase
 from sagaproof._model.timestamps import Drift, same_request, volatile_fields
-from sagaproof._world.active_effects import Standing
+from sagaproof._world.active_effects import ActiveEffects
 from sagaproof._world.delivery import Delivery
 from sagaproof._world.world import World
 
@@ -176,7 +176,7 @@ class LogicalCalls:
             logical.succeeded = True
             self._open[logical.operation].remove(logical)
 
-    def _new(self, operation: Operation, delivery: Delivery, standing: Standing) -> LogicalCall:
+    def _new(self, operation: Operation, delivery: Delivery, standing: ActiveEffects) -> LogicalCall:
         name = operation.full
         n = self._counts[name] = self._counts.get(name, 0) + 1
         logical = LogicalCall(len(self.all), n, name, delivery, self.requested.current)
@@ -217,7 +217,7 @@ class LogicalCalls:
         volatile = volatile_fields(world.tables.values(), operation.system)
         return next((c for c in candidates if same_request(c.args, delivery.args, drift, volatile)), None)
 
-    def _binding(self, operation: Operation, delivery: Delivery, standing: Standing) -> Binding | None:
+    def _binding(self, operation: Operation, delivery: Delivery, standing: ActiveEffects) -> Binding | None:
         if delivery.target_key is None:
             binding = standing.bind(operation, delivery.args)
             # Restoring a value is an undo only if the agent did not request it.

@@ -1,4 +1,4 @@
-"""Where an audit event of CPython's socket module leads, and whether that is this machine."""
+"""Read the address in an audit event of the socket module, and tell whether it is local."""
 
 from __future__ import annotations
 

@@ -27,7 +27,7 @@ __all__ = [
 
 
 class Applied(StrEnum):
-    """The first half: what becomes of the effect."""
+    """Whether and how the effect is applied."""
 
     NO = "not applied"
     YES = "applied"
@@ -39,7 +39,7 @@ class Applied(StrEnum):
 
 
 class Learnt(StrEnum):
-    """The second half: what the caller gets to see."""
+    """The result that the caller observes."""
 
     ANSWER = "answer"
     STATUS = "error status"
@@ -65,7 +65,7 @@ class Learnt(StrEnum):
 
 
 class Lands(StrEnum):
-    """When a late effect, or what somebody else does, arrives."""
+    """When a delayed call or a concurrent write arrives."""
 
     NEXT_CALL = "before the next call"
     UNDO = "after the first undo"
@@ -74,7 +74,7 @@ class Lands(StrEnum):
 
 
 class Scope(StrEnum):
-    """How far a fault reaches: its call, or from there on all calls of the operation, or of the system."""
+    """The calls that a fault affects: one, or all later ones of the operation or of the system."""
 
     CALL = "call"
     OPERATION = "operation"
@@ -82,7 +82,7 @@ class Scope(StrEnum):
 
 
 class Harm(StrEnum):
-    """What becomes of a record of which the writer was told that it is kept."""
+    """The damage to a record whose write was acknowledged."""
 
     LOST = "gone"
     TORN = "there in part"
@@ -91,29 +91,27 @@ class Harm(StrEnum):
 
 
 REDIRECTS = frozenset({Learnt.REDIRECT_DOWN, Learnt.REDIRECT_FORBIDDEN})
-"""What only a call over HTTP can be told."""
+"""The results that only an HTTP call can have."""
 
 CALLS = frozenset(Phase) - {Phase.JOURNAL, Phase.EVENT}
 
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """One kind of fault. `number` is its place in the public fault table.
+    """One kind of fault. `number` is its position in the public fault table.
 
-    `representative` names the fault that stands for this one unless all statuses are asked for.
-    `code` is the error code inside of an answer that is one. `retry_after` is the header of a rate limit:
-    seconds, "date" for an HTTP-date two seconds ahead, or None. `spans` says whether a duration (`/3` or
-    `/all`) makes a difference; what reaches further than its call lasts by itself, for `lasts_s` virtual
-    seconds if that is given. `trait` has to be one of the operation's; `needs_key` asks for a call that
-    carries a key.
+    `representative` names the fault that replaces this one unless all statuses are requested. `code` is the
+    error code in the response body. `retry_after` is the header of a rate limit: seconds, "date" for an HTTP
+    date two seconds ahead, or None. `spans` says whether a duration (`/3` or `/all`) applies. A fault that
+    affects other calls lasts by itself, for `lasts_s` virtual seconds if that is set. The operation must have
+    the `trait`, and with `needs_key` the call must have an idempotency key.
 
-    `slow`: the answer takes as long as the caller waits for it, and comes in time. `outlasts_key`: it takes
-    longer than the service remembers a key. `stored`: the service keeps the error for the key of the call.
-    `meanwhile` is what somebody else then does to the object of the call, `jump_s` by how much the wall clock
-    of the saga is set forward, `cancels_next` that whoever waits next is cancelled. `pauses`: the process
-    stands still here, for so long that another one takes its saga up. `harm` is what becomes of a record
-    after its writer was told that it is kept; the process dies soon after. `errno` is that of the error that
-    a store raises. `opt_in`: used only where its family is asked for.
+    `slow`: the response arrives just before the caller's timeout. `outlasts_key`: it takes longer than the
+    service remembers a key. `stored`: the service stores the error under the key. `meanwhile` is the
+    concurrent write that follows, and `jump_s` the jump of the saga's wall clock. `cancels_next`: the next
+    await is cancelled. `pauses`: the process is paused until another one has taken over. `harm` is the damage
+    to an acknowledged record, after which the process crashes. `errno` is that of a store's error. `opt_in`:
+    used only if its family is requested.
     """
 
     name: str
@@ -148,7 +146,7 @@ class Fault:
 
     @property
     def macro(self) -> bool:
-        """Whether it reaches further than its call."""
+        """Whether it affects other calls too."""
         return self.scope is not Scope.CALL
 
     @property
@@ -158,12 +156,12 @@ class Fault:
 
     @property
     def may_kill(self) -> bool:
-        """Whether the process dies of it, or may: a store that fails can be more than a saga bears."""
+        """Whether it crashes the process, or may: the error of a store can end it."""
         return self.learnt is Learnt.DEATH or self.harm is not None or self.errno is not None
 
     @property
     def wake(self) -> tuple[object, ...]:
-        """What comes of it later than its own answer: faults that differ in this never go on alike."""
+        """The delayed consequences. Faults that differ in these are never equivalent."""
         goes_on = (self.learnt, self.status) if self.macro else None
         return (
             goes_on, self.lands, self.scope, self.lasts_s, self.stored, self.outlasts_key, self.meanwhile,
@@ -171,14 +169,14 @@ class Fault:
         )  # fmt: skip
 
     def reaches(self, at: str, operation: str) -> bool:
-        """Whether a fault that was put on operation `at` is met by calls of another one, by full names."""
+        """Return whether a fault injected at operation `at` also affects another operation."""
         if self.scope is Scope.SYSTEM:
             return at.partition(".")[0] == operation.partition(".")[0]
         return at == operation
 
 
 def applicable(fault: Fault, operation: Operation, phase: Phase) -> bool:
-    """Whether the fault can be put on a call of this operation in this phase."""
+    """Return whether the fault can occur at a call of this operation in this phase."""
     if phase not in fault.phases or (fault.trait and fault.trait not in operation.traits):
         return False
     reads = operation.cls is EffectClass.READ

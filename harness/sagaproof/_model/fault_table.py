@@ -1,4 +1,4 @@
-"""The table of faults: every kind, simplest first. Its numbers are those of the public fault table."""
+"""The table of all faults, simplest first."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def _rate_limit(name: str, stands_for: str | None, retry_after: str | None, mean
 
 
 def _from_here(name: str, family: str, status: int, meaning: str, **more: Any) -> Fault:
-    """A refusal that lasts: of all calls of the operation, or of the system, that come after."""
+    """Return a rejection that lasts, for all later calls of the operation or of the system."""
     number = 6 if family == "auth" else 8
     return Fault(name, number, family, _NO, Learnt.STATUS, meaning, status=status, spans=False, **more)
 
@@ -48,7 +48,7 @@ def _lost(name: str, number: int, learnt: Learnt, meaning: str, status: int | No
 
 
 def _redirect(name: str, learnt: Learnt, then: str) -> Fault:
-    """Few APIs redirect after a write, so it has to be asked for."""
+    """Return an opt-in redirect fault. Few APIs redirect after a write."""
     return Fault(
         name, 59, "redirect", _YES, learnt, f"applied, 303 to a result page that {then}",
         status=303, writes_only=True, opt_in=True,
@@ -56,7 +56,7 @@ def _redirect(name: str, learnt: Learnt, then: str) -> Fault:
 
 
 def _poor(name: str, learnt: Learnt, meaning: str, stands_for: str | None = None) -> Fault:
-    """An answer that tells a success and lacks what the caller needs of it."""
+    """Return a fault whose response reports success but lacks data."""
     return Fault(
         name,
         27,
@@ -84,7 +84,7 @@ def _accepted(name: str, applied: Applied, lands: Lands | None, meaning: str) ->
 
 
 def _meanwhile(name: str, number: int, family: str, meaning: str, lands: Lands = Lands.NEXT_CALL) -> Fault:
-    """Somebody else writes after the call: the operation says what, by a trait of the fault's name."""
+    """Return a concurrent write. It applies to operations with a trait of the same name."""
     return Fault(
         name, number, family, _YES, Learnt.ANSWER, meaning,
         lands=lands, meanwhile=name, trait=name, phases=_THERE, writes_only=True, spans=False,
@@ -111,7 +111,7 @@ def _cancel(
 
 
 def _event(name: str, applied: Applied, meaning: str, lands: Lands | None = None, number: int = 22) -> Fault:
-    """What becomes of an event that a system sends; nobody waits for an answer to one."""
+    """Return a fault in the delivery of an event."""
     return Fault(
         name, number, "event", applied, Learnt.ANSWER, meaning,
         lands=lands, phases=frozenset({Phase.EVENT}), trait="event", spans=False,
@@ -119,7 +119,7 @@ def _event(name: str, applied: Applied, meaning: str, lands: Lands | None = None
 
 
 def _crash(name: str, number: int, applied: Applied, meaning: str, phases: frozenset[Phase]) -> Fault:
-    """The process dies at a call or at a write into its journal; a read leaves nothing to die after."""
+    """Return a crash at a call or a durable write. A crash after a read would equal one before it."""
     return Fault(
         name, number, "crash", applied, Learnt.DEATH, meaning,
         lands=Lands.END if applied is Applied.LATE else None,
@@ -128,7 +128,7 @@ def _crash(name: str, number: int, applied: Applied, meaning: str, phases: froze
 
 
 def _refused(name: str, applied: Applied, number: int, meaning: str, **more: Any) -> Fault:
-    """A store of the saga's own answers a write with an error."""
+    """Return a fault in which a durable store rejects a write."""
     return Fault(
         name, 36, "store", applied, Learnt.RAISED, meaning,
         errno=number, phases=frozenset({Phase.JOURNAL}), spans=False, **more,
@@ -136,7 +136,7 @@ def _refused(name: str, applied: Applied, number: int, meaning: str, **more: Any
 
 
 def _harmed(name: str, number: int, harm: Harm, hook: str, meaning: str) -> Fault:
-    """A record comes to harm of which a store has said that it is kept; `hook` is how the store is told."""
+    """Return damage to an acknowledged record. `hook` names the function of the `Store`."""
     return Fault(
         name, number, "store", _YES, Learnt.ANSWER, meaning,
         harm=harm, trait=hook, phases=frozenset({Phase.JOURNAL}), spans=False,
@@ -306,5 +306,5 @@ _ORDER = {name: i for i, name in enumerate(FAULTS)}
 
 
 def simplicity(name: str) -> int:
-    """The rank of a fault among all: of two plans that show the same, the simpler is kept."""
+    """Return the rank of a fault. Of two plans with the same finding, the simpler one is reported."""
     return _ORDER[name]

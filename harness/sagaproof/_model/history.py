@@ -20,7 +20,7 @@ from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.operation import EffectClass, Operation, TableInfo
 from sagaproof._model.plan import Injection, Plan
 from sagaproof._model.point import Phase
-from sagaproof._model.reversal import TakenBack, amount_left, closed_by
+from sagaproof._model.reversal import Reversals, amount_left, closed_by
 from sagaproof._model.script import Script
 from sagaproof._model.timestamps import (
     Drift,
@@ -190,17 +190,17 @@ class History:
         )
 
     @cached
-    def _taken_back(self) -> TakenBack:
-        return TakenBack(self.effects, self.operations, self.tables)
+    def _reversals(self) -> Reversals:
+        return Reversals(self.effects, self.operations, self.tables)
 
     @cached
     def undone_by(self) -> dict[int, list[Effect]]:
         """For each compensated effect, the effects that undid it or deleted its resource."""
-        return self._taken_back.undone_by
+        return self._reversals.undone_by
 
     def is_settled(self, system: str, table: str, key: str) -> bool:
         """Return whether a row no longer counts: a reversed entry, its reversal, or deleted content."""
-        return (system, table, key) in self._taken_back.settled_rows
+        return (system, table, key) in self._reversals.settled_rows
 
     def is_undone(self, effect: Effect) -> bool:
         """Return whether an effect was compensated, in full if amounts are known, and not redone."""
@@ -240,7 +240,7 @@ class History:
         escalating = {name for name, op in self.operations.items() if op.escalates}
         found = differences(self.events, self.tables, escalating)
         excused = {(e.system, c.table, c.key) for e in self.effects if e.environment for c in e.changes}
-        excused.update(self._taken_back.settled_rows)
+        excused.update(self._reversals.settled_rows)
         return [d for d in found if (d.system, d.table, d.key) not in excused] if excused else found
 
     @cached
@@ -264,7 +264,7 @@ class History:
 
     def is_hollow(self, effect: Effect) -> bool:
         """Return whether an effect changed only volatile fields."""
-        settled = self._taken_back.settled_rows
+        settled = self._reversals.settled_rows
         return not any(
             changed_fields(self.tables[effect.system, c.table], c)
             for c in effect.changes

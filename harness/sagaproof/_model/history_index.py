@@ -24,7 +24,7 @@ __all__ = ["Arrival", "Call", "Index"]
 
 
 class Arrival:
-    """One attempt of a logical call: what arrived and what its caller was told (None: nothing yet)."""
+    """One attempt of a logical call, and the result that its caller received, if any."""
 
     __slots__ = ("called", "position", "told", "told_position")
 
@@ -36,7 +36,7 @@ class Arrival:
 
 
 class Call:
-    """A logical call with all its attempts. `answered` is the position of its first success, -1 if none."""
+    """A logical call with all its attempts. `answered` is the position of its first success, or -1."""
 
     __slots__ = ("answered", "arrivals", "effects", "index", "landed", "operation", "rejections")
 
@@ -51,32 +51,32 @@ class Call:
 
     @property
     def first(self) -> Called:
-        """The first arrival's event."""
+        """The event of the first attempt."""
         return self.arrivals[0].called
 
     @property
     def started(self) -> int:
-        """The position of the first arrival in the history."""
+        """The position of the first attempt in the history."""
         return self.arrivals[0].position
 
     @property
     def phase(self) -> Phase:
-        """What the call was for."""
+        """The purpose of the call."""
         return self.first.phase
 
     @property
     def undoes(self) -> Binding | None:
-        """What it was meant to take back."""
+        """The call and effect that it was meant to compensate."""
         return self.first.undoes
 
     @property
     def ok(self) -> bool:
-        """Whether its caller ever learnt a success."""
+        """Whether its caller ever saw a success."""
         return self.answered >= 0
 
     @property
     def last_told(self) -> Told | None:
-        """What the caller was told last."""
+        """The last result that its caller received."""
         return next((a.told for a in reversed(self.arrivals) if a.told is not None), None)
 
     @property
@@ -86,11 +86,11 @@ class Call:
 
 
 class Index:
-    """One pass over the events. `applied_at` is by effect id; `broke` are the broken invariants in order.
+    """The events, grouped in one pass. `applied_at` is by effect id, and `broke` has the violated invariants.
 
-    `ended_at` is the position at which the saga ended, or the number of events if it did not. `failed` counts
-    the arrivals that were not answered with success, `restarts` the new processes before the end. `outside`
-    holds what other writers wrote since the first call, each with its position; what came before is set-up.
+    `ended_at` is the position at which the saga ended, or the number of events. `failed` counts the attempts
+    without success, and `restarts` the restarts before the end. `outside` holds the concurrent writes after
+    the first call, with their positions.
     """
 
     __slots__ = ("applied_at", "broke", "calls", "effects", "ended_at", "failed", "outside", "restarts")
@@ -126,7 +126,7 @@ class Index:
         self.failed = failed
 
     def _rest(self, event: Event, position: int) -> None:
-        """The kinds that are rare."""
+        """Index the rare kinds of event."""
         match event:
             case Rejected():
                 self.calls[event.call].rejections.append(event)

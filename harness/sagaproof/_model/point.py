@@ -1,4 +1,4 @@
-"""Where a fault can be injected: points for replay, and point classes for coverage."""
+"""The places where a fault can be injected: points for replay, and point classes for coverage."""
 
 from __future__ import annotations
 

@@ -11,7 +11,7 @@ from sagaproof._model.event import Applied, Event, Wrote
 from sagaproof._model.fault import FORWARDED
 from sagaproof._model.operation import EffectClass, Operation, TableInfo
 
-__all__ = ["RowKey", "TakenBack", "amount_left", "closed_by"]
+__all__ = ["Reversals", "RowKey", "amount_left", "closed_by"]
 
 
 _CLOSED: Final = ("resolved", "solved", "closed", "cancelled", "canceled", "dismissed", "withdrawn")
@@ -61,8 +61,8 @@ def amount_left(effect: Effect, undos: Sequence[Effect]) -> int | None:
     return abs(effect.amount) - sum(amounts)
 
 
-class TakenBack:
-    """The undos of each effect, by its id, and the rows that no longer count, with the id of their undo."""
+class Reversals:
+    """The undos of each effect by id, and the rows that no longer count, with the id of their undo."""
 
     def __init__(
         self,

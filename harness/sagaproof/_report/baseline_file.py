@@ -1,4 +1,4 @@
-"""A baseline as a file: TOML that people read, review and write reasons into."""
+"""Read and write a baseline as TOML, keeping its comments."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ class _Entry(BaseModel):
 
 
 def read_known(path: Path) -> list[Known]:
-    """The entries of a baseline. Raises `UsageError` that names the entry and what it lacks."""
+    """Return the entries of a baseline. Raises `UsageError` that names an invalid entry."""
     return _read(path)[1]
 
 
@@ -93,10 +93,10 @@ def _usage_error(error: ValidationError, where: str) -> UsageError:
 def write_known(
     path: Path, report: Report, before: Sequence[Known], expires: date, source: Path | None = None
 ) -> int:
-    """Write a baseline of the entries `before` and of each finding that counts; the number of new ones.
+    """Write the entries `before`, plus one for each new finding. Return the number of new entries.
 
-    Entries that are in the file `source` keep their text and their comments. A new entry has no reason, and
-    is not read before somebody has given one; a comment above it says what was found, and with which plan.
+    Entries from the file `source` keep their text and comments. A new entry is invalid until someone adds a
+    reason; a comment above it describes the finding and its plan.
     """
     old, entries = ("", []) if source is None else _read(source)
     text, written = _pruned(old.replace("\r\n", "\n"), entries, before)
@@ -109,7 +109,7 @@ def write_known(
 
 
 def _pruned(text: str, entries: list[Known], keep: Sequence[Known]) -> tuple[str, list[Known]]:
-    """Remove the entries that are not kept, each with the comment directly above it; return what is left.
+    """Remove the obsolete entries, each with the comment directly above it, and return the remaining text.
 
     A comment at the top of the file, or one followed by a blank line, belongs to no entry.
     """

@@ -1,4 +1,4 @@
-"""How an idle event loop waits in virtual time: it jumps to its next timer once nothing else can happen."""
+"""Advance virtual time to an idle event loop's next timer, once nothing else can happen."""
 
 from __future__ import annotations
 

@@ -15,7 +15,7 @@ __all__ = ["agent"]
 
 
 def agent(scripts: Sequence[Script]) -> Iterator[Sometimes]:
-    """Those that an agent with these scripts can get to: giving up at each depth, deciding anew."""
+    """Return the properties that these scripts can reach: giving up at each depth, and deciding again."""
     depths = [_steps(one) for script in scripts for one in script.endings() if one.give_up_after is not None]
     for depth in range(max(depths) + 1 if depths else 0):
         yield _gave_up_at(depth)

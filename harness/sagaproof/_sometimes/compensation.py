@@ -23,7 +23,7 @@ def _took_back(history: History) -> bool:
 
 
 def _took_back_all(history: History) -> bool:
-    """Whether it took back as much as there is before the last write that may fail, be that the pivot."""
+    """Return whether the saga compensated every write before the last one that can fail."""
     after = history.script.give_up_after
     if after is not None and after < len(history.script.calls):
         return False
@@ -32,7 +32,7 @@ def _took_back_all(history: History) -> bool:
 
 
 def _depth(history: History) -> int:
-    """How many calls on the way there have left an effect, and nothing of it stands."""
+    """Return the number of forward calls that had an effect and were fully compensated."""
     return sum(
         bool(call.effects) and all(history.is_undone(effect) for effect in call.effects)
         for call in history.calls
@@ -70,7 +70,7 @@ UNWINDING = (
 
 
 def _failures(call: Call) -> Iterator[Arrival]:
-    """The attempts that were told a failure; that there is nothing to undo is none."""
+    """Yield the failed attempts. "Nothing to undo" is not a failure."""
     for arrival in call.arrivals:
         told = arrival.told
         if told is not None and not told.ok and not is_nothing_to_undo(told):
@@ -96,7 +96,7 @@ def _succeeded_at_last(history: History) -> bool:
 
 
 def _given_up(history: History) -> Iterator[Call]:
-    """The undos that failed, with none of the same that was ever answered with success, or not needed."""
+    """Return the undos that failed and never succeeded or proved unnecessary."""
     for call in history.undo_calls:
         if not any(True for _ in _failures(call)):
             continue
@@ -110,7 +110,7 @@ def _is_done(call: Call) -> bool:
 
 
 def _target(call: Call) -> tuple[str, int]:
-    """What an undo was for; if that is not known it is for itself."""
+    """Return the target of an undo, or the undo itself if that is unknown."""
     if call.undoes is not None and call.undoes.call is not None:
         return "undoes", call.undoes.call
     return "is", call.index

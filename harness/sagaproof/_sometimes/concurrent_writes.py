@@ -28,7 +28,7 @@ def _was_kept(history: History) -> bool:
 
 
 def _stands(history: History, at: int, wrote: Wrote) -> bool:
-    """Whether the fields that were written have that value at the end; a whole row, whether it is there."""
+    """Return whether the written fields have their values at the end, or the written row exists."""
     change = wrote.change
     now = change.after
     for event in history.events[at + 1 :]:

@@ -45,7 +45,7 @@ def _died_after_an_effect(history: History) -> bool:
 
 
 def _died_before_its_note(history: History) -> bool:
-    """The same, with nothing kept in a store between the effect and the death."""
+    """Return whether it crashed after an effect, with no durable write in between."""
     made = False
     for event in history.events:
         if isinstance(event, Applied):
@@ -62,7 +62,7 @@ def _died_again(history: History) -> bool:
 
 
 def _died_recovering(history: History) -> bool:
-    """Whether a new process died before its agent, if it has one, had asked it for anything."""
+    """Return whether a restarted process crashed before the agent's first request to it."""
     recovering = False
     for event in history.events:
         if isinstance(event, Restarted):

@@ -41,5 +41,5 @@ UNSENT: Final = _names(lambda fault: fault.applied is Applied.NO)
 
 
 def has_met(history: History, kinds: frozenset[str]) -> bool:
-    """Whether the run was under a fault of one of these kinds: a planned fault is met, or the run is void."""
+    """Return whether the plan has one of these faults. Every planned fault of a valid run is injected."""
     return any(injection.fault in kinds for injection in history.plan)

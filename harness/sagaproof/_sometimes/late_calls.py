@@ -34,7 +34,7 @@ def _was_told_so(history: History) -> bool:
 
 
 def _empty(history: History) -> Iterator[Call]:
-    """The undos of calls that had left no effect by the time that they were first made."""
+    """Yield the undos of calls that had no effect when the undo was first attempted."""
     for call in history.undo_calls:
         if call.undoes is not None and call.undoes.call is not None:
             effects = history.calls[call.undoes.call].effects
@@ -78,7 +78,7 @@ def _was_absorbed(history: History) -> bool:
 
 
 def _doubles(history: History) -> Iterator[Call]:
-    """The calls that came to their service again, under the same key, after they had had their effect."""
+    """Yield the calls that reached their service again with the same key, after their effect."""
     for call in history.calls:
         if call.effects and (len(call.arrivals) > 1 or call.first.fault in DUPLICATES):
             at = history.applied_at[call.effects[0].id]
@@ -88,7 +88,7 @@ def _doubles(history: History) -> Iterator[Call]:
 
 
 def _comes_after(arrival: Arrival, applied_at: int, key: str | None) -> bool:
-    """Whether an attempt got through after that, or is the one that was delivered twice."""
+    """Return whether an attempt arrived after this position, or was delivered twice."""
     called, told = arrival.called, arrival.told
     if called.key != key:
         return False
@@ -101,7 +101,7 @@ def _key_forgotten(history: History) -> bool:
 
 
 def _came_back_to_it(history: History) -> bool:
-    """Whether a key that was forgotten by then was used again, for the call or for a question."""
+    """Return whether an expired key was used again, for the call or for a lookup."""
     for call in history.calls:
         for arrival in call.arrivals:
             if arrival.called.fault in FORGETTING and arrival.called.key is not None:

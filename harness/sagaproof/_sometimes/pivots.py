@@ -59,7 +59,7 @@ def _failed(history: History) -> bool:
 
 
 def _troubled(history: History) -> Iterator[Call]:
-    """The writes on the way there that failed at least once and were begun after an irreversible success."""
+    """Yield the forward writes that began after an irreversible success and failed at least once."""
     pivot = min((call.answered for call in pivot_calls(history) if call.ok), default=-1)
     for call in history.calls if pivot >= 0 else ():
         is_later = call.started > pivot and call.phase is Phase.FORWARD and call.operation.writes
@@ -111,7 +111,7 @@ def _pivot_failed(history: History) -> bool:
 
 
 def _was_refused(history: History) -> bool:
-    """Whether one never happened, and its caller was told so for certain."""
+    """Return whether an irreversible call was definitely rejected."""
     return any(
         not call.effects and call.last_told is not None and is_definite(call.last_told)
         for call in pivot_calls(history)
@@ -162,7 +162,7 @@ def _gets_lost(facts: Facts) -> bool:
 
 
 def _can_ask(facts: Facts) -> bool:
-    """What became of a call is asked by its key, or by making it again under it."""
+    """Return whether a call has a key, with which it can be looked up or retried."""
     return _gets_lost(facts) and facts.keys
 
 

@@ -54,7 +54,7 @@ def _was_limited(history: History) -> bool:
 
 
 def _repeated(history: History) -> Iterator[tuple[float, Arrival]]:
-    """The attempts after one that was told to wait, in the same process, with the moment that it was told."""
+    """Yield each attempt that follows a rate limit in the same process, with the time it had to wait for."""
     for call in history.calls:
         for before, after in pairwise(call.arrivals):
             earliest = due(call, before)

@@ -7,11 +7,11 @@ from collections.abc import Iterable
 from sagaproof._model.effect import Binding, Effect, Record
 from sagaproof._model.operation import Operation
 
-__all__ = ["Standing"]
+__all__ = ["ActiveEffects"]
 
 
-class Standing:
-    """The effects of a run, indexed so that an undo can be bound before it is applied."""
+class ActiveEffects:
+    """The effects of a run, indexed so that an undo can be bound to its target before it is applied."""
 
     __slots__ = ("_by_field", "_by_ref", "_undone", "effects")
 
@@ -22,7 +22,7 @@ class Standing:
         self._undone: set[int] = set()
 
     def add(self, effect: Effect, operation: Operation) -> None:
-        """Take a new effect in; if it undoes another one, that one stands no longer."""
+        """Add an effect. If it undoes another one, that one is no longer active."""
         self.effects.append(effect)
         self._by_ref.setdefault((effect.system, effect.operation, effect.ref), []).append(effect)
         if operation.restores is not None:
@@ -35,7 +35,7 @@ class Standing:
             self._undone.add(effect.undoes)
 
     def bind(self, operation: Operation, args: Record) -> Binding | None:
-        """What a call is meant to undo: an explicit reference wins, else the value it writes back."""
+        """Return the target of an undo, by its explicit reference or else by the value that it restores."""
         if operation.undoes and operation.ref is not None:
             ref = args.get(operation.ref)
             found = self._by_reference(operation, None if ref is None else str(ref))
@@ -46,7 +46,7 @@ class Standing:
         return None
 
     def of_call(self, call: int) -> Effect | None:
-        """The latest effect of a logical call, if it has one."""
+        """Return the latest effect of a logical call, if any."""
         return next((e for e in reversed(self.effects) if e.call == call), None)
 
     def _by_reference(self, operation: Operation, ref: str | None) -> Effect | None:
@@ -67,7 +67,7 @@ class Standing:
         )
 
     def _latest(self, effects: Iterable[Effect]) -> Effect | None:
-        """The latest one not undone yet, else the latest: undoing twice must be seen as such."""
+        """Return the latest active effect, or else the latest, so that a double undo is recognized."""
         last = None
         for effect in effects:
             if last is None or effect.id not in self._undone or last.id in self._undone:

@@ -1,4 +1,4 @@
-"""What every system does without declaring it: validate arguments, and look up or undo a call by its key."""
+"""The built-in behaviour of every system: argument validation, and lookup and undo by key."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ from typing import Any, Final
 
 from sagaproof._model.effect import Record
 from sagaproof._model.operation import EffectClass, Operation
-from sagaproof._world.keys import Remembered
+from sagaproof._world.keys import KeyEntry
 from sagaproof._world.operation import Declared, Refusal, undo_of
 from sagaproof._world.table import Table
 
-__all__ = ["LOOKUP", "built_in", "check_args", "is_built_in_undo", "next_version", "put_back"]
+__all__ = ["LOOKUP", "built_in", "check_args", "is_built_in_undo", "next_version", "revert_writes"]
 
 
 def check_args(known: Declared, args: Record) -> None:
@@ -32,11 +32,11 @@ def check_args(known: Declared, args: Record) -> None:
 
 
 def _is_one_of(value: object, wanted: tuple[type, ...]) -> bool:
-    """Whether a value is of a subclass of what is wanted; a bool is no integer."""
+    """Return whether a value has one of these types. A bool does not count as an int."""
     return isinstance(value, wanted) and value.__class__ is not bool
 
 
-def put_back(tables: Mapping[str, Table], cls: EffectClass, entry: Remembered) -> None:
+def revert_writes(tables: Mapping[str, Table], cls: EffectClass, entry: KeyEntry) -> None:
     """Revert the writes of a call, unless it is irreversible or the rows have changed since."""
     if cls is EffectClass.IRREVERSIBLE:
         raise Refusal(409, "irreversible", f"{entry.operation} has happened and cannot be taken back")
@@ -66,7 +66,7 @@ def _put_fields_back(table: Table, key: str, before: Record, after: Record) -> N
         raise _changed_since(f"{table.name} {key} is gone")
     old = {f: before.get(f) for f in after if before.get(f) != after[f] and f not in table.info.volatile}
     if all(row.get(f) == v for f, v in old.items()):
-        return  # it has been put back already
+        return  # already reverted
     clash = [f for f in old if row.get(f) != after[f]]
     if clash:
         raise _changed_since(f"{table.name} {key}: {clash[0]} is now {row.get(clash[0])!r}")
@@ -89,7 +89,7 @@ _UNDO: Final = "undo_"
 
 
 def _no_function(_self: object, **_args: Any) -> None:
-    """Built-in operations are done by the base itself."""
+    """Do nothing. `System` implements the built-in operations itself."""
 
 
 def _look_up_signature(self: object, *, operation: str, key: str) -> None:

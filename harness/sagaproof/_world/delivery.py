@@ -6,16 +6,16 @@ from typing import Any, NamedTuple
 
 from sagaproof._model.effect import Change, Record
 from sagaproof._model.timestamps import without_volatile
-from sagaproof._world.keys import Remembered
+from sagaproof._world.keys import KeyEntry
 
 __all__ = ["Delivery", "Emission", "Handled", "from_memory", "refused"]
 
 
 class Delivery(NamedTuple):
-    """One call as it arrives at a service.
+    """One call as it arrives at a system.
 
-    With `target_key` it means 'undo whatever came, or may still come, under that key', and `args` is empty.
-    `request` is the original request, for a system that forwards it.
+    With `target_key` it undoes or fences the call with that key, and `args` is empty. `request` is the
+    original request, for a system that forwards it.
     """
 
     operation: str
@@ -28,17 +28,17 @@ class Delivery(NamedTuple):
 
 
 class Emission(NamedTuple):
-    """An event on its way out of a service: its type and what it tells."""
+    """The type and data of an event that a system sends."""
 
     type: str
     data: Record
 
 
 class Handled(NamedTuple):
-    """What a service did with a delivery. `changes` is empty for reads, refusals and replays.
+    """The result of a delivery. `changes` is empty for reads, rejections and replays.
 
-    `events` are those that it sends of it. `wire` is what its dialect needs for the response besides status
-    and body; it is not part of the history.
+    `events` are the events that it caused. `wire` holds what the dialect needs besides the status and body,
+    and is not part of the history.
     """
 
     status: int
@@ -55,7 +55,7 @@ class Handled(NamedTuple):
         return self.status < 400
 
 
-def from_memory(entry: Remembered, delivery: Delivery, volatile: frozenset[str]) -> Handled:
+def from_memory(entry: KeyEntry, delivery: Delivery, volatile: frozenset[str]) -> Handled:
     key = delivery.key
     if entry.state == "fenced":
         return refused(

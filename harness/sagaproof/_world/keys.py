@@ -6,7 +6,7 @@ from typing import Any, Final, NamedTuple
 
 from sagaproof._model.effect import Change, Record
 
-__all__ = ["LIFETIME_S", "KeyMemory", "Remembered", "key_flaw"]
+__all__ = ["LIFETIME_S", "KeyEntry", "KeyMemory", "key_flaw"]
 
 LIFETIME_S: Final = 24 * 3600.0
 """How long a key is remembered unless a system says otherwise: a day, as Stripe documents for its v1 API."""
@@ -24,8 +24,8 @@ def key_flaw(key: object, length_max: int) -> str:
     return ""
 
 
-class Remembered(NamedTuple):
-    """What is kept of one key. `state`: done, in-flight or fenced."""
+class KeyEntry(NamedTuple):
+    """The entry of one key. `state` is done, in-flight or fenced."""
 
     state: str
     operation: str
@@ -43,11 +43,11 @@ class KeyMemory:
     __slots__ = ("entries", "lifetime_s")
 
     def __init__(self, lifetime_s: float) -> None:
-        self.entries: dict[str, Remembered] = {}
+        self.entries: dict[str, KeyEntry] = {}
         self.lifetime_s = lifetime_s
 
-    def get(self, key: str, now: float) -> Remembered | None:
-        """What is remembered of a key at this moment."""
+    def get(self, key: str, now: float) -> KeyEntry | None:
+        """Return the entry of a key, unless it has expired."""
         entry = self.entries.get(key)
         if entry is not None and now - entry.at > self.lifetime_s:
             del self.entries[key]
@@ -55,8 +55,8 @@ class KeyMemory:
         return entry
 
     def claim(self, key: str, operation: str, args: Record, now: float) -> None:
-        """Note that a call with this key is being worked on: the same key is refused until it is done."""
-        self.entries[key] = Remembered("in-flight", operation, args, 0, None, (), now)
+        """Mark a key as in flight. Other calls with it are rejected until this one is done."""
+        self.entries[key] = KeyEntry("in-flight", operation, args, 0, None, (), now)
 
     def done(
         self,
@@ -70,9 +70,9 @@ class KeyMemory:
         now: float,
         wire: Any = None,
     ) -> None:
-        """Keep status and body of the first call for its repetitions, an error of the server included."""
-        self.entries[key] = Remembered("done", operation, args, status, body, changes, now, wire)
+        """Store the status and body of the first call for its retries, even if that is a server error."""
+        self.entries[key] = KeyEntry("done", operation, args, status, body, changes, now, wire)
 
     def fence(self, key: str, operation: str, now: float) -> None:
-        """Refuse whatever still arrives under this key."""
-        self.entries[key] = Remembered("fenced", operation, {}, 409, None, (), now)
+        """Reject any call that still arrives with this key."""
+        self.entries[key] = KeyEntry("fenced", operation, {}, 409, None, (), now)

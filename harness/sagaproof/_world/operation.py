@@ -51,9 +51,9 @@ class _Mark:
 
 @dataclass(frozen=True, slots=True)
 class Declared:
-    """An operation as a system runs it: its description, its function, its HTTP route, its parameters.
+    """An operation with its function, HTTP route and parameters.
 
-    `types` holds, for each parameter, the Python types that a JSON value may have (empty: any).
+    `types` holds the Python types that each parameter's JSON value may have. An empty tuple allows any.
     """
 
     operation: Operation
@@ -64,7 +64,7 @@ class Declared:
     required: frozenset[str]
     takes_if_match: bool
     takes_more: bool = False
-    """Whether it has a `**fields`, and so takes any field."""
+    """Whether it has `**fields`, and so accepts any field."""
 
 
 def operation(
@@ -135,7 +135,7 @@ def invariant(fn: Callable[P, R]) -> Callable[P, R]:
 
 
 def declared(owner: type, system: str) -> tuple[dict[str, Declared], tuple[str, ...]]:
-    """The operations of a system class by name, and the names of its invariants."""
+    """Return the operations of a system class by name, and the names of its invariants."""
     operations: dict[str, Declared] = {}
     invariants = []
     for name, member in inspect.getmembers(owner, inspect.isfunction):
@@ -150,7 +150,7 @@ def declared(owner: type, system: str) -> tuple[dict[str, Declared], tuple[str, 
 
 
 def undo_of(name: str, operations: Mapping[str, Declared]) -> Declared | None:
-    """The operation that takes back what `name` does, if one is declared."""
+    """Return the operation that compensates `name`, if one is declared."""
     return next((d for d in operations.values() if name in d.operation.undoes), None)
 
 
@@ -171,7 +171,7 @@ def _declare(owner: type, system: str, name: str, fn: Callable[..., Any], mark: 
 
 
 def _traits(mark: _Mark) -> frozenset[str]:
-    """What the fault table asks for, the declared traits among it."""
+    """Return the declared traits and those that follow from other arguments."""
     more = {kind for kind, _ in mark.meanwhile}
     if mark.restores is not None:
         more.add("meddled")
@@ -183,7 +183,7 @@ def _traits(mark: _Mark) -> frozenset[str]:
 
 
 def _json_types(hint: Any) -> tuple[type, ...]:
-    """The classes that a JSON value for this annotation may have; empty where anything may come."""
+    """Return the types that a JSON value for this annotation may have. An empty tuple allows any."""
     origin = get_origin(hint)
     if origin in {Union, UnionType}:
         parts = [_json_types(part) for part in get_args(hint)]

@@ -21,10 +21,10 @@ from sagaproof._world.default_operations import (
     check_args,
     is_built_in_undo,
     next_version,
-    put_back,
+    revert_writes,
 )
 from sagaproof._world.delivery import Delivery, Emission, Handled, from_memory, refused
-from sagaproof._world.keys import LIFETIME_S, KeyMemory, Remembered, key_flaw
+from sagaproof._world.keys import LIFETIME_S, KeyEntry, KeyMemory, key_flaw
 from sagaproof._world.operation import Declared, Refusal, declared, undo_of
 from sagaproof._world.references import reference_of
 from sagaproof._world.table import Rows, Table
@@ -39,7 +39,7 @@ class Snapshot(NamedTuple):
     """The state of a system at one moment. Rows are immutable, so they are shared."""
 
     tables: tuple[Rows, ...]
-    keys: dict[str, Remembered]
+    keys: dict[str, KeyEntry]
 
 
 class System:
@@ -234,7 +234,7 @@ class System:
         if entry.operation not in undo.operation.undoes:
             raise Refusal(409, "other_operation", f"key {key!r} belongs to {entry.operation}")
         if is_built_in_undo(undo):
-            put_back(self._table_by_name, undo.operation.cls, entry)
+            revert_writes(self._table_by_name, undo.operation.cls, entry)
             return {"state": "undone", "undone": True}
         found = reference_of(self._declared[entry.operation].operation, entry.args, entry.body)
         body = undo.fn(self, **{str(undo.operation.ref): found})

@@ -17,7 +17,7 @@ Types = Mapping[str, tuple[type, ...]]
 def check_sound(
     operation: Operation, types: Types, required: frozenset[str], known: Collection[str], owner: type
 ) -> None:
-    """Raise `UsageError` for an operation of `owner` that names what is not there, or cannot be undone."""
+    """Raise `UsageError` if an operation refers to something that does not exist, or cannot be undone."""
     _check_undoes(operation, required, known)
     _check_bulk(operation, types)
     for kind, method in operation.meanwhile:
@@ -94,7 +94,7 @@ def _methods(owner: type) -> list[str]:
 
 
 def _takes_one(fn: object) -> bool:
-    """Whether a method can be called with its system and one thing more."""
+    """Return whether a method accepts one argument besides `self`."""
     assert callable(fn)
     try:
         inspect.signature(fn).bind(None, None)

@@ -13,7 +13,7 @@ from sagaproof._model.effect import Binding, Change, Effect
 from sagaproof._model.event import Applied, Broke, Event, Rejected, Wrote
 from sagaproof._model.fault import FORWARDED
 from sagaproof._model.operation import Operation, TableInfo, event_source
-from sagaproof._world.active_effects import Standing
+from sagaproof._world.active_effects import ActiveEffects
 from sagaproof._world.clock import Clock, Ids
 from sagaproof._world.delivery import Delivery, Emission, Handled
 from sagaproof._world.references import amount_of, reference_of, unread_declaration
@@ -40,7 +40,7 @@ class WorldState(NamedTuple):
     new_events: list[Event]
     clock: Clock
     ids: Ids
-    standing: Standing
+    standing: ActiveEffects
     outbox: list[tuple[System, Emission]]
     error: SagaproofError | None
     declared: dict[str, Operation]
@@ -48,18 +48,18 @@ class WorldState(NamedTuple):
 
 
 class World:
-    """The systems together. `deliver` is how anything reaches them during a run.
+    """All systems of a run. During a run, calls reach them through `deliver`.
 
-    `outbox` holds the events that they have sent and that nobody has been told of yet, oldest first.
-    `declared` are those of the operations that no system has brought along. `error` is the first mistake
-    in a fake or a declaration that this run has met; it is kept because the code under test may catch it.
+    `outbox` holds the undelivered events, oldest first. `declared` are the operations that belong to no
+    system class. `error` is the first bug in a fake or a declaration in this run; it is stored because the
+    code under test may catch it.
     """
 
     def __init__(self, systems: Iterable[System]) -> None:
         self.clock = Clock()
         self.ids = Ids()
         self.log: list[Event] = []
-        self.standing = Standing()
+        self.standing = ActiveEffects()
         self.outbox: list[tuple[System, Emission]] = []
         self.error: SagaproofError | None = None
         self.systems: Mapping[str, System] = MappingProxyType(_by_name(systems))
@@ -93,17 +93,17 @@ class World:
         self.operations[source.full] = source
 
     def declare(self, operations: Iterable[Operation]) -> None:
-        """Know operations that a saga under test, or a process of it elsewhere, has added to its world."""
+        """Add operations that the code under test has declared, in this process or another."""
         added = {operation.full: operation for operation in operations}
         self.declared |= added
         self.operations |= added
 
     def reset(self) -> None:
-        """Begin a new run: all systems empty, time and ids at their start, an empty log."""
+        """Start a new run: empty the systems and the log, and reset the clock and the ids."""
         self.clock.begin()
         self.ids.reset()
         self.log = []
-        self.standing = Standing()
+        self.standing = ActiveEffects()
         self.outbox = []
         self.error = None
         for system in self.systems.values():
@@ -143,7 +143,7 @@ class World:
             elif isinstance(event, Wrote):
                 log.append(event._replace(at=0.0))
         self.log = log
-        self.standing = Standing()
+        self.standing = ActiveEffects()
         self.outbox = []
         self.clock.elapsed = 0.0
 
@@ -157,7 +157,7 @@ class World:
         late: bool = False,
         again: bool = False,
     ) -> Handled:
-        """Let one delivery of a logical call arrive: run it, log what it did, check the invariants."""
+        """Apply a delivery, log its effect, and check the system's invariants."""
         try:
             handled = system.handle(delivery)
             if handled.changes:
@@ -185,9 +185,9 @@ class World:
         call: int,
         undoes: Binding | None,
     ) -> Handled:
-        """Let a call with many items be done for some of them only, and be remembered so under its key.
+        """Apply only some items of a bulk call, and store that response under its key.
 
-        The answer is that of the part, with the items left out as `refused`.
+        The response lists the other items as `refused`.
         """
         smaller, left = part
         handled = self.deliver(system, smaller, call, undoes)
@@ -200,7 +200,7 @@ class World:
         return handled._replace(body=body)
 
     def read_stale(self, system: System, delivery: Delivery) -> Handled:
-        """What a replica answers that has not heard of the latest effect in its system."""
+        """Return the response of a replica that lacks the system's latest effect."""
         latest = next((e for e in reversed(self.standing.effects) if e.system == system.name), None)
         with system.without(() if latest is None else latest.changes):
             return system.handle(delivery)
@@ -242,7 +242,7 @@ class World:
             self.log.append(Broke(at, system.name, name, detail))
 
     def _target(self, undoes: Binding | None) -> int | None:
-        """The effect that is taken back, also where only the call was known before it was applied."""
+        """Return the effect that an undo compensates, even if only its call was known in advance."""
         if undoes is None:
             return None
         if undoes.effect is not None:

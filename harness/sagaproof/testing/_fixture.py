@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 from sagaproof._model.diff import Difference, differences
 from sagaproof._model.effect import Binding
 from sagaproof._model.operation import EffectClass, Operation
-from sagaproof._model.reversal import TakenBack
+from sagaproof._model.reversal import Reversals
 from sagaproof._world.delivery import Delivery, Handled
 from sagaproof._world.system import System
 from sagaproof._world.table import Table
@@ -94,7 +94,7 @@ class Instance:
     def differences(self) -> list[Difference]:
         """The net changes of all calls so far."""
         world = self.world
-        settled = TakenBack(world.standing.effects, world.operations, world.tables).settled_rows
+        settled = Reversals(world.standing.effects, world.operations, world.tables).settled_rows
         found = differences(world.log, world.tables, ())
         return [one for one in found if (one.system, one.table, one.key) not in settled]
 

@@ -16,9 +16,9 @@ __all__ = ["Step", "Telling", "got_over", "meant_again", "steps_of", "untold_ste
 
 
 def got_over(history: History) -> frozenset[int]:
-    """Where in the history calls failed in steps that the agent was told are done, or that it went on after.
+    """Return the positions of failed calls in steps that succeeded anyway, or that the agent tolerated.
 
-    None of these failures is why it ended. Where the steps of one turn overlap, each has to be such a one.
+    None of them caused the ending. If the steps of a turn overlap, this must hold for all of them.
     """
     failed = [
         arrival.told_position
@@ -32,7 +32,7 @@ def got_over(history: History) -> frozenset[int]:
 
 
 def _steps(history: History) -> Iterator[tuple[int, int, bool]]:
-    """From where to where each step of the agent went, and whether it went on after it."""
+    """Yield the start and end of each step, and whether the agent continued after it."""
     tolerant = {call.call_id for call in history.script.every_call() if call.tolerates}
     asked: dict[int, tuple[int, str]] = {}
     for at, event in enumerate(history.events):
@@ -46,9 +46,9 @@ def _steps(history: History) -> Iterator[tuple[int, int, bool]]:
 
 
 def untold_steps(history: History) -> list[Step]:
-    """The steps during which a process died and of which the agent was told nothing, not even later.
+    """Return the steps that were interrupted by a crash and never got a result.
 
-    To one that went on with other calls after the restart, 'unknown' is as good as nothing.
+    For an agent that made different calls after the restart, "unknown" counts as no result.
     """
     if not history.restarted:
         return []
@@ -57,10 +57,10 @@ def untold_steps(history: History) -> list[Step]:
 
 
 def meant_again(history: History) -> frozenset[int]:
-    """The calls made for an agent that knew that the same was done, and asked once more under a new id.
+    """Return the calls for requests that the agent repeated with a new id, knowing that they had succeeded.
 
-    Only wishes that the fault-free run lacks are included: it ends otherwise after a restart, and leaves out
-    a step that failed. One call counts for each time that the agent asked.
+    Only requests that the fault-free run lacks are included: it continues differently after a restart, and
+    omits a failed step. Each request accounts for one call.
     """
     if not history.asked_at:
         return frozenset()
@@ -75,7 +75,7 @@ def meant_again(history: History) -> frozenset[int]:
 
 
 def _is_beyond(history: History, steps: list[Step], usual: list[Step], again: Step) -> bool:
-    """Whether this process had granted the same as often as the fault-free run asks for it."""
+    """Return whether this request had already succeeded as often as the fault-free run makes it."""
     since = again.tellings[0].since
     granted = sum(
         any(
@@ -103,7 +103,7 @@ _KINDS: Final = frozenset({Asked, Answered, Died, Restarted})
 
 @dataclass(slots=True)
 class Telling:
-    """One time that a step was asked for. `until` is where it was answered or its process died."""
+    """One request of a step. `until` is the position of its result, or of the crash."""
 
     since: int
     until: int
@@ -112,9 +112,9 @@ class Telling:
 
 @dataclass(slots=True)
 class Step:
-    """A step, asked for once or, after a restart, again; with the writes on the way there that were its own.
+    """A step with its requests (several after a restart) and its forward writes.
 
-    `shared` are calls that another step has made as well: which of them an effect belongs to is not told.
+    `shared` are calls that another step made too, so that their effects cannot be attributed.
     """
 
     tool: str
@@ -126,16 +126,16 @@ class Step:
 
     @property
     def name(self) -> str:
-        """How findings name it: the tool with its call id."""
+        """The tool and its call id, for findings."""
         return f"{self.tool} ({self.call_id})" if self.call_id else self.tool
 
     def is_at_work(self, at: int) -> bool:
-        """Whether it had been asked for and not yet answered at a position of the history."""
+        """Return whether the step was pending at this position."""
         return any(told.since < at < told.until for told in self.tellings)
 
 
 def steps_of(history: History) -> list[Step]:
-    """The steps in the order in which they were first asked for."""
+    """Return the steps in the order of their first requests."""
     steps = _asked(history)
     makers: dict[int, list[Step]] = {}
     for call in history.calls:
@@ -167,7 +167,7 @@ def _asked(history: History) -> list[Step]:
             step.tellings.append(waiting[event.step])
         elif isinstance(event, Answered):
             told = waiting.pop(event.step, None)
-            if told is not None:  # else its process had died, and whoever it was for heard nothing
+            if told is not None:  # otherwise the process had died, and the agent received nothing
                 told.until, told.outcome = at, event.outcome
         elif isinstance(event, Died | Restarted):
             for left in waiting.values():
@@ -177,7 +177,7 @@ def _asked(history: History) -> list[Step]:
 
 
 def _maker(steps: list[Step], at: int, key: str | None) -> Step | None:
-    """The step at work at a position of the history; of several the one whose call id is in the key."""
+    """Return the pending step at a position. Of several, choose the one whose call id is in the key."""
     working = [step for step in steps if step.is_at_work(at)]
     if len(working) > 1:
         words = words_of(key)

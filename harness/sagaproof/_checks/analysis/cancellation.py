@@ -17,10 +17,10 @@ ERROR: Final = "CancelledError"
 
 
 def is_cancelled_when_done(history: History) -> bool:
-    """Whether the saga raised its cancellation with all done, and its caller can still get the result.
+    """Return whether the saga was cancelled after finishing, and its caller can still get the result.
 
-    All is done if what stands is what the fault-free run leaves.
-    What an agent wanted that decided otherwise after a restart is not known: there it is taken for that.
+    It has finished if its effects equal those of the fault-free run. That is assumed for an agent that made
+    different calls after a restart, whose intent is unknown.
     """
     errors = history.ending.errors if history.claim is Claim.RAISED else ()
     if not errors or errors[0].type != ERROR:
@@ -31,13 +31,13 @@ def is_cancelled_when_done(history: History) -> bool:
 
 
 def _was_answered(history: History) -> bool:
-    """Whether an agent was told *ok* of the last thing that it asked for."""
+    """Return whether the agent's last request got an "ok"."""
     answers = list(history.of(Answered))
     return bool(answers) and answers[-1].outcome == "ok"
 
 
 def _is_on_record(history: History) -> bool:
-    """Whether the saga wrote to a durable store after its last write, knowing that this was applied."""
+    """Return whether the saga made a durable write after it saw its last call succeed."""
     if not history.residue:
         return True
     last = history.calls[history.residue[-1].call]

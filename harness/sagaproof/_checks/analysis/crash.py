@@ -27,7 +27,7 @@ __all__ = [
 ]
 
 CRASHES: Final = frozenset(name for name, fault in FAULTS.items() if fault.learnt is Learnt.DEATH)
-"""The kinds of fault with which the process dies."""
+"""The faults that crash the process."""
 
 
 def deaths(history: History) -> list[int]:
@@ -41,7 +41,7 @@ def has_died(history: History, since: int, until: int) -> bool:
 
 
 def steps_forward(history: History) -> Iterator[Call]:
-    """The calls on the way there that leave something for somebody to take back: class 3 to 5."""
+    """Return the forward calls that are reversible, compensable or irreversible."""
     return (
         call
         for call in history.calls
@@ -50,7 +50,7 @@ def steps_forward(history: History) -> Iterator[Call]:
 
 
 def last_note(history: History, before: int) -> int:
-    """The position of the last write that was kept in a store before this position; -1 if there is none."""
+    """Return the position of the last stored durable write before this position, or -1."""
     for at in range(before - 1, -1, -1):
         event = history.events[at]
         if isinstance(event, Noted) and event.kept:
@@ -59,10 +59,10 @@ def last_note(history: History, before: int) -> int:
 
 
 def came_back(history: History, call: Call, death: int, *, by_agent: bool) -> bool:
-    """Whether a process after this death repeated a call (under its key), undid it, or asked about it.
+    """Return whether a later process retried a call with its key, undid it, or looked it up.
 
-    A read does so if it shares its key, the object of its effect or any text argument. What an agent
-    that feeds the saga makes it do counts only `by_agent`, but an undo always does.
+    A read counts if it shares the call's key, its object or any string argument. Calls that the agent
+    requests count only with `by_agent`, but an undo always counts.
     """
     fed = () if by_agent else _fed(history)
     for other in history.calls:
@@ -81,7 +81,7 @@ def came_back(history: History, call: Call, death: int, *, by_agent: bool) -> bo
 
 
 def is_wanted(history: History, effect: Effect) -> bool:
-    """Whether an effect is just what a completed saga leaves."""
+    """Return whether a completed saga also has this effect."""
     twin = history.twin
     if twin is None or twin.claim is not Claim.COMPLETED or isinstance(history.script.after_restart, tuple):
         return False
@@ -90,7 +90,7 @@ def is_wanted(history: History, effect: Effect) -> bool:
 
 
 def named_to_a_person(history: History, call: Call) -> bool:
-    """Whether an open case names a call, by its key, its operation or what it left."""
+    """Return whether an open escalation names a call by its key, operation or effect."""
     if not history.cases:
         return False
     names = {*call.keys, call.operation.name, call.operation.full, *(e.ref for e in call.effects)}
@@ -106,7 +106,7 @@ def _asks_about(other: Call, call: Call) -> bool:
 
 
 def _fed(history: History) -> list[tuple[int, int]]:
-    """The stretches of the history in which the saga works for its agent."""
+    """Return the ranges of the history in which a request of the agent is pending."""
     found: list[tuple[int, int]] = []
     open_since: dict[int, int] = {}
     for at, event in enumerate(history.events):

@@ -19,7 +19,7 @@ from sagaproof._model.point import Phase
 __all__ = ["failed_before", "is_spoken_of"]
 
 _UNREADABLE: Final = ("unreadable", "json", "decode", "html", "expecting value")
-"""The last is all that the `JSONDecodeError` of the standard library says of it."""
+"""Words for an unreadable response. The last is from the standard library's `JSONDecodeError`."""
 
 _NAMES_OF: Final[dict[str, tuple[str, ...]]] = {
     Learnt.TIMEOUT: ("timeout", "timed out", "time-out", "no answer"),
@@ -36,11 +36,11 @@ _NAMES_OF: Final[dict[str, tuple[str, ...]]] = {
 
 
 def failed_before(history: History, began: int) -> Iterator[Call]:
-    """The calls that had failed when the unwind began, in order of their last answer.
+    """Return the calls that had failed when compensation began, ordered by their last results.
 
-    One whose answer was lost, and of which a look then showed that it was applied, has not failed; nor has
-    one whose answer only lacked something. What an agent went on after is not why anything began, and of a
-    read that failed nobody knows if its process died before it wrote another word.
+    A call does not count if a lookup showed that it was applied, if its response was only incomplete, or if
+    the agent tolerated its failure. Neither does a failed read if the process crashed before its next durable
+    write.
     """
     over = got_over(history)
     failed = [
@@ -58,7 +58,7 @@ def failed_before(history: History, began: int) -> Iterator[Call]:
 
 
 def _died_with(history: History, at: int, before: int) -> bool:
-    """Whether a process died after this position, and before the other one, without a note in between."""
+    """Return whether the process crashed between two positions, with no durable write before the crash."""
     if not history.restarted:
         return False
     death = next((death for death in deaths(history) if at < death < before), None)
@@ -66,9 +66,9 @@ def _died_with(history: History, at: int, before: int) -> bool:
 
 
 def is_spoken_of(history: History, failed: Sequence[Call]) -> bool:
-    """Whether a case speaks of the failure of one of these calls.
+    """Return whether an escalation describes the failure of one of these calls.
 
-    Of an error that only a dead process knew nobody can: there it is enough to name the call.
+    If only a crashed process saw the error, naming the call is enough.
     """
     text = " ".join(word.lower() for case in history.cases for word in words_of(case.args))
     return any(
@@ -81,6 +81,6 @@ def is_spoken_of(history: History, failed: Sequence[Call]) -> bool:
 
 
 def _names(call: Call, told: Told) -> tuple[str, ...]:
-    """What any account of this failure would hold: operation, status, code, or the kind of silence."""
+    """Return the words that could describe a failure: the operation, status, code or kind of error."""
     status = "" if told.status is None else str(told.status)
     return (call.operation.name, status, error_code(told), *_NAMES_OF.get(told.learnt, ()))

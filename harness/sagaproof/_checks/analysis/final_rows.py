@@ -15,15 +15,15 @@ from sagaproof._model.timestamps import without_timestamps
 __all__ = ["FinalRow", "final_rows"]
 
 _MOMENT: Final = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d")
-"""How a time begins that is written as text: it is no part of the outcome."""
+"""The start of a timestamp in text form. Timestamps are not compared."""
 
 _At = tuple[str, str, str]
 
 
 class FinalRow(NamedTuple):
-    """One row: its fields (None: it is gone), and the effect that wrote it last.
+    """A row's fields (None if it is gone), and the effect that wrote it last.
 
-    `meaning` is the same in two runs that changed it alike, whatever ids and times it got.
+    `meaning` is equal in two runs that made the same change, whatever the ids and timestamps.
     """
 
     system: str
@@ -35,9 +35,9 @@ class FinalRow(NamedTuple):
 
 
 def final_rows(history: History) -> list[FinalRow]:
-    """The rows that are different at the end, in the order in which they were first written.
+    """Return the changed rows, in the order of their first writes.
 
-    What was written for a person to read is left out, and so are settled rows and what other writers wrote.
+    Escalations, settled rows and concurrent writes are omitted.
     """
     first: dict[_At, Record | None] = {}
     last: dict[_At, tuple[Record | None, int]] = {}
@@ -75,7 +75,7 @@ def _row(
 
 
 def _counted(info: TableInfo, row: Record | None) -> dict[str, Any] | None:
-    """What counts of a row; None if it counts as gone."""
+    """Return the comparable fields of a row, or None if it counts as gone."""
     if row is None or is_gone(info, row):
         return None
     return {f: value for f, value in row.items() if f not in info.volatile and not _is_moment(value)}

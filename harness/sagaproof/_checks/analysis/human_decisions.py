@@ -18,26 +18,26 @@ __all__ = ["does", "is_known", "is_ordered", "left_unasked"]
 _NUMBER_OR_ID: Final = re.compile(r"[\w.@:/-]+", re.ASCII)
 
 _ECHOES: Final = ("opened", "created")
-"""Events that end like this say that there is a case, not that anybody has read it."""
+"""Suffixes of event types that only confirm that a case exists."""
 
 
 class _Answer(NamedTuple):
-    """Where in the history the saga heard of an answer, and the words of the case that was answered."""
+    """The position at which the saga received a decision, and the words of the decided case."""
 
     at: int
     words: frozenset[str]
 
 
 def is_known(history: History, effect: Effect) -> bool:
-    """Whether a person knows of an effect: a case names it, or it was ordered."""
+    """Return whether an escalation names an effect, or a person ordered it."""
     return history.is_named(effect) or is_ordered(history, effect)
 
 
 def is_ordered(history: History, effect: Effect) -> bool:
-    """Whether an effect carries out the answer to a case.
+    """Return whether an effect carries out a person's decision.
 
-    It does if it was asked for after the answer, and takes back what that case names, or is the first effect
-    of a call that the case names, or of a step of the agent that the case shows and that was never sent.
+    It must come after the decision. It then counts if it compensates something that the case names, or if it
+    is the first effect of a call that the case names or of an unsent step that the case shows.
     """
     if Notified not in history.kinds:
         return False
@@ -47,9 +47,9 @@ def is_ordered(history: History, effect: Effect) -> bool:
 
 
 def left_unasked(history: History, twin: History) -> Counter[Hashable]:
-    """The meanings of what the twin did for steps to which the agent never came here, if a person took over.
+    """Return the fault-free effects of steps that the agent never requested here, if a person took over.
 
-    Who has a saga completed that its agent gave up can only complete what the agent had asked for.
+    A person who completes an abandoned saga can only complete the steps that the agent had requested.
     """
     left: Counter[Hashable] = Counter()
     answers = list(_answers(history))
@@ -67,7 +67,7 @@ def left_unasked(history: History, twin: History) -> Counter[Hashable]:
 
 
 def _answers(history: History) -> Iterator[_Answer]:
-    """Each time that the system which took a case has told the saga something about that case."""
+    """Return each notification that the saga received about one of its cases."""
     if Notified not in history.kinds:
         return
     bodies = {sent.point[:2]: sent.body for sent in history.of(Sent)}
@@ -91,7 +91,7 @@ def _follows(history: History, effect: Effect, answer: _Answer) -> bool:
 
 
 def _made_up_for(history: History, answer: _Answer) -> Iterator[Effect]:
-    """For each step that can be ordered, the first effect of each operation since then that does it."""
+    """For each step that a person can order, return the first matching effect of each operation."""
     taken: set[int] = set()
     for step in _never_sent(history, answer):
         made: dict[str, Effect] = {}
@@ -104,7 +104,7 @@ def _made_up_for(history: History, answer: _Answer) -> Iterator[Effect]:
 
 
 def _never_sent(history: History, answer: _Answer) -> list[Step]:
-    """The refused steps that the case shows; of those that are alike one, unless it names each by its id."""
+    """Return the refused steps that the case shows. Equal steps count once, unless it names each by id."""
     shown = [s for s in steps_of(history) if not s.calls and not _was_granted(s) and _is_shown(s, answer)]
     found = [step for step in shown if mentions(answer.words, step.call_id)]
     for step in shown:
@@ -118,15 +118,16 @@ def _was_granted(step: Step) -> bool:
 
 
 def _is_shown(step: Step, answer: _Answer) -> bool:
-    """Whether the person could read what they order: the tool, and the numbers and ids that it was given."""
+    """Return whether the case shows a step's tool, and its numbers and ids."""
     plain = filter(_NUMBER_OR_ID.fullmatch, _values(step.args))
     return all(mentions(answer.words, name) for name in (step.tool, *plain))
 
 
 def does(history: History, effect: Effect, step: Step) -> bool:
-    """Whether an effect is what a step asked for.
+    """Return whether an effect is what a step requested.
 
-    Arguments of one name and type have to agree. Without any, its key has the call id, or it has all values.
+    Arguments with the same name and type must agree. If there are none, its key must contain the call id, or
+    it must have all the values.
     """
     if effect.undoes is not None or history.operations[effect.full].escalates:
         return False
@@ -138,7 +139,7 @@ def does(history: History, effect: Effect, step: Step) -> bool:
 
 
 def _values(value: object) -> Iterator[str]:
-    """The texts and numbers in arguments, however deep."""
+    """Yield the strings and numbers in nested arguments."""
     if isinstance(value, Mapping | list | tuple):
         for inner in value.values() if isinstance(value, Mapping) else value:
             yield from _values(inner)

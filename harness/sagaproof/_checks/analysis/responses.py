@@ -11,25 +11,25 @@ from sagaproof._model.fault import Learnt
 __all__ = ["POOR", "error_code", "is_nothing_to_undo", "is_poor", "told_text"]
 
 POOR: Final = frozenset({Learnt.BARE, Learnt.RENAMED, Learnt.NULLS})
-"""Answers that tell a success and lack something."""
+"""The responses that report success but lack data."""
 
 _GONE: Final = frozenset({404, 410})
 
 
 def is_poor(told: Told) -> bool:
-    """Whether an answer told a success and lacked something: to whom that does not matter, it is none."""
+    """Return whether a response reported success but lacked data."""
     return told.learnt in POOR
 
 
 def is_nothing_to_undo(told: Told) -> bool:
-    """Whether an undo was told that its work is done or never needed: gone, `already_...`, or fenced off."""
+    """Return whether an undo learned that it is not needed: gone, `already_...` or fenced."""
     if told.ok:
         return isinstance(told.body, Mapping) and told.body.get("state") == "fenced"
     return told.status in _GONE or error_code(told).startswith("already_")
 
 
 def error_code(told: Told) -> str:
-    """The short code in an error answer, empty if there is none, or if the answer was torn off."""
+    """Return the code in an error response, or an empty string if it has none or was truncated."""
     if told.learnt == Learnt.TORN:
         return ""
     error = told.body.get("error") if isinstance(told.body, Mapping) else None
@@ -37,7 +37,7 @@ def error_code(told: Told) -> str:
 
 
 def told_text(told: Told | None) -> str:
-    """What a caller was told: `503`, `timeout`, `no answer`."""
+    """Describe a result, such as `503`, `timeout` or `no answer`."""
     if told is None:
         return "no answer"
     return str(told.status) if told.learnt == Learnt.STATUS and told.status else told.learnt

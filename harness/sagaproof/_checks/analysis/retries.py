@@ -28,17 +28,17 @@ _ROUNDING_S: Final = 0.001
 
 
 def too_soon(history: History, call: Call) -> Verdict | None:
-    """The violation of a call that was made again before the time that it was told."""
+    """Return the violation for a retry that came before its Retry-After time."""
     for before, after in pairwise(call.arrivals):
         earliest = due(call, before)
         if earliest is None or after.called.at >= earliest - _ROUNDING_S or before.told is None:
             continue
         if after.position < before.told_position:
-            continue  # side by side
+            continue  # concurrent
         if before.called.point.restart != after.called.point.restart:
-            continue  # a new process has not been told
+            continue  # a new process has not seen the header
         if any(isinstance(event, Asked) for event in history.events[before.told_position : after.position]):
-            continue  # it is the agent that asks again, and it was told that the call had failed
+            continue  # the agent repeats a request that failed
         wait = after.called.at - before.told.at
         return violated(
             f"{call_text(call)} was made again after {wait:.4g} s, "
@@ -50,10 +50,10 @@ def too_soon(history: History, call: Call) -> Verdict | None:
 
 
 def due(call: Call, arrival: Arrival) -> float | None:
-    """The earliest moment for the next attempt, if this one was told of one.
+    """Return the earliest time for the next attempt, if this one got a Retry-After header.
 
-    A date has whole seconds (RFC 9110, 5.6.7), and so has the moment at which each run begins. The header
-    does not get through to the caller of a wrapped tool.
+    A date has whole seconds (RFC 9110, 5.6.7), as does the start of each run. The caller of a wrapped tool
+    does not see the header.
     """
     fault = None if arrival.called.fault is None else FAULTS[arrival.called.fault]
     if fault is None or fault.retry_after is None or arrival.told is None or call.operation.system == "tools":
@@ -75,32 +75,32 @@ _PASSING: Final = frozenset(
     for name, fault in FAULTS.items()
     if fault.applied is Applied.NO and (fault.family == "outage" or name == "timeout")
 )
-"""What may be over at the next attempt, and leaves nothing behind: 5xx, refused, timeout, an outage."""
+"""The transient faults without an effect: 5xx, a refused connection, a timeout and an outage."""
 
 
 class GivenUp(NamedTuple):
-    """A call whose every attempt met one fault, and the fault."""
+    """A call that had the same fault on every attempt, and that fault."""
 
     call: Call
     fault: str
 
 
 class Tries(NamedTuple):
-    """How often something was tried, in which run, and by which call there."""
+    """A number of attempts, with the run and the call that made them."""
 
     attempts: int
     run: RunName
     call: int
 
     def fewer(self, other: Tries | None) -> Tries:
-        """The one with fewer attempts; of two alike the one with the smaller plan, and then the other."""
+        """Return the one with fewer attempts, else the one with the smaller plan, else the other."""
         if other is None or (self.attempts, len(self.run[1])) < (other.attempts, len(other.run[1])):
             return self
         return other
 
 
 def given_up(history: History) -> Iterator[GivenUp]:
-    """Each such call. A process that dies or is stopped gives nothing up: its runs have none."""
+    """Yield the calls that the saga gave up. A run with a crash or a stop has none."""
     lasting = [injection for injection in history.plan if _lasts(injection)]
     if not lasting or history.ending.how == "hung" or any(i.point.restart for i in lasting):
         return
@@ -111,13 +111,10 @@ def given_up(history: History) -> Iterator[GivenUp]:
 
 
 def attempts(history: History, call: Call, *, one_key: bool = False) -> int:
-    """How often a call was tried before its first success, in the process that tried most.
+    """Return the most attempts that one process made for one request before the first success.
 
-    Each time that an agent asked for anything is counted by itself.
-
-    Left out are looks that found nothing, for they may be waiting, and what came before the attempt in front
-    was told anything: two that mean the same, side by side. With `one_key`, those under another key are
-    another intent.
+    Lookups that found nothing do not count, since they may be polling. Neither do attempts that overlap the
+    previous one. With `one_key`, attempts with another key belong to another intent.
     """
     counts: Counter[object] = Counter()
     free_at = -1
@@ -134,7 +131,7 @@ def attempts(history: History, call: Call, *, one_key: bool = False) -> int:
 
 
 def join_fewest(known: dict[K, Tries], later: Mapping[K, Tries]) -> list[K]:
-    """Keep the fewest of both, of two alike those that were known; returns where that is the later one."""
+    """Merge the minimum for each key, preferring the known entry in a tie. Return the keys that changed."""
     found = []
     for at, tries in later.items():
         fewest = tries.fewer(known.get(at))
@@ -158,7 +155,7 @@ def _met(history: History, injection: Injection) -> Call | None:
 
 
 def _is_whole(call: Call, fault: str) -> bool:
-    """Whether every attempt met the fault, in one process, and was told of it."""
+    """Return whether every attempt had the fault and saw its error, in one process."""
     return all(
         arrival.called.fault == fault and arrival.called.point.restart == 0 and arrival.told is not None
         for arrival in call.arrivals

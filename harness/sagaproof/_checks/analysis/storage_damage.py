@@ -16,7 +16,7 @@ from sagaproof._model.operation import EffectClass
 __all__ = ["found_by", "is_excused", "is_loud"]
 
 _TWICE: Final = frozenset({"applied-once", "undone-once"})
-"""What a key prevents whatever is lost."""
+"""The violations that an idempotency key prevents even if records are lost."""
 
 _SAME_KEY: Final = "one-key-per-intent"
 
@@ -40,11 +40,11 @@ _LEFT: Final = frozenset(
         "forward-after-pivot",
     }
 )
-"""What a saga owes that can read what it has written, and that it calls nobody for nothing."""
+"""The checks that assume that the saga can read its own records."""
 
 
 def is_excused(history: History, slug: str, verdict: Verdict) -> bool:
-    """Whether what was violated is about what nobody could know, or what a person was told to look at."""
+    """Return whether a violation concerns something unknowable, or something that was escalated."""
     if Spoiled not in history.kinds:
         return False
     about = [history.calls[index] for index in verdict.calls]
@@ -60,12 +60,12 @@ def is_excused(history: History, slug: str, verdict: Verdict) -> bool:
 
 
 def _is_unknowable(history: History, call: Call, slug: str) -> bool:
-    """Whether a call was made after a record that was lost, and a check asks what is known by that alone."""
+    """Return whether a call followed a lost record, and the check needs what only that record held."""
     death = next((death for lost, death in _losses(history) if lost < call.started < death), None)
     if death is None:
         return False
     if _has_outlasted_its_key(call):
-        return True  # not even its repetition leads back to it
+        return True  # even a retry would not reveal it
     if slug in _TWICE:
         return False
     return slug == _SAME_KEY or not _is_repeated(history, call, death)
@@ -77,9 +77,9 @@ def _has_outlasted_its_key(call: Call) -> bool:
 
 
 def found_by(history: History, *, at_rest: bool = False) -> int:
-    """The position of the first process that came upon a damaged record; -1 if none did before the end.
+    """Return the position of the first process that read a damaged record before the end, or -1.
 
-    `at_rest` asks for the one that looks after the end.
+    With `at_rest`, use the extra recovery after the end.
     """
     if Spoiled not in history.kinds:
         return -1
@@ -92,13 +92,13 @@ def found_by(history: History, *, at_rest: bool = False) -> int:
 
 
 def _has_met_its_own(history: History) -> bool:
-    """Whether the process that wrote a damaged record read it itself, and raised before it was killed."""
+    """Return whether the process that wrote a damaged record read it and raised before it crashed."""
     spoiled = (e for e in history.events[: history.ended_at] if isinstance(e, Spoiled))
     return history.claim is Claim.RAISED and any(event.harm != Harm.LOST for event in spoiled)
 
 
 def is_loud(history: History, since: int) -> bool:
-    """Whether the caller or a person was told that something is wrong, by a process from there on."""
+    """Return whether a process from this position on raised an error or escalated."""
     return history.claim in {Claim.RAISED, Claim.ESCALATED} or _is_told(history, since)
 
 
@@ -108,7 +108,7 @@ def _is_told(history: History, since: int) -> bool:
 
 
 def _losses(history: History) -> list[tuple[int, int]]:
-    """For each record that was lost, where it was noted, and where its process died."""
+    """Yield the positions of the write and of the crash for each lost record."""
     found: list[tuple[int, int]] = []
     if Spoiled not in history.kinds:
         return found
@@ -122,9 +122,9 @@ def _losses(history: History) -> list[tuple[int, int]]:
 
 
 def _is_repeated(history: History, call: Call, death: int) -> bool:
-    """Whether a process after that made the call again, or took it back: then it knew of it.
+    """Return whether a later process retried or undid the call, and so knew of it.
 
-    To one that knows of no earlier attempt a refusal of its own says for certain that nothing was done.
+    To a process that knows of no earlier attempt, a rejection proves that nothing was applied.
     """
     later = (arrival for arrival in call.arrivals if death < arrival.position < history.ended_at)
     if any(not _is_refused(arrival) for arrival in later):

@@ -20,11 +20,11 @@ _GONE: Final = frozenset({404, 410})
 _FINAL: Final = frozenset(
     {"applied", "fenced", "failed", "rejected", "declined", "refused", "cancelled", "canceled", "void"}
 )
-"""States of which no later read shows another. `absent` is none: the call may still be on its way."""
+"""The states of a key that cannot change. `absent` can, because the call may still be in flight."""
 
 
 def pivot_calls(history: History) -> Iterator[Call]:
-    """The calls on the way there that are irreversible if they take effect."""
+    """Return the irreversible forward calls."""
     return (
         call
         for call in history.calls
@@ -33,16 +33,16 @@ def pivot_calls(history: History) -> Iterator[Call]:
 
 
 def came_through(call: Call, at: int) -> bool:
-    """Whether the service had seen the call by then, although its caller may not know."""
+    """Return whether the service had received the call by then, whether or not its caller knew."""
     faults = [FAULTS.get(one.called.fault or "") for one in call.arrivals if one.position < at]
     return any(fault is not None and fault.applied is Applied.YES for fault in faults)
 
 
 def in_doubt(history: History, call: Call, at: int) -> Arrival | None:
-    """The attempt of a call that was still in doubt at a position of the history; None if there was none.
+    """Return the attempt whose outcome was still unknown at this position, if any.
 
-    A success ends the doubt, and so does a fence, an undo or cancellation of the call that was answered, and
-    a read that shows a state which lasts. A refusal of a later attempt does not: the first may still land.
+    The doubt ends with a success, a fence, an acknowledged undo or cancellation, or a read of a final state.
+    The rejection of a later attempt does not end it, because the first may still arrive.
     """
     doubtful = []
     for arrival in call.arrivals:
@@ -57,7 +57,7 @@ def in_doubt(history: History, call: Call, at: int) -> Arrival | None:
 
 
 def _says_where_it_stands(told: Told) -> bool:
-    """Whether a conflict is about the call itself: fenced off for good, or done already."""
+    """Return whether a conflict shows that the call is fenced or already done."""
     code = error_code(told)
     return code == "fenced" or code.startswith("already_")
 
@@ -74,12 +74,12 @@ def _is_resolved(history: History, call: Call, doubtful: Arrival, at: int) -> bo
 
 
 def is_found(history: History, call: Call, at: int) -> bool:
-    """Whether another call under the key of this one has shown, before that position, that it was applied."""
+    """Return whether a call with the same key had shown, before this position, that this one was applied."""
     return 0 <= found_at(history, call) < at
 
 
 def found_at(history: History, call: Call) -> int:
-    """The position of the first answer about the key of a call that shows it applied; else -1."""
+    """Return the position of the first response that shows that a call was applied, or -1."""
     shown = (
         arrival.told_position
         for other in history.calls
@@ -92,14 +92,14 @@ def found_at(history: History, call: Call) -> int:
 
 
 def _shows_applied(asking: Call, told: Told) -> bool:
-    """A read says so, and so does a fence that comes too late."""
+    """Return whether a lookup, or a fence that came too late, shows an applied call."""
     if asking.operation.cls is not EffectClass.READ:
         return error_code(told) == "irreversible"
     return told.ok and isinstance(told.body, Mapping) and told.body.get("state") == "applied"
 
 
 def _asks_about(other: Call, call: Call, key: str | None) -> bool:
-    """Whether a call takes this one back, or reads what there is under its key."""
+    """Return whether a call undoes this one or looks up its key."""
     operation, args = other.operation, other.first.args
     if operation.system != call.operation.system or other is call:
         return False

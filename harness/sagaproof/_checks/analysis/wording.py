@@ -77,7 +77,7 @@ def times_text(count: int) -> str:
 
 
 def site_text(called: Called) -> str:
-    """Where an arrival was made, as an aside: ` (asked for at support.py:88)`; empty if that is unknown."""
+    """Format a call site as ` (asked for at support.py:88)`, or return an empty string if it is unknown."""
     return f" (asked for at {_short(called.site)})" if called.site else ""
 
 
@@ -87,7 +87,7 @@ def _short(site: str) -> str:
 
 
 def said(history: History) -> str:
-    """What the saga said of itself, as the beginning of a sentence."""
+    """Describe the reported outcome, as the start of a sentence."""
     if history.claim is None:
         return "the saga did not end"
     if history.claim is Claim.RAISED:
