@@ -112,7 +112,7 @@ def test_a_peer_that_cannot_be_tried_is_named_on_the_page_with_the_reason(failin
         return subprocess.CompletedProcess(command, int(failing in command), "{}", stderr)
 
     told = measured("ordeal==9", run)
-    page = filled("<!-- measured: verdicts -->\n<!-- end -->", KEPT | {"ordeal==9": told})
+    page = filled("<!-- peers: verdicts -->\n<!-- end -->", KEPT | {"ordeal==9": told})
 
     assert told == {"problem": said}
     assert f"`ordeal==9`: {said}." in page

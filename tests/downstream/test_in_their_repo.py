@@ -37,6 +37,15 @@ def pythons() -> dict[str, Path]:
 PYTHONS = pythons()
 
 
+def releases(in_ci):
+    """Every Python here. CI runs the one at index `in_ci`, and `./dev soak` the others."""
+    chosen = [*PYTHONS][in_ci]
+    return [
+        pytest.param(one, marks=pytest.mark.integration if one == chosen else pytest.mark.soak)
+        for one in PYTHONS
+    ]
+
+
 def built(wheel: Path) -> set[str]:
     """What the wheel holds, but for what says whose it is."""
     return {name for name in zipfile.ZipFile(wheel).namelist() if ".dist-info/" not in name}
@@ -90,8 +99,7 @@ def expect_a_suggestion(theirs: Any) -> None:
         assert "there is no option --saga-reprot. Did you mean '--saga-report'?" in ran.stderr
 
 
-@pytest.mark.integration
-@pytest.mark.parametrize("release", PYTHONS)
+@pytest.mark.parametrize("release", releases(in_ci=-1))
 def test_their_tests_pass_with_the_newest_of_all(release: str, theirs: Callable[..., Any]) -> None:
     repo = theirs(PYTHONS[release], "pytest>=9\n")
 
@@ -106,8 +114,7 @@ def test_their_tests_pass_with_the_newest_of_all(release: str, theirs: Callable[
     assert {undo["file"] for undo in measured["test_the_naive_refund"]} == {"src/inn/naive.py"}
 
 
-@pytest.mark.integration
-@pytest.mark.parametrize("release", PYTHONS)
+@pytest.mark.parametrize("release", releases(in_ci=0))
 def test_their_tests_pass_with_the_oldest_that_we_allow(
     release: str, theirs: Callable[..., Any], lowest: Callable[[str], str]
 ) -> None:

@@ -138,7 +138,7 @@ def test_a_test_can_turn_pruning_off(pytester, reduce):
                     pass
     """)
 
-    pytester.runpytest("--saga-report=out")
+    pytester.runpytest("--saga-report=out", "-p", "no:asyncio")
 
     (scenario,) = json.loads((pytester.path / "out/report.json").read_text())["scenarios"]
     pairs = scenario["tally"][2]

@@ -47,7 +47,9 @@ def test_a_connection_to_an_address_outside_raises_and_names_host_place_and_ways
     with (
         LeakGuard(),
         socket.socket() as sock,
-        pytest.raises(LeakError, match=rf"{OUTSIDE}:443 .*test_leaks\.py:\d+\).*hosts = .*allow_hosts="),
+        pytest.raises(
+            LeakError, match=rf"{OUTSIDE}:443 .*test_network_guard\.py:\d+\).*hosts = .*allow_hosts="
+        ),
     ):
         sock.connect((OUTSIDE, 443))
 

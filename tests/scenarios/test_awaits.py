@@ -38,7 +38,7 @@ class Reaper:
             log = self._gate().world.log
             met = [event for event in log if isinstance(event, Called | Noted)]
             if met and not is_closed(met[-1]):
-                process.fall(met[-1].point)
+                process.mark_dead(met[-1].point)
 
 
 def is_closed(event: Called | Noted) -> bool:

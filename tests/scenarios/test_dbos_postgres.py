@@ -19,8 +19,13 @@ def scenarios(postgres: str) -> dict[str, Scenario]:
     return {scenario.name: scenario for scenario in on(Dbos(postgres))}
 
 
-@pytest.mark.integration
-@pytest.mark.parametrize("name", ["order-dbos", "order-dbos-keyless"])
+@pytest.mark.parametrize(
+    "name",
+    [
+        pytest.param("order-dbos", marks=pytest.mark.soak),
+        pytest.param("order-dbos-keyless", marks=pytest.mark.integration),
+    ],
+)
 def test_a_variant_has_the_findings_that_it_is_known_to_have(
     scenarios: dict[str, Scenario], name: str
 ) -> None:

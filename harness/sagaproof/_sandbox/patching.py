@@ -20,15 +20,14 @@ __all__ = ["Around", "ImportWatcher", "Patches", "hooked", "require", "unpatched
 Around: TypeAlias = Callable[..., Any]
 """Is called in place of a function, with the original function followed by its arguments."""
 
-_MISSING: Final = object()
 _MARK: Final = "sagaproof_patch"
 _PLACEHOLDER: Final = "the hook"
 
 
 def require(owner: object, name: str, *parameters: str) -> Any:
     """Return a private attribute of a library. Raises `InternalError` if it or a parameter has moved."""
-    found: Any = getattr(owner, name, _MISSING)
-    missing = found is _MISSING or (
+    found = getattr(owner, name, None)
+    missing = found is None or (
         parameters and not inspect.signature(found).parameters.keys() >= {*parameters}
     )
     if missing:

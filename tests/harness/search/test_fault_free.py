@@ -111,7 +111,7 @@ def test_a_body_that_raises_without_any_fault_is_incomplete_and_says_what_and_wh
 
     (first,) = [text for text in incomplete_of(after_a_call) if "without any fault" in text]
     assert first.startswith("without any fault the test raised KeyError: 'nokey' (")
-    assert "test_baseline.py:" in first
+    assert "test_fault_free.py:" in first
     (second,) = incomplete_of(before_any)
     assert "add_tikcet" in second
 

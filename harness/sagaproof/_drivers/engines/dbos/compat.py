@@ -81,13 +81,16 @@ def wrap_write(instance: Any, name: str, wrap: Callable[[Callable[..., Any]], Ca
 
 def is_launched() -> bool:
     """Return whether this process has an instance of DBOS."""
-    return require(_module("_dbos"), "_dbos_global_instance") is not None
+    module, name = _module("_dbos"), "_dbos_global_instance"
+    if not hasattr(module, name):
+        require(module, name)
+    return getattr(module, name) is not None
 
 
 def has_workflow_id() -> bool:
     """Return whether the caller is inside `SetWorkflowID`."""
     context = require(_module("_context"), "get_local_dbos_context")()
-    return context is not None and bool(require(context, "id_assigned_for_next_workflow"))
+    return context is not None and bool(context.id_assigned_for_next_workflow)
 
 
 # The rest only saves time, or tidies up threads that a run would report. It is skipped if DBOS has changed.
