@@ -78,10 +78,7 @@ class Supervisor:
 
     def run(self) -> None:
         """Run the saga to its end, through any number of crashes, and close the gate."""
-        if self._real is None:
-            self._run_process()
-        else:
-            self._real.fork(self.gate, self._run_process)
+        self._spawn(self._run_process)
         while self._actor.process.dead:
             self._spawn(self._restart)
         if self._needs_final_recovery():

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from sagaproof.saga.tool import EffectClass
+from sagaproof.saga.tool import _EFFECTS
 
 __all__ = ["NOTHING_WRITTEN", "NO_LAST_WORD", "ONE_SYSTEM", "ONLY_CONVERGENT", "advice"]
 
@@ -56,7 +56,6 @@ def advice(tools: Iterable[tuple[int | str, str | None]]) -> list[str]:
 def _number(effect: int | str) -> int:
     if not isinstance(effect, str):
         return int(effect)
-    numbers = {member.name.lower(): member.value for member in EffectClass}
-    if effect not in numbers:
-        raise ValueError(f"{effect!r} is not an effect class. Use one of {', '.join(map(repr, numbers))}")
-    return numbers[effect]
+    if effect not in _EFFECTS:
+        raise ValueError(f"{effect!r} is not an effect class. Use one of {', '.join(map(repr, _EFFECTS))}")
+    return int(_EFFECTS[effect])
