@@ -279,7 +279,7 @@ def drive(saga: Coroutine[Any, Any, str]) -> str:
 
 
 class NewKeyEachTry(Saga):
-    """Each attempt has a key of its own, so that one whose answer is lost is made twice."""
+    """Each attempt uses a new key, so a call whose response is lost is applied twice."""
 
     async def forward(self, step: Step) -> Result:
         """Call up to three times, as if for the first."""
@@ -292,7 +292,7 @@ class NewKeyEachTry(Saga):
 
 
 class OnlyAnswered(Saga):
-    """Only what was answered is taken back: what was done and not answered stays."""
+    """Only acknowledged calls are compensated, so one whose response is lost remains."""
 
     def to_undo(self) -> list[Step]:
         """What is known to be done."""
@@ -300,7 +300,7 @@ class OnlyAnswered(Saga):
 
 
 class Swallows(Saga):
-    """An undo fails, and it says that all is taken back."""
+    """A compensation fails, and the saga reports that everything was compensated."""
 
     async def undo(self, step: Step) -> Result:
         """Undo, and take it for done."""
@@ -309,7 +309,7 @@ class Swallows(Saga):
 
 
 class MailInDoubt(Saga):
-    """A mail whose answer is lost is taken for one that was not sent, and all is taken back."""
+    """A mail whose response is lost is treated as unsent, and everything is compensated."""
 
     async def find_out(self, step: Step) -> str:  # noqa: ARG002  # that is the bug
         """Take it for refused."""
