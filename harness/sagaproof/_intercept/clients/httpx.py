@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import importlib
+import inspect
 import os
 import ssl
 import sys
@@ -88,6 +89,8 @@ def _wrap_transports(client: Any, request: Any, method: str, around: Callable[..
         return
     library = _library(request)
     PATCHES.wrap(library.HTTPTransport if around is _handle else library.AsyncHTTPTransport, method, around)
+    network = (library.HTTPTransport, library.AsyncHTTPTransport)
+    transports = (library.BaseTransport, library.AsyncBaseTransport)
     pending, seen = [client._transport_for_url(request.url)], set()  # noqa: SLF001
     while pending:
         transport = pending.pop()
@@ -95,11 +98,10 @@ def _wrap_transports(client: Any, request: Any, method: str, around: Callable[..
         inner = [
             value
             for value in getattr(transport, "__dict__", {}).values()
-            if isinstance(value, library.BaseTransport | library.AsyncBaseTransport) and id(value) not in seen
+            if isinstance(value, transports) and id(value) not in seen
         ]
         pending += inner
-        is_network = isinstance(transport, library.HTTPTransport | library.AsyncHTTPTransport)
-        if not inner and not is_network and hasattr(type(transport), method):
+        if not inner and not isinstance(transport, network) and hasattr(type(transport), method):
             PATCHES.wrap(type(transport), method, around)
 
 
@@ -202,7 +204,13 @@ class _Router(respx.Router):
 
     def __init__(self) -> None:
         super().__init__(assert_all_called=False)
-        self.route().mock(side_effect=lambda request: request.extensions.pop(_SERVE)())
+
+        def serve(request: httpx.Request) -> Any:
+            return request.extensions.pop(_SERVE)()
+
+        # respx asks for the signature at each request, and deriving it takes as long as a call to a fake.
+        serve.__signature__ = inspect.signature(serve)  # type: ignore[attr-defined]
+        self.route().mock(side_effect=serve)
 
     @contextmanager
     def resolver(self, request: httpx.Request) -> Generator[ResolvedRoute, None, None]:  # noqa: ARG002
