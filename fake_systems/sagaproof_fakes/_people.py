@@ -31,4 +31,4 @@ def person(number: int) -> Person:
 def _faker() -> Faker:
     from faker import Faker  # noqa: PLC0415  # takes a quarter of a second, and many runs name everybody
 
-    return Faker("en_US")
+    return Faker("en_US", providers=["faker.providers.person"])  # finding all providers is slow too
