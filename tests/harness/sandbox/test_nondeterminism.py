@@ -9,8 +9,10 @@ import sys
 import time
 import uuid
 from collections.abc import Callable
+from importlib import import_module
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import pytest
 
@@ -75,4 +77,33 @@ def test_a_campaign_says_it_in_a_note(shop: System) -> None:
 
     (note,) = campaign.notes
     assert note.startswith("draws on chance that has no seed: random.Random() at ")
+    assert sys.getprofile() is None
+
+
+def test_it_sets_no_profile_function_without_numpy_and_restores_random(monkeypatch):
+    monkeypatch.delitem(sys.modules, "numpy.random", raising=False)
+    init = random.Random.__init__
+
+    with NondeterminismDetector():
+        assert sys.getprofile() is None
+
+    assert random.Random.__init__ is init
+
+
+@pytest.mark.parametrize("is_imported_in_the_run", [False, True])
+def test_a_generator_of_numpy_is_noticed(tmp_path, monkeypatch, is_imported_in_the_run):
+    (tmp_path / "numpy").mkdir()
+    (tmp_path / "numpy" / "__init__.py").touch()
+    # Like numpy's generators, this one has methods that are written in C.
+    (tmp_path / "numpy" / "random.py").write_text("class Generator(list): ...\nrand = Generator().copy\n")
+    monkeypatch.syspath_prepend(tmp_path)
+
+    with mock.patch.dict(sys.modules):
+        for name in ("numpy", "numpy.random"):
+            sys.modules.pop(name, None)
+        if not is_imported_in_the_run:
+            import_module("numpy.random")
+        (note,) = noticed(lambda: import_module("numpy.random").rand())
+
+    assert f"numpy.random at {__file__}:" in note
     assert sys.getprofile() is None
