@@ -48,7 +48,7 @@ class Rebinding:
         self._back = {id(stand_in): function for function, stand_in in stand_ins.items()}
         self._real = real
         self._waiters: list[tuple[dict[str, Any], object]] = []
-        self._seen: dict[str, int] = {}
+        self._seen: dict[str, object] = {}
         self._loaded = 0
         self._touched: list[tuple[str, ModuleType]] = []
 
@@ -58,8 +58,8 @@ class Rebinding:
             return
         first = not self._loaded
         for name, module in list(sys.modules.items()):
-            if self._seen.get(name) != id(module):
-                self._seen[name] = id(module)
+            if self._seen.get(name) is not module:  # `id` would be an audit event for each module
+                self._seen[name] = module
                 if name != "time":
                     self._meet(name, module, first=first)
         self._loaded = len(sys.modules)
