@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from decimal import Decimal
+from functools import lru_cache
 from typing import Final, TypeAlias
 
 from sagaproof.errors import UsageError
@@ -26,6 +27,7 @@ _CURRENCY: Final = re.compile(r"[a-z]{3}")
 _AMOUNT: Final = re.compile(r"[+-]?[0-9]+(\.[0-9]+)?")
 
 
+@lru_cache(maxsize=256)  # invariants ask for every row after every write
 def is_currency(code: str) -> bool:
     """Whether this has the form of a currency code on the wire: three lower-case letters."""
     return _CURRENCY.fullmatch(code) is not None
