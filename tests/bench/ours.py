@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
+from functools import partial
 
 import httpx
 from tests.bench.rounds import Once
@@ -15,21 +16,30 @@ from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.plan import EMPTY
 from sagaproof._model.script import OPAQUE
 from sagaproof._run.runner import Runner
+from sagaproof._search.explorer import explore
 from sagaproof._search.judge import Judge
 from sagaproof._search.settings import Settings
+from sagaproof._search.subject import Subject
 
 
 @contextmanager
 def over_httpx() -> Iterator[Once]:
     """The runs of a saga with an httpx client, as in production; the places of its calls are noted."""
+    with httpx.Client() as client, _runs(partial(_with_client, client)) as once:
+        yield once
+
+
+@contextmanager
+def campaign() -> Iterator[Once]:
+    """A campaign of the same saga with every single fault."""
     with httpx.Client() as client:
+        subject = Subject("bench", CallableDriver(partial(_with_client, client)), systems(), checks())
+        yield partial(explore, subject, Settings(faults=1))
 
-        def body(world: WorldHandle) -> None:
-            set_up(world)
-            over_http(client)
 
-        with _runs(body) as once:
-            yield once
+def _with_client(client: httpx.Client, world: WorldHandle) -> None:
+    set_up(world)
+    over_http(client)
 
 
 def direct() -> AbstractContextManager[Once]:

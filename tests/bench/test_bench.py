@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from tests.bench import components, ours
 from tests.bench.figures import PAGE, RATES, RATIOS, table
 
 HERE = Path(__file__).parent
@@ -31,3 +32,22 @@ def test_the_page_shows_the_stored_figures():
     stored = json.loads((HERE / "results" / "bench.json").read_text(encoding="utf-8"))
 
     assert table(stored) in PAGE.read_text(encoding="utf-8")
+
+
+@pytest.mark.parametrize(
+    ("stack", "component"),
+    [
+        (["json.encoder", "sagaproof._wire.dialect", "httpx._client"], "Interception, decoding and encoding"),
+        (["sagaproof._model.history", "sagaproof._search.judge"], "History and checks"),
+        (["sagaproof._sandbox.audit_hook", "sagaproof._search.pruning"], "Search"),
+        (["__main__"], components.OTHER),
+    ],
+)
+def test_a_sample_belongs_to_the_innermost_component(stack, component):
+    assert components.component_of(stack) == component
+
+
+@pytest.mark.integration
+def test_the_shares_of_the_components_add_up():
+    with ours.campaign() as campaign:
+        assert sum(components.shares(campaign, 0).values()) == pytest.approx(1)
