@@ -109,7 +109,7 @@ class CampaignOptions:
     Their order is that of its public constructor, so new ones go at the end.
     """
 
-    faults: int = option(2, "K", "Maximum number of faults per run (default 2; 1 with saga=).", ge=0, le=5)
+    faults: int = option(2, "K", "Maximum number of faults per run (default 2).", ge=0, le=5)
     statuses: str = option(
         "representative",
         "WHICH",
@@ -125,7 +125,6 @@ class CampaignOptions:
         "Use only these fault families, in lower case; +name adds one to the defaults.",
         sources=_NO_FLAG,
         page="faults.md",
-        min_length=1,
     )
     exclude: tuple[Any, ...] = option(
         (),
@@ -189,6 +188,21 @@ class CampaignOptions:
     )
     limits: Any = None
     redact: _Names = option((), "LIST", "Additional field names whose values reports hide.", sources=_NO_FLAG)
+    level: str = option(
+        "strict",
+        "LEVEL",
+        "How much to test: basic, standard or strict (default strict; basic with saga=).",
+        sources=(*_EVERYWHERE, REPLAY),
+        accepts=Literal["basic", "standard", "strict"],
+        page="../guides/levels.md",
+    )
+    best_effort: _Names = option(
+        (),
+        "LIST",
+        "Globs of operations that may fail, need no compensation and are no pivot.",
+        sources=(EXPLORE,),
+        page="../guides/levels.md#best-effort-and-independent-steps",
+    )
 
 
 class ExploreOptions(TypedDict, total=False):
@@ -210,6 +224,8 @@ class ExploreOptions(TypedDict, total=False):
     workers: int | None
     executor: str | None
     redact: Sequence[str] | None
+    level: str | None
+    best_effort: Sequence[str] | None
 
 
 CAMPAIGN_OPTIONS: Final[tuple[Option, ...]] = tuple(

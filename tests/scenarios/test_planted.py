@@ -17,7 +17,8 @@ from sagaproof._cli.common import Output
 from sagaproof._cli.selfcheck import run_selfcheck
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.plan import Plan
-from sagaproof._search.explorer import replay
+from sagaproof._search.explorer import explore, replay
+from sagaproof._search.settings import Settings
 from sagaproof._selfcheck.trials import SelfCheck, TrialStatus, run_trial, settings_of
 from sagaproof_scenarios.planted.listening import PAID
 from sagaproof_scenarios.planted.reference import Reference, Step
@@ -184,3 +185,12 @@ def test_the_right_saga_is_right_with_the_steps_of_each_bug(steps: tuple[Step, .
     trial = run_trial(Planted("right", "control", "", scenario, faults=1), subject_of_scenario(scenario))
 
     assert trial.fate is TrialStatus.SILENT
+
+
+@pytest.mark.parametrize("level", ["basic", pytest.param("standard", marks=pytest.mark.soak)])
+@pytest.mark.parametrize("name", CONTROLS)
+def test_a_control_has_no_finding_at_a_lower_level(name, level):
+    scenario = BUNDLED[name].scenario
+    campaign = explore(subject_of_scenario(scenario), Settings(level=level))
+    assert [(finding.check, str(finding.plan)) for finding in campaign.findings] == []
+    assert campaign.status == "clean"

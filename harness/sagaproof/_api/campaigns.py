@@ -11,7 +11,14 @@ from unittest import SkipTest
 
 from sagaproof._api.explored_test import Exploration, exploration_of
 from sagaproof._api.failure import CampaignFailed, failure_text
-from sagaproof._api.options import ProjectOptions, merge_settings, read_project_options
+from sagaproof._api.options import (
+    Options,
+    ProjectOptions,
+    merge_settings,
+    override,
+    read_project_options,
+    validate,
+)
 from sagaproof._api.registry import scenario
 from sagaproof._api.subjects import subject_of_scenario, subject_of_test, systems_of_test, user_check_errors
 from sagaproof._drivers.existing_test import DirectCall
@@ -148,8 +155,7 @@ def campaign_of_call(
     try:
         if not isinstance(world, WorldHandle):
             world = WorldHandle(systems_of_test(exploration, options))
-        given = {**arguments, "world": world} if "world" in signature.parameters else arguments
-        runs = None if exploration.saga is None else DirectCall(given)
+        runs = _direct_call(exploration, arguments, world)
         subject = subject_of_test(exploration, exploration.name, arguments, world, options, runs=runs)
     except SagaproofError as error:
         return failed_campaign(exploration.name, settings, error)
@@ -159,8 +165,23 @@ def campaign_of_call(
     return campaign
 
 
+def _direct_call(
+    exploration: Exploration, arguments: dict[str, Any], world: WorldHandle
+) -> DirectCall | None:
+    """Return how to call a test with `saga=` outside pytest, or None for any other test."""
+    if exploration.saga is None:
+        return None
+    takes_world = "world" in inspect.signature(exploration.body).parameters
+    return DirectCall({**arguments, "world": world} if takes_world else arguments)
+
+
 def replay(
-    what: Callable[..., object] | Scenario | str, plan: str = "", script: Script = OPAQUE, **arguments: Any
+    what: Callable[..., object] | Scenario | str,
+    plan: str = "",
+    script: Script = OPAQUE,
+    *,
+    saga_level: str | None = None,
+    **arguments: Any,
 ) -> None:
     """Run one script under one plan, as an ordinary test. `sagaproof keep` writes calls of this function.
 
@@ -168,6 +189,7 @@ def replay(
         what: A test decorated with `@explore`, a scenario, or the name of a registered scenario.
         plan: The faults, as printed with a finding. Empty means no fault.
         script: The tool calls of the agent. By default the body of the test runs.
+        saga_level: The level at which to judge the run. By default that of the test or scenario.
         **arguments: The values of the test's fixtures, other than `world`.
 
     Raises:
@@ -175,9 +197,10 @@ def replay(
         unittest.SkipTest: If the calls that the plan names are no longer made, so that it proves nothing.
             A failure of the fault-free run takes precedence.
     """
-    campaign = _replay_once(what, plan, script, arguments)
+    level = validate({"level": saga_level}, "the arguments of replay")
+    campaign = _replay_once(what, plan, script, arguments, level)
     if plan and not campaign.findings and plan_did_not_apply(campaign):
-        without = _replay_once(what, "", script, arguments)
+        without = _replay_once(what, "", script, arguments, level)
         _require_clean(without)
         raise SkipTest(f"the plan does not fit any more: {campaign.errors[0]}")
     _require_clean(campaign)
@@ -194,22 +217,29 @@ def plan_did_not_apply(campaign: Campaign) -> bool:
 
 
 def _replay_once(
-    what: Callable[..., object] | Scenario | str, plan: str, script: Script, arguments: dict[str, Any]
+    what: Callable[..., object] | Scenario | str,
+    plan: str,
+    script: Script,
+    arguments: dict[str, Any],
+    level: Options,
 ) -> Campaign:
     selection = Selection(plan, script.name)
     if isinstance(what, str):
         what = scenario(what)
     if isinstance(what, Scenario):
         subject = replace(subject_of_scenario(what), scripts=(script,))
-        return run_campaign(subject, what.settings, selection)
+        return run_campaign(
+            subject, override(merge_settings([level], base=what.settings), what.settings), selection
+        )
     exploration = exploration_of(what)
     if exploration is None:
         raise UsageError(f"{what!r} is neither a test with @explore nor a scenario", advice="Give one.")
     options = read_project_options(Path.cwd())
     world = WorldHandle(systems_of_test(exploration, options))
     try:
-        subject = subject_of_test(exploration, exploration.name, arguments, world, options)
-        settings = exploration.with_conditions(merge_settings([options, exploration.options]))
+        runs = _direct_call(exploration, arguments, world)
+        subject = subject_of_test(exploration, exploration.name, arguments, world, options, runs=runs)
+        settings = exploration.settings(below=[options], above=[level])
         return run_campaign(replace(subject, scripts=(script,)), settings, selection, world=world)
     finally:
         world.close()

@@ -34,7 +34,7 @@ def explore(
     saga: Callable[..., Any] | str | None = None,
     claim: Callable[[Any], object] | None = None,
     invariants: Iterable[Callable[[WorldHandle], object]] = (),
-    independent: Iterable[tuple[str, str]] = (),
+    independent: Iterable[str | tuple[str, str]] = (),
     attempts: Mapping[str, int] | None = None,
     checks: Iterable[Check] = (),
     sometimes: Iterable[Sometimes] = (),
@@ -56,7 +56,7 @@ def explore(
     saga: Callable[..., Any] | str | None = None,
     claim: Callable[[Any], object] | None = None,
     invariants: Iterable[Callable[[WorldHandle], object]] = (),
-    independent: Iterable[tuple[str, str]] = (),
+    independent: Iterable[str | tuple[str, str]] = (),
     attempts: Mapping[str, int] | None = None,
     checks: Iterable[Check] = (),
     sometimes: Iterable[Sometimes] = (),
@@ -74,7 +74,7 @@ def explore(
     """Run the saga of a test under each plan of faults, and fail the test if a check is violated.
 
     With `saga`, the test is an ordinary one. Faults are injected while it calls the saga, and its assertions
-    apply to the fault-free run. `faults` then defaults to 1 and `durations` to "once".
+    apply to the fault-free run. `level` then defaults to "basic".
 
     Without `saga`, the body takes the `world` fixture, sets it up, runs the saga and returns the reported
     outcome: None or "completed", "compensated", "escalated", "refused", or an object with one of these as its
@@ -91,7 +91,8 @@ def explore(
             for failure.
         invariants: Functions of the world that must hold at the end of each run. Each returns a bool or a
             message, or asserts.
-        independent: Pairs of operation globs whose compensations may run in any order.
+        independent: Steps whose compensations may run in any order: an operation glob, or a pair of globs
+            for only the order between those two.
         attempts: The expected total number of attempts of a call, by operation glob: `{"billing.*": 4}`. The
             first glob that matches applies.
         checks: Custom checks, in addition to the built-in ones.
@@ -116,6 +117,10 @@ def explore(
             `[tool.sagaproof]`.
 
     Keyword Args:
+        level: How much to test: "basic", "standard" or "strict". The default is "strict", or "basic" with
+            `saga`. The other options apply on top of it.
+        best_effort: Globs of operations that may fail without failing the saga. They need no compensation
+            and are no pivot, but must not be duplicated.
         faults: The maximum number of faults per run, from 0 to 5. The default is 2.
         statuses: The HTTP statuses to inject: "representative" (the default) or "all".
         durations: How many attempts a fault lasts: any of "once", "twice" and "all".
@@ -141,6 +146,8 @@ def explore(
         _check_body(body)
     _check_lists(
         systems=systems,
+        independent=independent,
+        best_effort=options.get("best_effort"),
         allow_hosts=allow_hosts,
         allow_fixtures=allow_fixtures,
         require_sometimes=options.get("require_sometimes"),

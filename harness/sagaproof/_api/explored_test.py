@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from types import FunctionType
 from typing import Any
 
-from sagaproof._api.options import Options, merge_settings, parse_conditions
+from sagaproof._api.options import Options, ProjectOptions, merge_settings, override, parse_conditions
 from sagaproof._api.registry import SystemSpec
 from sagaproof._checks.builtin.retry_budgets import RetryBudgets
 from sagaproof._checks.campaign_check import CampaignCheck, Check
@@ -37,7 +37,7 @@ class Exploration:
     options: Options = field(default_factory=Options)
     claim: Callable[[Any], object] | None = None
     invariants: tuple[Callable[[WorldHandle], object], ...] = ()
-    independent: tuple[tuple[str, str], ...] = ()
+    independent: tuple[str | tuple[str, str], ...] = ()
     attempts: Mapping[str, int] = field(default_factory=dict)
     checks: tuple[Check, ...] = ()
     sometimes: tuple[Sometimes, ...] = ()
@@ -70,6 +70,13 @@ class Exploration:
                 where=self.name,
                 advice="Write it with `def`; the agent itself may be async.",
             )
+        for entry in self.independent:
+            if not _is_glob_or_pair(entry):
+                raise UsageError(
+                    f"independent= holds {entry!r}, which is neither a glob nor a pair of globs",
+                    where=self.name,
+                    advice='Write independent=["crm.*"] or independent=[("crm.*", "billing.*")].',
+                )
         for check in self.checks:
             if not isinstance(check, RunCheck | CampaignCheck):
                 raise UsageError(
@@ -93,17 +100,20 @@ class Exploration:
         """The qualified name of the body."""
         return f"{self.body.__module__}::{self.body.__qualname__}"
 
-    def settings(self, *, below: Sequence[Options] = (), above: Sequence[Options] = ()) -> Settings:
+    def settings(
+        self, *, below: Sequence[Options | ProjectOptions] = (), above: Sequence[Options] = ()
+    ) -> Settings:
         """Return the settings of the test, with its options applied after `below` and before `above`.
 
-        With `saga=`, the defaults are a single transient fault and no cancellation.
+        With `saga=`, the defaults are level basic and no cancellation.
         """
         layers = [*below, self.options, *above]
         if self.saga is not None:
             cancels = any(name.endswith("cancel") for layer in layers for name in layer.families or ())
             exclude = {} if cancels else {"*=cancel*": 'pass families=["+cancel"] to cancel the saga'}
-            layers.insert(0, Options(faults=1, durations=("once",), exclude=exclude))
-        return self.with_conditions(merge_settings(layers))
+            layers.insert(0, Options(level="basic", exclude=exclude))
+        own = merge_settings(layers[: len(layers) - len(above)])
+        return self.with_conditions(override(merge_settings(layers), own))
 
     def with_conditions(self, settings: Settings) -> Settings:
         """Return the settings with the conditions of `when=`."""
@@ -119,6 +129,11 @@ class Exploration:
         """The file and the 1-based line of the body."""
         code = self.body.__code__
         return code.co_filename, code.co_firstlineno
+
+
+def _is_glob_or_pair(entry: object) -> bool:
+    is_pair = isinstance(entry, Collection) and len(entry) == 2 and all(isinstance(one, str) for one in entry)
+    return is_pair or isinstance(entry, str)
 
 
 def exploration_of(function: object) -> Exploration | None:

@@ -23,6 +23,7 @@ __all__ = [
     "campaign_options",
     "merge_hosts",
     "merge_settings",
+    "override",
     "parse_conditions",
     "read_project_options",
     "validate",
@@ -100,6 +101,11 @@ def merge_settings(layers: Iterable[Options | ProjectOptions], *, base: Settings
                 values[option.setting] = Shard.parse(value) if option.name == "shard" else value
         exclude += [_exclusion(pattern, reason) for pattern, reason in values.pop("exclude", {}).items()]
     return replace(base, **values, exclude=tuple(exclude))
+
+
+def override(settings: Settings, own: Settings) -> Settings:
+    """Record in `settings` whether a command line changed the level of the saga's `own` settings."""
+    return replace(settings, overrides_level=settings.level != own.level)
 
 
 def merge_hosts(

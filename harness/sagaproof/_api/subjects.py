@@ -140,6 +140,9 @@ def _check_patterns(exploration: Exploration, world: WorldHandle) -> None:
         "exclude": [cell.partition("=")[0] or "*" for cell in exploration.options.exclude or ()],
         "when": [cell.partition("=")[0] or "*" for cell in exploration.when],
         "attempts": list(exploration.attempts),
+        "best_effort": list(exploration.options.best_effort or ()),
+        # Pairs have always been allowed to name operations that do not exist.
+        "independent": [one for one in exploration.independent if isinstance(one, str)],
     }
     for option, patterns in patterns_of.items():
         for pattern in patterns:

@@ -53,12 +53,13 @@ __all__ = ["ALL", "checks"]
 def checks(
     *,
     invariants: int = 0,
-    independent: Iterable[tuple[str, str]] = (),
+    independent: Iterable[str | tuple[str, str]] = (),
     attempts: Mapping[str, int] | None = None,
 ) -> tuple[Check, ...]:
     """Every check, for a campaign with that many user invariants.
 
     `independent` are pairs of glob patterns on full operation names whose undos may come in either order.
+    A single pattern is independent of every operation.
     `attempts` says, by such patterns, how often a call is to be tried in all.
     """
     return (
@@ -80,7 +81,7 @@ def checks(
         NoClobber(),
         OwnEffectsOnly(),
         BooksBalance(),
-        ReverseOrder(independent),
+        ReverseOrder((one, "*") if isinstance(one, str) else one for one in independent),
         NoUndoSkipped(),
         NoForwardInUnwind(),
         NoUnwindPastPivot(),

@@ -11,7 +11,7 @@ import typer
 
 from sagaproof._api.campaigns import Selection
 from sagaproof._api.explored_test import Exploration, exploration_of
-from sagaproof._api.options import Options
+from sagaproof._api.options import Options, campaign_options
 from sagaproof._api.registry import scenario
 from sagaproof._cli.common import Output
 from sagaproof._cli.run import IN_PROCESS_ARGUMENTS, is_test, replay_scenario, run_tests
@@ -44,6 +44,9 @@ def keep_command(
         str | None, typer.Option(metavar="PLAN", help="Such as mail.send.1=503; '' means no fault.")
     ] = None,
     script: Annotated[str | None, typer.Option(metavar="NAME", help="The agent script to run.")] = None,
+    level: Annotated[
+        str | None, typer.Option("--level", metavar="LEVEL", help="With --plan, the level of the finding.")
+    ] = None,
     into: Annotated[Path, typer.Option(metavar="FILE", help="The file to append the test to.")] = _INTO,
     name: Annotated[str, typer.Option(metavar="NAME", help="The name of the test function.")] = "",
     force: Annotated[bool, typer.Option("--force", help="Replace a test of the same name.")] = False,
@@ -54,7 +57,7 @@ def keep_command(
         if name and not name.isidentifier():
             raise UsageError(f"--name {name!r} is no name of a function", advice="Such as test_lost_mail.")
         with output.redirected():
-            programs = regression_tests(target, plan, script)
+            programs = regression_tests(target, plan, script, level)
         if name and len(programs) > 1:
             raise UsageError(f"{len(programs)} findings cannot all be {name}", advice="Choose by --plan.")
         names = append_tests(into, programs, name=name, force=force)
@@ -64,21 +67,24 @@ def keep_command(
         output.out.print(f"it is in {into} already", soft_wrap=True)
 
 
-def regression_tests(target: str, plan: str | None, script: str | None) -> list[str]:
+def regression_tests(
+    target: str, plan: str | None, script: str | None, level: str | None = None
+) -> list[str]:
     """Return the source of a test for each finding of saved results, a machine or a plan.
 
     Saved examples and plans are run first, and only those that still fail count; results in JSON are taken as
     they are. For saved results and machines, `plan` selects among the findings. Raises `UsageError` if there
     is none.
     """
+    options = campaign_options({"level": level}, "on the command line")
     path = Path(target)
     if path.is_dir() or path.suffix == ".json":
         return _from_results(path / "machines.json" if path.is_dir() else path, plan)
     if is_test(target):
-        return _from_machines(target, plan) if plan is None else _from_test(target, plan, script)
+        return _from_machines(target, plan) if plan is None else _from_test(target, plan, script, level)
     if plan is None:
         raise UsageError(f"which plan of {target}?", advice="Add --plan, as printed beside the finding.")
-    return [_from_scenario(target, plan, script)]
+    return [_from_scenario(target, plan, script, options)]
 
 
 def _from_results(file: Path, plan: str | None) -> list[str]:
@@ -133,9 +139,9 @@ def _from_machines(target: str, plan: str | None) -> list[str]:
     return _select_tests(collector.machines, plan, target)
 
 
-def _from_test(target: str, plan: str, script: str | None) -> list[str]:
+def _from_test(target: str, plan: str, script: str | None, level: str | None) -> list[str]:
     collector = _Collector()
-    report = run_tests([target], {"plan": plan, "script": script}, plugins=[collector])
+    report = run_tests([target], {"plan": plan, "script": script, "level": level}, plugins=[collector])
     found = [one.check for part in report.scenarios for one in part.findings]
     explored = [
         (item, one) for item in collector.items if (one := exploration_of(getattr(item, "obj", None)))
@@ -150,10 +156,12 @@ def _from_test(target: str, plan: str, script: str | None) -> list[str]:
     _require_findings(
         found, plan, target, [*report.problems, *(e for part in report.scenarios for e in part.errors)]
     )
-    return [_test_source(item, exploration, Plan.parse(plan), script, found[0])]
+    return [_test_source(item, exploration, Plan.parse(plan), script, found[0], level=level)]
 
 
-def _test_source(item: Any, exploration: Exploration, plan: Plan, script: str | None, check: str) -> str:
+def _test_source(
+    item: Any, exploration: Exploration, plan: Plan, script: str | None, check: str, *, level: str | None
+) -> str:
     body = exploration.body
     if item.cls is not None or "[" in item.name:
         raise UsageError(
@@ -164,7 +172,9 @@ def _test_source(item: Any, exploration: Exploration, plan: Plan, script: str | 
     fixtures = [one for one in item.fixturenames if one in _parameters(body)]
     chosen = _find_script(exploration.scripts or (OPAQUE,), script)
     name = test_name(item.name.removeprefix("test_"), check)
-    return as_replay(body.__name__, chosen, plan, name, module=item.module.__name__, fixtures=fixtures)
+    return as_replay(
+        body.__name__, chosen, plan, name, module=item.module.__name__, fixtures=fixtures, level=level
+    )
 
 
 def _parameters(body: Any) -> set[str]:
@@ -172,13 +182,13 @@ def _parameters(body: Any) -> set[str]:
     return set(code.co_varnames[: code.co_argcount + code.co_kwonlyargcount]) - {"world"}
 
 
-def _from_scenario(name: str, plan: str, script: str | None) -> str:
+def _from_scenario(name: str, plan: str, script: str | None, options: Options) -> str:
     chosen = scenario(name)
-    campaign = replay_scenario(chosen, Selection(plan, script), Options()).campaign
+    campaign = replay_scenario(chosen, Selection(plan, script), options).campaign
     found = [one.key.check for one in campaign.findings]
     _require_findings(found, plan, name, campaign.errors)
     scripted = _find_script(chosen.scripts, script)
-    return as_replay(name, scripted, Plan.parse(plan), test_name(name, found[0]))
+    return as_replay(name, scripted, Plan.parse(plan), test_name(name, found[0]), level=options.level)
 
 
 def _find_script(scripts: Sequence[Script], name: str | None) -> Script:

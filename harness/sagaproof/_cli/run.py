@@ -13,7 +13,7 @@ import typer
 
 from _sagaproof_options import OPTIONS, RUN, parse_arguments
 from sagaproof._api.campaigns import Selection, failed_campaign, run_campaign
-from sagaproof._api.options import Options, campaign_options, merge_settings, read_project_options
+from sagaproof._api.options import Options, campaign_options, merge_settings, override, read_project_options
 from sagaproof._api.registry import scenario as find_scenario
 from sagaproof._api.registry import scenarios
 from sagaproof._api.report_outputs import Publisher
@@ -166,9 +166,8 @@ def replay_scenario(scenario: Scenario, selection: Selection, options: Options) 
 
 def _scenario_settings(scenario: Scenario, options: Options) -> Settings:
     """Return the settings of a scenario. Of the project's options, only `redact` applies to it."""
-    return merge_settings(
-        [Options(redact=read_project_options(Path.cwd()).redact), options], base=scenario.settings
-    )
+    layers = [Options(redact=read_project_options(Path.cwd()).redact), options]
+    return override(merge_settings(layers, base=scenario.settings), scenario.settings)
 
 
 def _explore_scenario(scenario: Scenario, options: Options, output: Output) -> tuple[Campaign, Settings]:
@@ -219,14 +218,19 @@ def _accept(scenario: Scenario, settings: Settings, campaign: Campaign) -> None:
 
 
 def _was_cut_short(campaign: Campaign) -> bool:
-    return "interrupted" in campaign.incomplete or any(
-        level.skipped for level in campaign.levels if level.attempted
-    )
+    return "interrupted" in campaign.incomplete or any(level.unfinished for level in campaign.levels)
 
 
 def _search_space(settings: Settings) -> tuple[object, ...]:
     """Return the settings that determine which findings are possible."""
-    return (settings.faults, settings.statuses, settings.durations, settings.families, settings.exclude)
+    return (
+        settings.faults,
+        settings.statuses,
+        settings.durations,
+        settings.families,
+        settings.exclude,
+        settings.level,
+    )
 
 
 IN_PROCESS_ARGUMENTS: Final = (

@@ -6,7 +6,7 @@ from collections.abc import Hashable, Iterable
 from math import inf
 
 from sagaproof._inject.logical_calls import LogicalCall
-from sagaproof._model.fault import CALLABLE, REDIRECTS, Fault, can_forward
+from sagaproof._model.fault import CALLABLE, FORWARDED, REDIRECTS, Fault, can_forward
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import Operation
 from sagaproof._model.plan import ALL, Injection, Plan
@@ -97,8 +97,8 @@ class Injector:
 
     def _reaching(self, operation: Operation, now: float) -> Injection | None:
         """Return the outage that began at an earlier call and affects this one."""
-        # Wrapped functions share one system, but the one that alerts a person belongs to another vendor.
-        is_separate = operation.escalates and CALLABLE in operation.traits
+        # An alert may be declared along with other functions or routes, but it has to outlast their outage.
+        is_separate = operation.escalates and not operation.traits.isdisjoint((CALLABLE, FORWARDED))
         for injection, until in self._lasting:
             at = injection.point.operation
             if is_separate and at != operation.full:

@@ -84,12 +84,20 @@ def as_test(machine: type, script: Script, plan: Plan, name: str = "test_found")
 
 
 def as_replay(
-    what: str, script: Script, plan: Plan, name: str, *, module: str = "", fixtures: Sequence[str] = ()
+    what: str,
+    script: Script,
+    plan: Plan,
+    name: str,
+    *,
+    module: str = "",
+    fixtures: Sequence[str] = (),
+    level: str | None = None,
 ) -> str:
     """The same for an explored test of a module, with the other fixtures that it asks for, or a scenario."""
     imports = [f"import {module}"] if module else []
     needs = ", ".join(f"{one}: Any" for one in fixtures)
-    given = "".join(f", {one}={one}" for one in fixtures)
+    given = "" if level is None else f", saga_level={level!r}"
+    given += "".join(f", {one}={one}" for one in fixtures)
     called = f"{module}.{what}" if module else repr(what)
     machine = ["from sagaproof.machine import replay"]
     scripted = "" if script.opaque else ", script"

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple, TypeAlias
 
-from sagaproof._model.claim import Claim, Ending
+from sagaproof._model.claim import Claim, Ending, ErrorLink
 from sagaproof._model.effect import Binding, Change, Effect, Record
 from sagaproof._model.point import Phase, Point
 
@@ -22,6 +22,7 @@ __all__ = [
     "Event",
     "Heard",
     "Landed",
+    "Logged",
     "Meddled",
     "Noted",
     "Notified",
@@ -254,6 +255,22 @@ class Rested(NamedTuple):
     """All delayed calls have arrived, and the run is over."""
 
     at: float
+
+
+class Logged(NamedTuple):
+    """The user's code logged `text` at level ERROR or above, after the first `position` events.
+
+    `args` has the extra fields, and `errors` the exceptions that the record carries. Log records are kept in
+    `History.logs` and are no `Event`, because their text may vary between equal runs.
+    """
+
+    at: float
+    position: int
+    level: str
+    text: str
+    args: Record
+    errors: tuple[ErrorLink, ...]
+    site: str
 
 
 Event: TypeAlias = (

@@ -11,7 +11,7 @@ from typing import Any, Final, Generic, TypeVar, overload
 from sagaproof._model.claim import Claim, Ending
 from sagaproof._model.diff import Difference, changed_fields, differences
 from sagaproof._model.effect import Effect
-from sagaproof._model.event import Applied, Asked, Died, Ended, Event, Noted, Spoiled
+from sagaproof._model.event import Applied, Asked, Died, Ended, Event, Logged, Noted, Spoiled
 from sagaproof._model.fault import Harm
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history_index import Arrival, Call, Index
@@ -70,6 +70,9 @@ class History:
     `twin` is the fault-free history of the same script, or None in that history itself. `crash_state` is a
     fingerprint of what the last restarted process found, or None. `killed` says that the crashes were real.
     `dated` says that the saga may have read the wall clock, and `timed` the monotonic clock.
+
+    Below level strict, `logs` has the errors that the saga logged, and judging the run sets `accepted` to the
+    ids of the leftover effects whose failure was surfaced.
     """
 
     def __init__(
@@ -86,6 +89,8 @@ class History:
         killed: bool = False,
         dated: bool = True,
         timed: bool = True,
+        logs: tuple[Logged, ...] = (),
+        accepted: frozenset[int] = frozenset(),
     ) -> None:
         self.script = script
         self.plan = plan
@@ -98,6 +103,8 @@ class History:
         self.killed = killed
         self.dated = dated
         self.timed = timed
+        self.logs = logs
+        self.accepted = accepted
 
     def bare(self) -> History:
         """Return a copy without cached views and without its twin."""
@@ -112,6 +119,8 @@ class History:
             killed=self.killed,
             dated=self.dated,
             timed=self.timed,
+            logs=self.logs,
+            accepted=self.accepted,
         )
 
     @cached
@@ -336,6 +345,10 @@ class History:
         return False
 
     def is_named(self, effect: Effect) -> bool:
+        """Return whether a person knows of an effect: it is escalated, or the level accepts it."""
+        return effect.id in self.accepted or self.is_escalated(effect)
+
+    def is_escalated(self, effect: Effect) -> bool:
         """Return whether an open escalation names an effect by its object or key.
 
         The name of the operation is enough if the effect has neither, or if the saga never learned of it.

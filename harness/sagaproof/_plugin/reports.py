@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final, NamedTuple, TypedDict
@@ -14,7 +15,7 @@ from sagaproof._report.gates import Gates
 from sagaproof._report.json_file import from_json
 from sagaproof._report.schema import CodePart, GatePart, Report, ScenarioPart
 from sagaproof._report.text.card import replay_lines
-from sagaproof._report.text.console import sometimes_lines
+from sagaproof._report.text.console import level_line, sometimes_lines, warning_lines
 from sagaproof._report.text.undo_coverage import code_lines
 
 __all__ = ["CampaignSummary", "ReportFolder", "SessionReport", "summarize_campaign", "summary_lines"]
@@ -117,6 +118,8 @@ class CampaignSummary(TypedDict):
     runs: int
     findings: int
     notes: list[str]
+    warnings: list[str]
+    level: str
     gaps: list[str]
     calls: list[str]
     sometimes: list[str]
@@ -136,6 +139,8 @@ def summarize_campaign(part: ScenarioPart, line: str, whole: str = "") -> Campai
         "runs": part.runs,
         "findings": len(part.findings),
         "notes": list(part.notes),
+        "warnings": warning_lines(part),
+        "level": level_line(part),
         "gaps": list(part.unchecked),
         "calls": [] if part.replayed is None or part.findings else replay_lines(part.replayed),
         "sometimes": sometimes_lines(part),
@@ -163,7 +168,28 @@ def summary_lines(summaries: Mapping[str, CampaignSummary], *, verbose: bool) ->
     for name, one in summaries.items():
         if one["calls"]:
             lines += [f"{name}  {one['line']}", *one["calls"]]
-    return [*lines, *notes, *_coverage_lines(summaries.values()), _total_line(list(summaries.values()))]
+    return [
+        *lines,
+        *notes,
+        *_warning_lines(summaries, verbose=verbose),
+        *_coverage_lines(summaries.values()),
+        *_level_lines(summaries),
+        _total_line(list(summaries.values())),
+    ]
+
+
+def _warning_lines(summaries: Mapping[str, CampaignSummary], *, verbose: bool) -> list[str]:
+    grouped = group_by_message((name, line) for name, one in summaries.items() for line in one["warnings"])
+    lines = [f"{names}  {line}" for names, line in grouped]
+    if len(lines) <= _NOTES_MAX or verbose:
+        return lines
+    return [*lines[:_NOTES_MAX], f"{_plural(len(lines) - _NOTES_MAX, 'more warning')} with -v"]
+
+
+def _level_lines(summaries: Mapping[str, CampaignSummary]) -> list[str]:
+    """Return a line for each level below strict at which tests passed."""
+    passed = Counter(one["level"] for one in summaries.values() if one["level"])
+    return [f"{_plural(count, 'test')} {line}" for line, count in passed.items()]
 
 
 def _coverage_lines(summaries: Iterable[CampaignSummary]) -> list[str]:

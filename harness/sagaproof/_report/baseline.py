@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 from sagaproof._model.plan import Plan
 from sagaproof._report.findings import exit_code, finding_key
 from sagaproof._report.schema import FindingPart, GatePart, Report, ScenarioPart
+from sagaproof._search.levels import is_at_least
 from sagaproof.errors import PlanError
 
 __all__ = ["Known", "apply_baseline", "still_needed"]
@@ -22,6 +23,7 @@ class Known(NamedTuple):
     """A baseline entry. An omitted field matches every finding.
 
     `scenario` is a name or a glob, `where` the point classes joined by " + ", `expires` the last valid day.
+    `level` is where it was found, by default strict. A lower level cannot show that it is fixed.
     """
 
     check: str
@@ -31,6 +33,7 @@ class Known(NamedTuple):
     plan: str | None = None
     where: str | None = None
     claim: str | None = None
+    level: str | None = None
 
     def covers(self, name: str) -> bool:
         """Return whether the entry applies to a scenario.
@@ -86,7 +89,7 @@ def _is_obsolete(known: Known, scenarios: tuple[ScenarioPart, ...], today: date)
     about = [scenario for scenario in scenarios if known.covers(scenario.name)]
     if any(known.fits(finding, part.name) for part in about for finding in part.findings):
         return known.expires < today
-    return bool(about) and all(map(_is_exhaustive, about))
+    return bool(about) and all(_is_exhaustive(part, known) for part in about)
 
 
 def _mark_known(scenario: ScenarioPart, known: list[Known], today: date) -> ScenarioPart:
@@ -117,7 +120,7 @@ def _baseline_gates(
         if found and one.expires < today:
             text = f"baseline: {one} expired on {one.expires} and is still found. Mend it, or look at it anew"
             yield GatePart(gate="baseline", passed=False, text=text)
-        if not found and about and all(map(_is_exhaustive, about)):
+        if not found and about and all(_is_exhaustive(part, one) for part in about):
             text = f"baseline: {one} is no longer found. {_stale_entry_advice(one, about)}"
             yield GatePart(gate="baseline", passed=True, text=text)
 
@@ -134,7 +137,10 @@ def _stale_entry_advice(known: Known, about: list[ScenarioPart]) -> str:
     return "Take the entry out"
 
 
-def _is_exhaustive(scenario: ScenarioPart) -> bool:
-    """Return whether the absence of a finding from this scenario is conclusive."""
+def _is_exhaustive(scenario: ScenarioPart, known: Known) -> bool:
+    """Return whether the absence of an entry's finding from this scenario is conclusive."""
     cut = scenario.replayed is not None or scenario.shard is not None
-    return not cut and not scenario.errors and not any(row.skipped for row in scenario.tally if row.attempted)
+    if cut or scenario.errors or not is_at_least(scenario.level, known.level or "strict"):
+        return False
+    has_one_fault = known.where is not None and len(_classes(known.where)) == 1
+    return not any(row.unfinished or (row.after_failure and not has_one_fault) for row in scenario.tally)

@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterator, Sequence
 from datetime import date
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
@@ -37,6 +37,7 @@ class _Entry(BaseModel):
     plan: str | None = None
     where: str | None = None
     claim: str | None = None
+    level: Literal["basic", "standard", "strict"] | None = None
 
 
 def read_known(path: Path) -> list[Known]:
@@ -134,10 +135,11 @@ def _pruned(text: str, entries: list[Known], keep: Sequence[Known]) -> tuple[str
 
 def _new(report: Report, expires: date) -> Iterator[tuple[Known, str]]:
     for scenario in report.scenarios:
+        level = None if scenario.level == "strict" else scenario.level
         for one in new_findings(scenario):
             where = " + ".join(one.where)
             about = one_line(f"{one.plan or 'no fault'}: {one.says}")
-            yield Known(one.check, "", expires, scenario.name, None, where, one.claim or ""), about
+            yield Known(one.check, "", expires, scenario.name, None, where, one.claim or "", level), about
 
 
 def _text(known: Known) -> str:

@@ -70,7 +70,7 @@ class Redactor:
         public = {subject}
         for history in histories:
             public.update(history.operations)
-            for event in history.events:
+            for event in (*history.events, *history.logs):
                 values |= secrets_in(to_json_value(_data_of(event)), self._names)
         self._values = [value for value in values if not any(value in name for name in public)]
 
@@ -123,6 +123,7 @@ class Redactor:
         if history not in self._copies:
             redacted = self._copies[history] = history.bare()
             redacted.events = [self._event(event) for event in history.events]
+            redacted.logs = tuple(map(self._event, history.logs))
             redacted.twin = self._history(history.twin)
         return self._copies[history]
 

@@ -39,6 +39,7 @@ __all__ = [
     "UndoBranchPart",
     "UndoCodePart",
     "UndoLinePart",
+    "WarningPart",
     "WorldRow",
 ]
 
@@ -109,6 +110,7 @@ class TallyPart(Part):
     """The plans with k faults: reachable = run + pruned + skipped. `text` is the row as one line.
 
     `bound` qualifies `reachable`: exact, by_rule (counted through representatives) or lower (at least).
+    `after_failure` of the skipped plans extend a plan that already fails, and leave the row complete.
     """
 
     k: int
@@ -122,7 +124,13 @@ class TallyPart(Part):
     complete: bool
     attempted: bool
     pruned_by: tuple[PrunedPart, ...] = ()
+    after_failure: int = 0
     text: str
+
+    @property
+    def unfinished(self) -> int:
+        """The number of plans that were to run and did not."""
+        return self.skipped - self.after_failure if self.attempted else 0
 
 
 class CheckPart(Part):
@@ -400,6 +408,20 @@ class FindingPart(Part):
     known: str | None = None
 
 
+class WarningPart(Part):
+    """A surfaced failure of `operation` that leaves an effect behind, with its smallest plan.
+
+    Only the levels below strict have warnings. They do not fail a test.
+    """
+
+    kind: Literal["unknown-outcome", "failed-compensation", "unfinished"]
+    operation: str
+    text: str
+    plan: str
+    script: str
+    replay: str
+
+
 class ReplayPart(Part):
     """The run of a replayed plan, whether or not it has findings."""
 
@@ -421,6 +443,8 @@ class SettingsPart(Part):
     seed: int
     crash: str
     require_sometimes: tuple[str, ...] | None = None
+    level: Literal["basic", "standard", "strict"] = "strict"
+    best_effort: tuple[str, ...] = ()
 
 
 class ShardPart(Part):
@@ -480,6 +504,12 @@ class ScenarioPart(Part):
     fault_free: str | None = None
     revision: str | None = None
     unchecked: tuple[str, ...] = ()
+    warnings: tuple[WarningPart, ...] = ()
+
+    @property
+    def level(self) -> str:
+        """The level of the campaign. Reports from before there were levels are strict."""
+        return "strict" if self.settings is None else self.settings.level
 
 
 class OriginalPart(Part):

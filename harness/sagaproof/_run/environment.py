@@ -12,10 +12,12 @@ from sagaproof._drivers.journal import Journals
 from sagaproof._intercept.dispatcher import Dispatcher
 from sagaproof._intercept.network_guard import Leak, LeakGuard
 from sagaproof._intercept.world_handle import WorldHandle
+from sagaproof._model.event import Logged
 from sagaproof._model.operation import Operation
 from sagaproof._model.plan import Plan
 from sagaproof._model.point import Phase
 from sagaproof._run.crash.dead_process import DeadProcess
+from sagaproof._run.error_log import ErrorLog
 from sagaproof._run.unintercepted_writes import traffic_gap
 from sagaproof._sandbox.active_run import run_of_thread
 from sagaproof._sandbox.background_tasks import BackgroundTasks
@@ -79,6 +81,7 @@ class EnvironmentState(NamedTuple):
     hung_at: str
     leaks: list[Leak]
     observed: object
+    logs: list[Logged]
 
 
 class Environment:
@@ -101,6 +104,7 @@ class Environment:
         self.limits = limits
         self.dispatcher = dispatcher = Dispatcher(world.state.systems, lambda: world.gate, hosts, allow_hosts)
         self.quiet = Quiet()
+        self.error_log = ErrorLog(world, dispatcher.normalizer.known_as)
         self.journals = Journals()
         self.delay = ResponseDelay(world.clock)
         self.background_tasks = BackgroundTasks()
@@ -157,6 +161,10 @@ class Environment:
             yield
         finally:
             self._randomness.variant = 0
+
+    def record_logs(self) -> None:
+        """Record the errors that the saga logs, from now until the environment is left."""
+        self._stack.enter_context(self.error_log)
 
     def adopt_thread(self) -> None:
         """Give the calling thread virtual time although it is older than the run."""
@@ -296,6 +304,7 @@ class Environment:
             hung_at=self._watchdog.hung_at,
             leaks=self._leaks.leaks,
             observed=None if self._observer is None else self._observer.export(),
+            logs=self.error_log.records,
         )
 
     def restore(self, state: EnvironmentState) -> None:
@@ -306,5 +315,6 @@ class Environment:
         self.dispatcher.passed.update(state.passed)
         self._watchdog.hung_at = state.hung_at
         self._leaks.leaks[:] = state.leaks
+        self.error_log.records = state.logs
         if self._observer is not None:
             self._observer.restore(state.observed)

@@ -102,6 +102,10 @@ class Runner:
         finally:
             self._env.raise_leak()
 
+    def record_logs(self) -> None:
+        """Add the errors that the saga logs to the histories of all later runs."""
+        self._env.record_logs()
+
     def notes(self) -> list[str]:
         """Return what the user should know about the runs so far, although no check judges it."""
         return self._env.notes()
@@ -198,6 +202,7 @@ class Runner:
         self.world.begin(supervisor.gate)
         self.world.clock.skew = self._skew_s
         self._env.journals.begin()
+        self._env.error_log.take()
         return supervisor
 
     def _kills(self, plan: Plan) -> bool:
@@ -267,6 +272,7 @@ class Runner:
             killed=kills,
             dated=state.clock.asked or kills,
             timed=state.clock.timed,
+            logs=env.error_log.take(),
         )
         for text in gate.mock_errors:
             env.note(text, "errors in mocks")

@@ -146,6 +146,7 @@ class ExploredFile:
         yield f"{self._names['explored']} = {self._names['explore']}("
         yield f"    saga={saga},  # guess: this call {reason}"
         yield f"    systems=[{', '.join(systems)}],"
+        yield '    level="basic",  # once it passes, raise this to "standard", then to "strict"'
         if self._claim:
             yield f"    claim=lambda result: {self._claim},  # guess: any other result reports a failure"
         yield ")"

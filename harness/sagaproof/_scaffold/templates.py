@@ -48,7 +48,7 @@ def send(http, url, body=None):
 billing, crm = Billing(), Crm()  # emptied before each run
 
 
-@explore(systems=[billing, crm], hosts={"billing": BILLING, "crm": CRM})
+@explore(systems=[billing, crm], hosts={"billing": BILLING, "crm": CRM}, level="basic")
 def test_refund():
     billing.add_customer("cus_7")
     crm.add_ticket("9104")
@@ -109,7 +109,7 @@ def _skeleton(saga: Candidate, taken: set[str]) -> Iterator[str]:
     fixture = "respx_mock" if "httpx" in clients else ""
     keyword = "async def" if isinstance(saga.node, ast.AsyncFunctionDef) else "def"
     yield ""
-    yield f"@explore(saga={alias}{dot}{method}, systems=[{', '.join(systems)}])"
+    yield f'@explore(saga={alias}{dot}{method}, systems=[{", ".join(systems)}], level="basic")'
     yield f"{keyword} {unique_name(f'test_{saga.node.name}', taken)}({fixture}):"
     yield f'    raise NotImplementedError("TODO: mock the HTTP calls, then call {alias}{dot}{method}(...)")'
 

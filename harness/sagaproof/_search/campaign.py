@@ -10,6 +10,7 @@ from enum import StrEnum
 from typing import Literal, NamedTuple, TypeAlias
 
 from sagaproof._checks.protocol import Facts, RunName, State
+from sagaproof._checks.surfaced import Caveat
 from sagaproof._coverage.results import CodeFound
 from sagaproof._model.finding import Finding
 from sagaproof._model.history import History
@@ -43,7 +44,8 @@ class Level:
 
     `bound` is "exact" if every plan was generated, "by_rule" if the extensions of pruned plans were counted
     through their representatives, and "lower" if this level was not attempted or an earlier one was not
-    finished. `pruned_by` has a count for each key of `pruning.RULES`.
+    finished. `pruned_by` has a count for each key of `pruning.RULES`. `after_failure` of the skipped plans
+    extend a plan that already fails, which leaves the count complete.
     """
 
     k: int
@@ -54,6 +56,12 @@ class Level:
     bound: str = "exact"
     attempted: bool = True
     pruned_by: dict[str, int] = field(default_factory=dict)
+    after_failure: int = 0
+
+    @property
+    def unfinished(self) -> int:
+        """The number of plans that were to run and did not."""
+        return self.skipped - self.after_failure if self.attempted else 0
 
     @property
     def pruned(self) -> int:
@@ -67,8 +75,8 @@ class Level:
 
     @property
     def complete(self) -> bool:
-        """Whether nothing was skipped."""
-        return self.attempted and self.skipped == 0 and self.bound != "lower"
+        """Whether every plan that was to run did."""
+        return self.attempted and not self.unfinished and self.bound != "lower"
 
 
 @dataclass(slots=True)
@@ -158,7 +166,8 @@ class Campaign:
 
     `seconds` is real time and `incomplete` lists what is missing. In a shard, `gaps` lists what may be
     missing as far as that shard can tell. `errors_of` maps an error to the run that raised it. `unchecked`
-    names the gaps that do not fail a test; `notes` has their details.
+    names the gaps that do not fail a test; `notes` has their details. `warnings` has the smallest run that
+    shows each surfaced failure.
     """
 
     name: str
@@ -181,6 +190,7 @@ class Campaign:
     replayed: History | None = None
     code: CodeFound | None = None
     seconds: float = 0.0
+    warnings: dict[Caveat, RunName] = field(default_factory=dict)
 
     @property
     def runs(self) -> int:

@@ -72,6 +72,8 @@ class Candidates:
         self, history: History
     ) -> Iterator[tuple[Called | Noted | Sent, tuple[_Option, ...]]]:
         points = _points(history)
+        if self._settings.profile.is_lenient and history.plan:
+            points = [called for called in points if called.phase is Phase.UNDO]
         for called in self._first_rounds(points) if history.ending.how == "hung" else points:
             operation = history.operations[called.point.operation]
             options = self._at(operation, called.phase)
@@ -165,6 +167,8 @@ class Candidates:
             self.excluded["*", "cancel*"] = "a saga that is not asynchronous cannot be cancelled"
             return False
         reason = "" if self._restarts else _blocks_escalation(phase, fault, times)
+        if phase is Phase.ESCALATE and self._settings.profile.is_lenient:
+            reason = "alerts get faults only at level strict"
         for exclusion in self._settings.exclude:
             if exclusion.covers(operation.full, fault.name):
                 reason = exclusion.reason

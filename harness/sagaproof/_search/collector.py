@@ -103,6 +103,9 @@ class Collector:
                 cell.ran = run
             if failed and (cell.broke is None or _is_smaller(result.plan, cell.broke[1])):
                 cell.broke = run
+        for caveat in result.caveats:
+            known = self.campaign.warnings.get(caveat, run)
+            self.campaign.warnings[caveat] = run if _is_smaller(result.plan, known[1]) else known
         for slug, verdict in result.violations.items():
             if not store.subset_violates(result.plan, slug):
                 self._add_finding(slug, result, store.script, verdict)
@@ -192,6 +195,12 @@ class Collector:
         if plans:
             self.campaign.levels[k].skipped += plans
             self.mark_unfinished(k)
+
+    def count_after_failure(self, result: RunResult) -> None:
+        """Count the extensions of a failing plan as skipped."""
+        level = self.campaign.levels[len(result.plan) + 1]
+        level.skipped += result.extension_count
+        level.after_failure += result.extension_count
 
     def mark_unfinished(self, k: int) -> None:
         """Mark the counts of plans with k or more faults as lower bounds."""

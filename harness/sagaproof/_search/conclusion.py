@@ -74,33 +74,41 @@ class Conclusion:
     # Gaps -----------------------------------------------------------------------------------------------
 
     def _report_unreached(self, facts: Facts) -> None:
+        is_lenient = self._campaign.settings.profile.is_lenient
         for check in self._subject.checks:
             count = self._campaign.checks[check.slug]
             reached = bool(count.held or count.violated)
-            self._collector.set_applies(check.slug, applies=self._judge.applies(check, facts) or reached)
+            is_expected = not is_lenient and self._judge.applies(check, facts)
+            self._collector.set_applies(check.slug, applies=is_expected or reached)
             if count.applies and not reached and not self._campaign.errors:
                 self._collector.gap(self._unreached(check))
 
     def _unreached(self, check: Check) -> Gap:
-        """Return the gap for an unreached check. It is only a note if too few faults were allowed."""
+        """Return the gap for an unreached check. It is only a note if the faults were narrowed."""
         needed = getattr(check, "faults_needed", 1)
-        enough = self._campaign.settings.faults >= needed
-        # Correct code often cannot reach a check with the few faults that a `saga=` test starts with.
-        is_existing_test = self._subject.host is not None and self._subject.host.is_strict
-        faults = "a fault" if needed == 1 else f"{needed} faults"
-        why = "applies and was never reached" if enough else f"is only reached with {faults} or more"
-        return Gap("check", check.slug, f"check {check.slug} {why}", spoils=enough and not is_existing_test)
+        settings, spoils = self._campaign.settings, False
+        if settings.faults < needed:
+            why = f"is only reached with {'a fault' if needed == 1 else f'{needed} faults'} or more"
+        elif settings.is_narrowed:
+            why = "was never reached with the selected faults; allow more faults to test it"
+        else:
+            spoils = True
+            why = (
+                "applies and was never reached. Add a case that reaches it, or pass "
+                f'skip_checks={{"{check.slug}": "the reason"}}'
+            )
+        return Gap("check", check.slug, f"check {check.slug} {why}", spoils=spoils)
 
     def _report_untested(self) -> None:
         """Report skipped plans or, after a complete search, the compensations that never ran."""
         campaign = self._campaign
-        skipped = sum(level.skipped for level in campaign.levels if level.attempted)
+        skipped = sum(level.unfinished for level in campaign.levels)
         if skipped:
             why = "it ended before them" if campaign.errors else "the budget was used up"
             self._collector.incomplete(f"{skipped} plans were skipped: {why}")
         elif campaign.settings.faults and not campaign.errors:
             for gap in self._evaluator.coverage.gaps(getattr(self._subject.driver, "tools", ())):
-                self._collector.gap(gap)
+                self._collector.gap(gap._replace(spoils=False) if campaign.settings.is_narrowed else gap)
 
     # Findings -------------------------------------------------------------------------------------------
 

@@ -62,7 +62,9 @@ class Coverage:
     def gaps(self, tools: Iterable[Any]) -> Iterator[Gap]:
         """Return what was not exercised. Each of a fed saga's `tools` has a `name` and maybe an `undo`."""
         for name, undo in self._never_run(tools):
-            text = f"{UNDO_NEVER_RUN}: no run made {undo}, the undo of {name}"
+            text = (
+                f"{UNDO_NEVER_RUN}: no run made {undo}, the undo of {name}. Add a step that can fail after it"
+            )
             yield Gap("undo", name, text, spoils=True)
         uncompensated = self._never_compensated()
         if uncompensated:

@@ -60,7 +60,7 @@ class Evaluator:
         """Extract everything that the search needs from a history, so that it can be discarded."""
         if not history.plan:
             history.twin = history
-        violations, passed = self.judge.judge(history)
+        violations, passed, caveats = self.judge.judge(history)
         is_last = len(history.plan) >= self._settings.faults
         extensions = () if is_last else self.candidates.of(history)
         self.facts.add(history)
@@ -76,7 +76,8 @@ class Evaluator:
             _is_inert(history),
             self.candidates.count(history) if is_last else len(extensions),
             extensions,
-            fingerprint_of(history) if self._settings.reduce and not is_last else None,
+            fingerprint_of(history) if self._settings.prunes and not is_last else None,
+            caveats,
         )
 
     def retain(self, history: History) -> None:

@@ -11,6 +11,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import closing
+from dataclasses import replace
 from itertools import islice
 from typing import Final, NamedTuple
 
@@ -62,6 +63,7 @@ class Explorer:
         on_progress: Callable[[Progress], None] | None = None,
         enough: frozenset[str] = frozenset(),
     ) -> None:
+        subject = replace(subject, checks=settings.profile.select(subject.checks))
         self._scripts = tuple(subject.all_scripts())
         self._settings = settings
         self._runner = runner
@@ -125,11 +127,22 @@ class Explorer:
         """Choose which results of the previous level to extend, and add them to the frontier."""
         for store in self._stores.values():
             store.inherit()
-        results = {script: store.take_new(self._k - 1) for script, store in self._stores.items()}
+        results = {script: list(self._extendable(store)) for script, store in self._stores.items()}
         for script, result in self._pruner.select(results):
             self._frontier.add(script, result)
         for script, result in self._pruner.audit(self._executor.compare, self._should_stop):
             self._frontier.add(script, result)
+
+    def _extendable(self, store: ResultStore) -> Iterator[RunResult]:
+        """Yield the new results, except those that fail below level strict.
+
+        The empty plan is always extended: a baseline that accepts its finding must not turn off all faults.
+        """
+        for result in store.take_new(self._k - 1):
+            if not (self._settings.profile.is_lenient and result.violations and result.plan):
+                yield result
+            elif self._settings.owns(store.script.name, result.plan):
+                self._collector.count_after_failure(result)
 
     def _run(self, turn: Turn) -> None:
         """Run the jobs of a turn, checking the budget between batches."""

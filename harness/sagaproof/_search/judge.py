@@ -6,8 +6,10 @@ from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Se
 from typing import Final, NamedTuple
 
 from sagaproof._checks.analysis.storage_damage import is_excused
+from sagaproof._checks.best_effort import BestEffort
 from sagaproof._checks.campaign_check import CampaignCheck, Check, Fold, JoinedFold
 from sagaproof._checks.protocol import NOT_REACHED, Facts, RunCheck, RunName, State, Verdict, verdict_of
+from sagaproof._checks.surfaced import Caveat, Surfaced
 from sagaproof._model.history import History
 from sagaproof._search.settings import Settings
 from sagaproof._search.sometimes import SometimesTracker
@@ -27,10 +29,11 @@ class CheckError(NamedTuple):
 
 
 class Verdicts(NamedTuple):
-    """The violations of a run by slug, in the order of the checks, and the slugs of the checks it passed."""
+    """A run's violations by slug, in the order of the checks; the checks that it passed; its warnings."""
 
     violations: dict[str, Verdict]
     passed: frozenset[str]
+    caveats: tuple[Caveat, ...] = ()
 
 
 class Judge:
@@ -43,6 +46,9 @@ class Judge:
         sometimes: Sequence[Sometimes] = (),
         on_error: Callable[[str, RunName | None], None] | None = None,
     ) -> None:
+        self._level = settings.profile
+        self.best_effort = BestEffort(settings.best_effort)
+        checks = self._level.select(checks)
         self._checks = tuple(check for check in checks if isinstance(check, RunCheck))
         self._on_error = on_error
         self._interned: dict[frozenset[str], frozenset[str]] = {}
@@ -54,9 +60,15 @@ class Judge:
         """Apply the run checks to a history."""
         violations: dict[str, Verdict] = {}
         passed: list[str] = []
+        view, surfaced = self.best_effort.view(history), None
+        if self._level.is_lenient:
+            surfaced = Surfaced(view, requires_names=self._level.requires_names)
+            history.accepted = view.accepted = frozenset(surfaced.accepted)
         for check in self._checks:
             try:
-                verdict = check.judge(history)
+                verdict = (
+                    check.judge(history) if view is history else self.best_effort.judge(check, history, view)
+                )
                 if verdict is NOT_REACHED:
                     continue
                 state = verdict_of(verdict).state
@@ -64,12 +76,15 @@ class Judge:
                 run = (history.script.name, history.plan)
                 self.check_raised(check, f"under plan '{history.plan}'", error, run=run)
                 continue
-            if state is State.HELD:
+            if state is State.HELD or (
+                state is State.VIOLATED and surfaced is not None and surfaced.excuses(check.slug, verdict)
+            ):
                 passed.append(check.slug)
             elif state is State.VIOLATED and not is_excused(history, check.slug, verdict):
                 violations[check.slug] = verdict
         slugs = frozenset(passed)  # most runs share one of a few such sets
-        return Verdicts(violations, self._interned.setdefault(slugs, slugs))
+        caveats = () if surfaced is None or violations else surfaced.caveats()
+        return Verdicts(violations, self._interned.setdefault(slugs, slugs), caveats)
 
     def applies(self, check: Check, facts: Facts) -> bool:
         """Return whether a check applies. One that raises does not."""

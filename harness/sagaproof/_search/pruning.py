@@ -101,7 +101,7 @@ class Pruner:
         self._collector = collector
         self._stores = stores
         self._random = random.Random(self._settings.seed)  # noqa: S311  # a seeded sample, not a secret
-        self._enabled = set(RULES) if self._settings.reduce else set()
+        self._enabled = set(RULES) if self._settings.prunes else set()
         self._pruned: dict[str, dict[Plan, _Pruned]] = {}
         self._unaudited: dict[str, list[_Pruned]] = {}
 

@@ -10,6 +10,7 @@ from collections.abc import Hashable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple, TypeAlias, TypeVar
 
 from sagaproof._checks.protocol import Verdict
+from sagaproof._checks.surfaced import Caveat
 from sagaproof._model.claim import Claim
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.plan import Injection, Plan
@@ -39,6 +40,7 @@ class RunResult(NamedTuple):
         extension_count: The number of faults that can be added to the plan.
         extensions: Those faults in trace order. Empty at the last level.
         fingerprint: The input of the pruning rules. None at the last level, or if pruning is off.
+        caveats: The warnings of a run that violates no check.
     """
 
     plan: Plan
@@ -51,6 +53,7 @@ class RunResult(NamedTuple):
     extension_count: int
     extensions: tuple[Injection, ...] = ()
     fingerprint: Fingerprint | None = None
+    caveats: tuple[Caveat, ...] = ()
 
 
 class _Summary(NamedTuple):

@@ -33,7 +33,7 @@ class Scenario:
         scripts: The sequences of tool calls to feed to `agent`.
         claim: Maps the saga's return value to its reported outcome.
         invariants: Assertions about the world that are checked in every run.
-        independent: Pairs of steps whose compensations may run in either order.
+        independent: Steps, or pairs of steps, whose compensations may run in any order.
         attempts: The total number of attempts that a call should get, by operation pattern.
         checks: Checks to apply in addition to the built-in ones.
         sometimes: Additional states that at least one run should reach.
@@ -52,7 +52,7 @@ class Scenario:
     scripts: tuple[Script, ...] = (OPAQUE,)
     claim: Callable[[Any], object] | None = None
     invariants: tuple[Callable[[WorldHandle], object], ...] = ()
-    independent: Sequence[tuple[str, str]] = ()
+    independent: Sequence[str | tuple[str, str]] = ()
     attempts: Mapping[str, int] = field(default_factory=dict)
     checks: Sequence[Check] = ()
     sometimes: Sequence[Sometimes] = ()

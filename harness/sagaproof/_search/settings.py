@@ -16,6 +16,7 @@ from sagaproof._model.fault import Fault
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.plan import ALL, Plan
 from sagaproof._run.runner import Limits
+from sagaproof._search.levels import LEVELS, Profile
 from sagaproof.errors import UsageError, suggest
 
 __all__ = ["CRASHES", "DURATIONS", "Exclusion", "Settings", "Shard", "is_factory", "scheduler_of"]
@@ -120,6 +121,12 @@ class Condition:
         return fnmatchcase(operation, self.operation) and fnmatchcase(fault, self.fault)
 
 
+class _LevelDurations(tuple[str, ...]):
+    """Durations that were not given, and so follow the level."""
+
+    __slots__ = ()
+
+
 @dataclass(frozen=True, slots=True)
 class Settings(CampaignOptions):
     """The settings of a campaign. Invalid values raise `UsageError`.
@@ -127,7 +134,8 @@ class Settings(CampaignOptions):
     Attributes:
         faults: The maximum number of faults in one plan.
         statuses: "representative" (503 and 422 represent their classes) or "all".
-        durations: How many attempts a fault lasts: any of "once", "twice" and "all".
+        durations: How many attempts a fault lasts: any of "once", "twice" and "all". The default
+            depends on the level.
         families: The fault families to use. A name with a plus, such as "+lie", adds to the defaults.
         exclude: Faults not to inject.
         when: Conditions that restrict faults to certain calls.
@@ -146,6 +154,9 @@ class Settings(CampaignOptions):
         executor: Where to run the workers: `dask://HOST:PORT`, or `MODULE:FUNCTION` returning an executor.
         limits: The limits of a single run.
         redact: Additional field names whose values reports must hide.
+        level: "basic", "standard" or "strict". The other settings apply on top of it.
+        best_effort: Globs of operations that may fail, need no compensation and are no pivot.
+        overrides_level: Whether `level` is not the saga's own, so that replay commands must name it.
     """
 
     # All fields are declared in the option table. These have types that it cannot import.
@@ -153,8 +164,11 @@ class Settings(CampaignOptions):
     when: tuple[Condition, ...] = ()
     shard: Shard | None = None
     limits: Limits = field(default_factory=Limits)
+    durations: tuple[str, ...] = field(default_factory=_LevelDurations)
+    overrides_level: bool = False
 
     def __post_init__(self) -> None:
+        self._apply_level()
         if self.faults < 0:
             raise UsageError(f"faults={self.faults} is negative", advice="Use 0, 1, 2 or 3.")
         if self.statuses not in {"representative", "all"}:
@@ -176,6 +190,14 @@ class Settings(CampaignOptions):
             if name.removeprefix("+") not in known:
                 raise UsageError(f"there is no fault family {name!r}", advice=suggest(name, known))
 
+    def _apply_level(self) -> None:
+        if self.level not in LEVELS:
+            raise UsageError(
+                f"there is no level {self.level!r}", advice="Use 'basic', 'standard' or 'strict'."
+            )
+        if isinstance(self.durations, _LevelDurations):
+            object.__setattr__(self, "durations", _LevelDurations(self.profile.durations))
+
     def _validate_coverage(self) -> None:
         if self.coverage and (self.workers > 1 or self.executor):
             raise UsageError(
@@ -183,6 +205,27 @@ class Settings(CampaignOptions):
             )
         if self.coverage and self.shard is not None:
             raise UsageError("coverage is not measured in shards", advice="Use --saga-coverage without one.")
+
+    @property
+    def profile(self) -> Profile:
+        """The definition of the level."""
+        return LEVELS[self.level]
+
+    @property
+    def prunes(self) -> bool:
+        """Whether to prune. The rules ignore log records, on which verdicts below strict depend."""
+        return self.reduce and not self.profile.is_lenient
+
+    @property
+    def is_narrowed(self) -> bool:
+        """Whether faults or demands were left out, so that correct code may not reach every check."""
+        return (
+            self.profile.is_lenient
+            or self.faults < Settings().faults
+            or not set(self.profile.durations) <= set(self.durations)
+            or any(not name.startswith("+") for name in self.families)
+            or bool(self.exclude or self.when or self.best_effort)
+        )
 
     def owns(self, script: str, parent: Plan) -> bool:
         """Return whether this campaign counts the extensions of `parent`. Only a shard may not."""
@@ -197,8 +240,15 @@ class Settings(CampaignOptions):
         )
 
     def _selects(self, fault: Fault) -> bool:
-        """Return whether `families` selects the fault."""
+        """Return whether the level and `families` select the fault."""
         if f"+{fault.family}" in self.families:
             return True
         only = [name for name in self.families if not name.startswith("+")]
-        return fault.family in only if only else not fault.opt_in
+        if only and fault.family not in only:
+            return False
+        names = self.profile.faults
+        if names is None:
+            return bool(only) or not fault.opt_in
+        if only and all(FAULTS[name].family != fault.family for name in names):
+            return True  # a family that was asked for by name, and of which the level has nothing
+        return (fault.representative or fault.name) in names

@@ -68,6 +68,8 @@ def runner_of(
             real=settings.crash == "real",
             host=subject.host,
         ) as runner:
+            if settings.profile.is_lenient:
+                runner.record_logs()
             yield runner
     finally:
         world.close()

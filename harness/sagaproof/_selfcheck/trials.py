@@ -114,7 +114,7 @@ def _fired(campaign: Campaign) -> dict[str, Plan]:
         fired.setdefault(finding.check, finding.plan)
     for error in campaign.errors:
         fired.setdefault(error.partition(":")[0], EMPTY)
-    if any(text.startswith(UNDO_NEVER_RUN) for text in campaign.incomplete):
+    if any(text.startswith(UNDO_NEVER_RUN) for text in (*campaign.incomplete, *campaign.notes)):
         fired.setdefault(UNDO_NEVER_RUN, EMPTY)
     return fired
 

@@ -115,7 +115,7 @@ def _why_unfinished(campaign: Campaign) -> str:
         return "one plan was replayed, and no other run"
     if not campaign.settings.faults:
         return "no fault was to be put (faults=0)"
-    if any(level.skipped for level in campaign.levels if level.attempted):
+    if any(level.unfinished for level in campaign.levels):
         return "the budget was used up before a plan of it was run"
     ended = any(level.attempted and level.bound == "lower" for level in campaign.levels)
     return "the campaign ended before a plan of it was run" if ended or campaign.errors else ""
@@ -124,6 +124,8 @@ def _why_unfinished(campaign: Campaign) -> str:
 def _why_unreachable(campaign: Campaign, where: PointClass, fault: str) -> str:
     """Return why no run could inject the fault here, given that nothing was skipped."""
     if all(at != where for at, _ in campaign.cells):
+        if any(level.after_failure for level in campaign.levels):
+            return "no passing run came to such a point, and failing plans are not extended at this level"
         most = campaign.settings.faults
         before = "without a fault" if most == 1 else f"with fewer than {most} faults"
         return f"no run {before} came to such a point, and there are no more than {most} (faults={most})"

@@ -27,8 +27,11 @@ _RowKey = tuple[str, str, str]
 _SAFE: Final = re.compile(r"[\w@%+=:,./-]+")
 
 
-def finding_part(finding: Finding, name: str, sites: PathShortener) -> FindingPart:
-    """Convert a finding of the scenario `name`. Without a history it has no timeline or state diff."""
+def finding_part(finding: Finding, name: str, sites: PathShortener, level: str = "") -> FindingPart:
+    """Convert a finding of the scenario `name`. Without a history it has no timeline or state diff.
+
+    `level` is the level that its replay must name, if any.
+    """
     history = finding.history
     steps = () if history is None else timeline(history, sites, finding.calls)
     runs = (history, finding.twin_history) if finding.over_runs else (history,)
@@ -46,10 +49,11 @@ def finding_part(finding: Finding, name: str, sites: PathShortener) -> FindingPa
             finding.script,
             real=any(one is not None and one.killed for one in runs),
             beside=_comparison_run(finding),
+            level=level,
         ),
-        snippet=snippet_over_runs(name, finding.check)
+        snippet=snippet_over_runs(name, finding.check, level)
         if finding.over_runs
-        else snippet(name, finding.check, finding.plan, finding.script),
+        else snippet(name, finding.check, finding.plan, finding.script, level),
         help=explain_command(finding.check),
         over_runs=finding.over_runs,
         plans=finding.plans,
@@ -224,7 +228,7 @@ def _is_deleted(info: TableInfo, row: Record | None) -> bool:
 
 
 def replay_line(
-    name: str, plan: Plan, script: Script, *, real: bool = False, beside: str | None = None
+    name: str, plan: Plan, script: Script, *, real: bool = False, beside: str | None = None, level: str = ""
 ) -> str:
     """Return the command that replays a plan: pytest for a node id, `sagaproof replay` for a scenario.
 
@@ -234,27 +238,30 @@ def replay_line(
         chosen = "" if script.opaque else f" --saga-script={_quoted(script.name)}"
         chosen += "" if beside is None else f" --saga-beside={_quoted(beside)}"
         chosen += " --saga-crash=real" if real else ""
+        chosen += f" --saga-level={level}" if level else ""
         return f"pytest {_quoted(name, always=True)} --saga-plan={_quoted(str(plan))}{chosen}"
     chosen = "" if script.opaque else f" --script {_quoted(script.name)}"
     chosen += "" if beside is None else f" --beside {_quoted(beside)}"
     chosen += " --crash real" if real else ""
+    chosen += f" --level {level}" if level else ""
     return f"sagaproof replay {_quoted(name)} {_quoted(str(plan))}{chosen}"
 
 
-def snippet(name: str, check: str, plan: Plan, script: Script) -> str:
+def snippet(name: str, check: str, plan: Plan, script: Script, level: str = "") -> str:
     """Return the source of a regression test that replays one plan."""
     command = ["replay", name, str(plan)]
     if not script.opaque:
         command += ["--script", script.name]
-    return _test(name, check, f"Holds under {plan}." if plan else "Holds without a fault.", command)
+    return _test(name, check, f"Holds under {plan}." if plan else "Holds without a fault.", command, level)
 
 
-def snippet_over_runs(name: str, check: str) -> str:
+def snippet_over_runs(name: str, check: str, level: str = "") -> str:
     """Return a regression test that explores again, since one plan cannot show a cross-run finding."""
-    return _test(name, check, "Holds over all runs.", ["run", name])
+    return _test(name, check, "Holds over all runs.", ["run", name], level)
 
 
-def _test(name: str, check: str, docstring: str, command: list[str]) -> str:
+def _test(name: str, check: str, docstring: str, command: list[str], level: str) -> str:
+    command = [*command, "--level", level] if level else command
     words = f"{name.rpartition('::')[2]}_{check}".removeprefix("test_")
     title = re.sub(r"\W+", "_", words, flags=re.ASCII).strip("_").lower()
     return (

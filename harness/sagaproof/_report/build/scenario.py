@@ -12,6 +12,7 @@ from typing import Final
 from sagaproof._coverage.results import CodeFound, UndoFunction
 from sagaproof._model.event import Called, Ended, Told
 from sagaproof._model.history import History
+from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE, Script
 from sagaproof._report.build.finding import finding_part, replay_line
 from sagaproof._report.build.grid import cells_part, grid
@@ -33,6 +34,7 @@ from sagaproof._report.schema import (
     UndoBranchPart,
     UndoCodePart,
     UndoLinePart,
+    WarningPart,
 )
 from sagaproof._report.timeline.faults import fault_parts
 from sagaproof._report.timeline.rows import timeline
@@ -77,7 +79,10 @@ def _scenario(outcome: Outcome, campaign: Campaign, *, stable: bool) -> Scenario
         surplus=() if expectation is None else expectation.surplus,
         scripts=tuple(campaign.scripts),
         runs=campaign.runs,
-        findings=tuple(finding_part(finding, campaign.name, sites) for finding in campaign.findings),
+        findings=tuple(
+            finding_part(finding, campaign.name, sites, _replay_level(campaign))
+            for finding in campaign.findings
+        ),
         tally=rows(campaign),
         checks=tuple(_check(slug, count) for slug, count in campaign.checks.items()),
         sometimes=tuple(_sometimes(slug, count) for slug, count in campaign.sometimes.items()),
@@ -96,6 +101,7 @@ def _scenario(outcome: Outcome, campaign: Campaign, *, stable: bool) -> Scenario
         gaps=tuple(GapPart.model_validate(gap._asdict()) for gap in campaign.gaps),
         fault_free=_history_digest(campaign.baseline),
         revision=None if stable else next(filter(None, map(os.environ.get, REVISION_NAMES)), None),
+        warnings=_warnings(campaign),
     )
 
 
@@ -103,13 +109,34 @@ def _error_replays(campaign: Campaign) -> dict[str, str]:
     """Return the replay command of each error. Replays and fault-free runs need none."""
     if campaign.replayed is not None:
         return {}
+    return {
+        error: _replay(campaign, name, plan) for error, (name, plan) in campaign.errors_of.items() if plan
+    }
+
+
+def _replay(campaign: Campaign, name: str, plan: Plan) -> str:
+    script = OPAQUE if name == OPAQUE.name else Script(name)
     real = campaign.settings.crash == "real"
-    found = {}
-    for error, (name, plan) in campaign.errors_of.items():
-        script = OPAQUE if name == OPAQUE.name else Script(name)
-        if plan:
-            found[error] = replay_line(campaign.name, plan, script, real=real)
-    return found
+    return replay_line(campaign.name, plan, script, real=real, level=_replay_level(campaign))
+
+
+def _replay_level(campaign: Campaign) -> str:
+    """Return the level if a replay must name it to get the same verdict."""
+    return campaign.settings.level if campaign.settings.overrides_level else ""
+
+
+def _warnings(campaign: Campaign) -> tuple[WarningPart, ...]:
+    return tuple(
+        WarningPart(
+            kind=caveat.kind,
+            operation=caveat.operation,
+            text=caveat.text,
+            plan=str(plan),
+            script=script,
+            replay=_replay(campaign, script, plan),
+        )
+        for caveat, (script, plan) in sorted(campaign.warnings.items())
+    )
 
 
 def check_state(violated: int, held: int, *, applies: bool) -> CheckState:
@@ -167,11 +194,13 @@ def _settings_part(settings: Settings) -> SettingsPart:
         families=settings.families,
         exclude=tuple(f"{one.operation}={one.fault}" for one in settings.exclude),
         when=tuple(one.cell for one in settings.when),
-        reduce=settings.reduce,
+        reduce=settings.prunes,
         audit=settings.audit,
         seed=settings.seed,
         crash=settings.crash,
         require_sometimes=required if isinstance(required, tuple) else None if required else (),
+        level=settings.level,  # type: ignore[arg-type]  # Settings has validated it
+        best_effort=settings.best_effort,
     )
 
 

@@ -10,10 +10,10 @@ from sagaproof._search.campaign import Campaign
 from sagaproof._search.pruning import RULES
 from sagaproof.errors import InternalError
 
-__all__ = ["COUNTS", "rows", "tally_row"]
+__all__ = ["COUNTS", "rows", "skip_reason", "tally_row"]
 
 
-COUNTS: Final = ("reachable", "run", "pruned", "skipped", "audited", "mismatched")
+COUNTS: Final = ("reachable", "run", "pruned", "skipped", "audited", "mismatched", "after_failure")
 _FIELDS: Final = ("k", "bound", "complete", "attempted", *COUNTS)
 
 
@@ -39,11 +39,19 @@ def tally_row(pruned_by: Mapping[str, int], **fields: Any) -> TallyPart:
     return row.model_copy(update={"text": _text(row)})
 
 
+def skip_reason(skipped: int, after_failure: int) -> str:
+    """Return the text that follows the number of skipped plans if some extend a failing plan."""
+    if not after_failure:
+        return ""
+    return " after a failing plan" if skipped == after_failure else f", {after_failure} after a failing plan"
+
+
 def _text(row: TallyPart) -> str:
     if not row.attempted:
         return f"k={row.k}  >={row.reachable} known  not attempted"
     reach = f">={row.reachable}" if row.bound == "lower" else f"{row.reachable}"
-    parts = f"{row.run} run + {row.pruned} pruned + {row.skipped} skipped"
+    skipped = f"{row.skipped} skipped{skip_reason(row.skipped, row.after_failure)}"
+    parts = f"{row.run} run + {row.pruned} pruned + {skipped}"
     state = "complete by rule" if row.bound == "by_rule" else "complete"
     audit = f" (audit {row.audited - row.mismatched}/{row.audited} agree)" if row.audited else ""
     return f"k={row.k}  {reach} reachable = {parts}  {state if row.complete else 'not complete'}{audit}"

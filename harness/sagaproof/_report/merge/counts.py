@@ -24,6 +24,7 @@ from sagaproof._report.schema import (
     UndoBranchPart,
     UndoCodePart,
     UndoLinePart,
+    WarningPart,
 )
 from sagaproof._search.collector import plan_size
 from sagaproof.errors import SagaproofError
@@ -34,6 +35,7 @@ __all__ = [
     "best_tally",
     "merge_code",
     "merge_findings",
+    "merge_warnings",
     "smallest",
     "sum_checks",
     "sum_sometimes",
@@ -164,6 +166,15 @@ def merge_findings(
         known = None if None in reasons else reasons[0]
         merged.append(min(same, key=size).model_copy(update={"plans": count, "known": known}))
     return tuple(sorted(merged, key=lambda one: (plan_key(one.plan), one.check, finding_key(one))))
+
+
+def merge_warnings(warnings: Iterable[WarningPart]) -> tuple[WarningPart, ...]:
+    """Keep each warning with its smallest plan."""
+    merged = (
+        min(same, key=lambda one: plan_key(one.plan))
+        for same in _group(((one.kind, one.operation), one) for one in warnings)
+    )
+    return tuple(sorted(merged, key=lambda one: (one.kind, one.operation)))
 
 
 def merge_code(parts: Iterable[CodePart | None]) -> CodePart | None:

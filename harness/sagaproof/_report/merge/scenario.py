@@ -16,6 +16,7 @@ from sagaproof._report.merge.counts import (
     best_tally,
     merge_code,
     merge_findings,
+    merge_warnings,
     sum_checks,
     sum_sometimes,
     sum_tallies,
@@ -134,6 +135,7 @@ def _combine(
             "excluded": tuple(excluded[key] for key in sorted(excluded)),
             "unchecked": tuple(sorted({gap for part in parts for gap in part.unchecked})),
             "errors": _unique(line for part in parts for line in part.errors),
+            "warnings": merge_warnings(one for part in parts for one in part.warnings),
             "seconds": round(sum(seconds), 3) if seconds else None,
             "surplus": tuple(sorted({line for part in parts for line in part.surplus})),
         }
@@ -203,7 +205,7 @@ def _merged_notes(parts: Sequence[ScenarioPart], gaps: Sequence[GapPart]) -> tup
 
 
 def _skipped_line(parts: Iterable[ScenarioPart], tally: Iterable[TallyPart]) -> tuple[str, ...]:
-    skipped = sum(row.skipped for row in tally if row.attempted)
+    skipped = sum(row.unfinished for row in tally)
     why = [match[1] for part in parts for line in part.incomplete if (match := _SKIPPED.fullmatch(line))]
     return (f"{skipped} plans were skipped: {why[0]}",) if skipped and why else ()
 

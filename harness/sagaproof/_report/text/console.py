@@ -13,11 +13,13 @@ from rich.text import Text
 
 from sagaproof._model.script import OPAQUE
 from sagaproof._printable import printable
+from sagaproof._report.build.tally import skip_reason
 from sagaproof._report.findings import Group, distinct_checks_first, group_by_run
 from sagaproof._report.formatting import group_by_message, plural
 from sagaproof._report.schema import FindingPart, Report, ScenarioPart
 from sagaproof._report.text.card import card, replay_lines
 from sagaproof._report.text.undo_coverage import code_lines
+from sagaproof._search.levels import next_level
 
 __all__ = [
     "CARDS_MAX",
@@ -26,10 +28,12 @@ __all__ = [
     "findings_text",
     "gaps_text",
     "headline",
+    "level_line",
     "print_scenario",
     "print_summary",
     "sometimes_lines",
     "tally_line",
+    "warning_lines",
 ]
 
 CARDS_MAX: Final = 5
@@ -68,6 +72,20 @@ def gaps_text(scenario: ScenarioPart) -> str:
     return f"; gaps: {', '.join(scenario.unchecked)}" if scenario.unchecked else ""
 
 
+def level_line(scenario: ScenarioPart) -> str:
+    """Name the level that a campaign passed and what the next one adds, or return "" if there is none."""
+    above = next_level(scenario.level)
+    if above is None or scenario.status != "clean" or scenario.replayed is not None:
+        return ""
+    flag = "--saga-level=" if "::" in scenario.name else "--level "
+    return f"passed at level {scenario.level}. Level {above.name} adds {above.adds}: {flag}{above.name}"
+
+
+def warning_lines(scenario: ScenarioPart) -> list[str]:
+    """Return a line for each warning, with the plan that shows it."""
+    return [f"warning: {one.text} ({one.plan or 'no fault'})" for one in scenario.warnings]
+
+
 def tally_line(scenario: ScenarioPart) -> str:
     """Sum the tally into a line like `k<=2 complete: 412 = 281 run + 131 pruned`."""
     tried = [row for row in scenario.tally if row.attempted]
@@ -80,7 +98,11 @@ def tally_line(scenario: ScenarioPart) -> str:
     )
     parts = [f"{run} run"]
     parts += [f"{pruned} pruned"] if pruned else []
-    parts += [f"{skipped} skipped"] if skipped else []
+    parts += (
+        [f"{skipped} skipped{skip_reason(skipped, sum(row.after_failure for row in tried))}"]
+        if skipped
+        else []
+    )
     more = ">=" if any(row.bound == "lower" for row in tried) else ""
     differ = sum(row.mismatched for row in tried)
     audit = f", audit: {differ} of {sum(row.audited for row in tried)} differ" if differ else ""
@@ -226,3 +248,6 @@ def _problem_lines(report: Report) -> Iterator[str]:
         (scenario.name, note) for scenario in report.scenarios for note in scenario.notes
     )
     yield from (f"{names}: note: {note}" for names, note in notes)
+    for lines_of in (warning_lines, lambda scenario: filter(None, [level_line(scenario)])):
+        lines = group_by_message((one.name, line) for one in report.scenarios for line in lines_of(one))
+        yield from (f"{names}: {line}" for names, line in lines)

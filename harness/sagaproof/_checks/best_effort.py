@@ -1,0 +1,108 @@
+"""Hide best-effort steps from the checks: they may fail, need no compensation and are no pivot."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+from fnmatch import fnmatchcase
+from typing import Final
+from weakref import WeakKeyDictionary
+
+from sagaproof._checks import catalogue
+from sagaproof._checks.protocol import NOT_REACHED, RunCheck, State, Verdict
+from sagaproof._model.diff import Difference
+from sagaproof._model.effect import Effect
+from sagaproof._model.event import Applied, Event
+from sagaproof._model.history import History, cached
+from sagaproof._model.operation import EffectClass
+
+__all__ = ["BestEffort"]
+
+_UNAFFECTED: Final = frozenset({"applied-once", "undone-once", "undo-twice-is-once", "one-key-per-intent"})
+"""The checks for duplicates, which a best-effort step must pass too."""
+
+_AFFECTED: Final = frozenset(check.slug for check in catalogue.ALL) - _UNAFFECTED
+
+_ABOUT_THE_STEP: Final = frozenset(
+    {"errors-classified", "retry-budgets", "forward-after-pivot", "truthful-to-agent", "written-ahead"}
+)
+"""The checks that demand something of the first call that they name, whatever its effect class."""
+
+
+class BestEffort:
+    """The operations that match the glob patterns of `best_effort=`."""
+
+    def __init__(self, patterns: Iterable[str]) -> None:
+        self._patterns = tuple(patterns)
+        self._twins: WeakKeyDictionary[History, History] = WeakKeyDictionary()
+
+    def matches(self, operation: str) -> bool:
+        """Return whether an operation is best-effort."""
+        return any(fnmatchcase(operation, pattern) for pattern in self._patterns)
+
+    def view(self, history: History) -> History:
+        """Return the history in which best-effort steps leave nothing behind."""
+        if not self._patterns:
+            return history
+        names = frozenset(
+            name
+            for name, one in history.operations.items()
+            if one.writes and not one.escalates and self.matches(name)
+        )
+        view = _View(history, names)
+        if history.twin is history:
+            view.twin = view
+        elif history.twin is not None:
+            if history.twin not in self._twins:
+                self._twins[history.twin] = self.view(history.twin)
+            view.twin = self._twins[history.twin]
+        return view
+
+    def judge(self, check: RunCheck, history: History, view: History) -> Verdict:
+        """Apply a check to a history or to its `view`, whichever concerns it."""
+        if check.slug not in _AFFECTED:
+            return check.judge(history)
+        verdict = check.judge(view)
+        if verdict.state is State.VIOLATED and verdict.calls and check.slug in _ABOUT_THE_STEP:
+            return NOT_REACHED if self.matches(view.calls[verdict.calls[0]].operation.full) else verdict
+        return verdict
+
+
+class _View(History):
+    """A history in which the operations `names` are convergent, and their effects do not count."""
+
+    def __init__(self, history: History, names: frozenset[str]) -> None:
+        vars(self).update(vars(history.bare()))
+        self._names = names
+        self.events = [self._relaxed(event) for event in history.events]
+        self.operations = {
+            name: replace(one, cls=EffectClass.CONVERGENT) if name in names else one
+            for name, one in history.operations.items()
+        }
+
+    def _relaxed(self, event: Event) -> Event:
+        if isinstance(event, Applied) and event.effect.full in self._names:
+            return event._replace(effect=event.effect._replace(cls=EffectClass.CONVERGENT))
+        return event
+
+    @cached
+    def _own_rows(self) -> set[tuple[str, str, str]]:
+        """The rows that only best-effort steps wrote."""
+        rows: dict[bool, set[tuple[str, str, str]]] = {False: set(), True: set()}
+        for effect in self.effects:
+            rows[self._is_optional(effect)].update((effect.system, c.table, c.key) for c in effect.changes)
+        return rows[True] - rows[False]
+
+    def _is_optional(self, effect: Effect) -> bool:
+        return (effect if effect.undoes is None else self.effects[effect.undoes]).full in self._names
+
+    @cached
+    def standing(self) -> list[Effect]:
+        return [effect for effect in super().standing if not self._is_optional(effect)]
+
+    @cached
+    def differences(self) -> list[Difference]:
+        return [one for one in super().differences if not self._is_optional(self.effects[one.effect])]
+
+    def is_settled(self, system: str, table: str, key: str) -> bool:
+        return (system, table, key) in self._own_rows or super().is_settled(system, table, key)

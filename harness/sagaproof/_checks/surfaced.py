@@ -1,0 +1,244 @@
+"""Decide which leftover effects the levels below strict accept, because the failure was surfaced.
+
+An accepted effect counts as escalated (`History.is_named`) and yields a warning. The checks do the rest.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Final, Literal, NamedTuple, TypeAlias
+
+from sagaproof._checks.analysis.uncertainty import found_at, in_doubt, pivot_calls
+from sagaproof._checks.protocol import Verdict
+from sagaproof._model.certainty import Certainty, certainty_of
+from sagaproof._model.claim import Claim
+from sagaproof._model.effect import Effect
+from sagaproof._model.event import Died, Heard
+from sagaproof._model.history import Call, History
+from sagaproof._model.mentions import mentions, words_of
+from sagaproof._model.operation import EffectClass
+from sagaproof._wire.normalize import is_masked
+
+__all__ = ["Caveat", "Kind", "Leftover", "Surfaced", "leftover_of"]
+
+Kind: TypeAlias = Literal["unknown-outcome", "failed-compensation", "unfinished"]
+
+_ID_FIELD: Final = re.compile(
+    r"(^|[_.-])(?i:id|ref|reference|number|order|key|name|sku|user|customer|account)$|[a-z]I[dD]$"
+)
+_ID_WORD: Final = re.compile(r"(?=.*[^\W\d]).*[\d@].*")
+"""Matches `o-7` and `ann@example.com`, but neither `usd` nor `1500`."""
+
+_TEXTS: Final[Mapping[Kind, str]] = {
+    "unknown-outcome": "{} may have taken effect although it failed",
+    "failed-compensation": "the compensation {} can fail and leave its effect in place",
+    "unfinished": "{} can fail after a step that cannot be compensated",
+}
+
+
+class Caveat(NamedTuple):
+    """The warning of one run: a surfaced failure of `operation` that leaves work for a person."""
+
+    kind: Kind
+    operation: str
+
+    @property
+    def text(self) -> str:
+        """The warning as a sentence."""
+        return f"{_TEXTS[self.kind].format(self.operation)}; this is reported, but someone must follow up"
+
+
+class Leftover(NamedTuple):
+    """Why an effect remains: the call `cause` failed at position `since`."""
+
+    kind: Kind
+    cause: Call
+    since: int
+
+
+class _Notice(NamedTuple):
+    """An error in the log, or an alert. `calls` are those whose exceptions it carries."""
+
+    position: int
+    words: frozenset[str]
+    calls: frozenset[int | None] = frozenset()
+
+
+class Surfaced:
+    """The failures that one run surfaced. `accepted` has the reason for each accepted effect, by id."""
+
+    def __init__(self, history: History, *, requires_names: bool) -> None:
+        self._history = history
+        self._requires_names = requires_names
+        self._notices = list(_notices(history))
+        self.accepted: dict[int, Leftover] = {}
+        for effect in () if history.smooth and not history.restarted else history.standing:
+            leftover = None if effect.environment else leftover_of(history, effect)
+            if leftover is not None and self._is_surfaced(effect, leftover):
+                self.accepted[effect.id] = leftover
+
+    def caveats(self) -> tuple[Caveat, ...]:
+        """Return a warning for each failure that left an accepted effect, unless the saga needs it."""
+        history = self._history
+        if history.claim is Claim.COMPLETED and history.net == (history.twin or history).net:
+            return ()
+        left = (self.accepted[effect.id] for effect in history.residue if effect.id in self.accepted)
+        return tuple(dict.fromkeys(Caveat(one.kind, one.cause.operation.full) for one in left))
+
+    def excuses(self, slug: str, verdict: Verdict) -> bool:
+        """Return whether a violation is accepted although its check does not ask `History.is_named`."""
+        history = self._history
+        if slug == "rejected-pivot-unwinds":
+            return not history.residue  # a needless escalation harms nobody
+        if slug not in {"truthful-claim", "compensated-is-clean"}:
+            return False
+        if any(heard.claim not in {None, history.claim} for heard in history.of(Heard)):
+            return False
+        if history.claim is Claim.ESCALATED:
+            return bool(history.logs)
+        effects = [effect for effect in history.residue if effect.call in verdict.calls]
+        return history.claim is not Claim.COMPLETED and bool(effects) and all(map(self._is_unknown, effects))
+
+    def _is_unknown(self, effect: Effect) -> bool:
+        leftover = self.accepted.get(effect.id)
+        return leftover is not None and leftover.cause.index == effect.call
+
+    def _is_surfaced(self, effect: Effect, leftover: Leftover) -> bool:
+        history = self._history
+        if history.is_escalated(effect):
+            return True
+        notices = [notice for notice in self._notices if notice.position > leftover.since]
+        if leftover.kind == "failed-compensation" and leftover.cause not in _undos(history, effect):
+            return any(_has_id(notice.words, effect) for notice in notices)  # its own was never tried
+        if self._requires_names:
+            return any(self._names(notice, effect, leftover) for notice in notices)
+        if leftover.kind == "failed-compensation":
+            return bool(notices) or _undo_error_reached_caller(history, effect)
+        return bool(notices) or history.claim is Claim.RAISED
+
+    def _names(self, notice: _Notice, effect: Effect, leftover: Leftover) -> bool:
+        """Return whether a notice lets a person find an effect. One to be removed by hand needs its id."""
+        call = self._history.calls[effect.call]
+        if _has_id(notice.words, effect):
+            return True
+        if leftover.kind == "failed-compensation" and effect.ref is not None and call.ok:
+            return False
+        return _describes(notice, call) or _describes(notice, leftover.cause)
+
+
+def leftover_of(history: History, effect: Effect) -> Leftover | None:
+    """Return the failure that explains why an effect remains, or None if it should have been compensated."""
+    call = history.calls[effect.call]
+    undos = _undos(history, effect)
+    if undos and not undos[-1].ok:
+        return _failed_compensation(undos[-1])
+    if history.known_since(call) < 0 and found_at(history, call) < 0:
+        return Leftover("unknown-outcome", call, max(call.started, call.arrivals[0].told_position))
+    return None if undos else _reason_not_to_compensate(history, effect)
+
+
+def _reason_not_to_compensate(history: History, effect: Effect) -> Leftover | None:
+    """Return the failure after which a saga may leave a known effect without trying to compensate it."""
+    call = history.calls[effect.call]
+    for pivot in pivot_calls(history):
+        if not pivot.ok and _may_have_passed(history, pivot):
+            return Leftover("unknown-outcome", pivot, max(pivot.started, pivot.arrivals[0].told_position))
+    failed = [one for one in history.calls if not one.ok and not one.operation.escalates]
+    if any(pivot.ok for pivot in pivot_calls(history)) or not _has_compensation(history, effect):
+        cause = next((one for one in failed if _failed_at(one) > call.started), None)
+        if cause is not None:
+            return Leftover("unfinished", cause, _failed_at(cause))
+    if (undo := next((one for one in history.undo_calls if not one.ok), None)) is not None:
+        return _failed_compensation(undo)
+    deaths = (at for at, event in enumerate(history.events) if isinstance(event, Died) and at > call.started)
+    death = next(deaths, None)
+    return None if death is None else Leftover("unknown-outcome", call, death)
+
+
+def _failed_compensation(undo: Call) -> Leftover:
+    return Leftover("failed-compensation", undo, _failed_at(undo))
+
+
+def _failed_at(call: Call) -> int:
+    last = call.arrivals[-1]
+    return max(last.position, last.told_position)
+
+
+def _undos(history: History, effect: Effect) -> list[Call]:
+    """Return the calls meant to compensate an effect, including those that delete its resource."""
+    return history.undos_of.get(effect.call) or [
+        undo
+        for undo in history.undo_calls
+        if undo.operation.deletes
+        and undo.operation.system == effect.system
+        and effect.operation in undo.operation.undoes
+        and undo.first.args.get(undo.operation.ref or "") == effect.ref
+    ]
+
+
+def _may_have_passed(history: History, pivot: Call) -> bool:
+    """Return whether the saga may assume that a failed pivot was applied. After a 503 it may."""
+    if pivot.effects or in_doubt(history, pivot, history.ended_at) is not None:
+        return True
+    told = pivot.last_told
+    return told is not None and certainty_of(told.learnt, told.status) is Certainty.API_SPECIFIC
+
+
+def _has_compensation(history: History, effect: Effect) -> bool:
+    if effect.cls is EffectClass.IRREVERSIBLE:
+        return False
+    return history.operations[effect.full].restores is not None or any(
+        one.system == effect.system and effect.operation in one.undoes for one in history.operations.values()
+    )
+
+
+def _notices(history: History) -> Iterator[_Notice]:
+    for record in history.logs:
+        words = words_of((record.text, record.args, [link.text for link in record.errors]))
+        yield _Notice(record.position, words, frozenset(link.call for link in record.errors))
+    for case in history.cases:
+        yield _Notice(history.applied_at[case.id], words_of(case.args))
+
+
+def _undo_error_reached_caller(history: History, effect: Effect) -> bool:
+    """Return whether the raised exception is that of an effect's compensation, or mentions it."""
+    undos = _undos(history, effect)
+    return any(
+        link.call == undo.index or _has_id(words := words_of(link.text), effect) or _has_name(words, undo)
+        for link in history.ending.errors
+        for undo in undos
+    )
+
+
+def _has_id(words: frozenset[str], effect: Effect) -> bool:
+    return mentions(words, effect.ref) or mentions(words, effect.key)
+
+
+def _has_name(words: frozenset[str], call: Call) -> bool:
+    return mentions(words, call.operation.name)
+
+
+def _describes(notice: _Notice, call: Call) -> bool:
+    """Return whether a notice has a call's exception, its operation, its key or an id from its request.
+
+    If the history masks values of the request, such as a random order id, any notice may have one of them.
+    """
+    if call.index in notice.calls or _has_name(notice.words, call) or is_masked(call.first.args):
+        return True
+    return any(mentions(notice.words, name) for name in (call.first.key, *_identifiers(call.first.args)))
+
+
+def _identifiers(value: object, field: str = "") -> Iterator[str]:
+    """Yield the values of a request that may identify a business object, such as an order number."""
+    if isinstance(value, Mapping):
+        for name, inner in value.items():
+            yield from _identifiers(inner, str(name))
+    elif isinstance(value, list | tuple):
+        for inner in value:
+            yield from _identifiers(inner, field)
+    else:
+        is_id = _ID_FIELD.search(field) is not None
+        yield from (word for word in words_of(value) if _ID_WORD.fullmatch(word))
+        if is_id and isinstance(value, str | int):
+            yield str(value)
