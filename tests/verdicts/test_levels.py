@@ -1,5 +1,7 @@
 """The verdicts of ordinary code at each level, against services that have only undo by id."""
 
+# ruff: noqa: TRY400, ARG005, PLE1205, LOG004  # the sagas log in every way that users do
+
 import itertools
 import logging
 import threading
@@ -286,7 +288,10 @@ def test_a_silent_failed_compensation_fails(before, after):
 
 @pytest.mark.parametrize(
     ("outcome", "check"),
-    [(lambda hold: "escalated", "truthful-claim"), (lambda hold: log.error(hold) or "compensated", "compensated-is-clean")],
+    [
+        (lambda hold: "escalated", "truthful-claim"),
+        (lambda hold: log.error(hold) or "compensated", "compensated-is-clean"),
+    ],
 )
 def test_a_false_outcome_fails(outcome, check):
     assert check in checks(run(pay(nothing, outcome), plan=UNDO_FAILS))
@@ -340,7 +345,9 @@ def test_a_transport_must_not_retry_a_post(retried):
         with requests.Session() as session:
             retry = Retry(total=1, allowed_methods=retried)
             session.mount("https://", requests.adapters.HTTPAdapter(max_retries=retry))
-            session.post("https://crm.test/tickets/9104/notes", json={"text": "hi"}, timeout=5).raise_for_status()
+            session.post(
+                "https://crm.test/tickets/9104/notes", json={"text": "hi"}, timeout=5
+            ).raise_for_status()
 
     campaign = campaign_of_call(exploration_of(test), (), {})
     assert failing(campaign) == ({("applied-once", "crm.add_note.1=lost")} if "POST" in retried else set())
@@ -442,7 +449,9 @@ def with_newsletter(attempts):
 
 
 @pytest.mark.parametrize("level", ["basic", "standard", "strict"])
-@pytest.mark.parametrize("plan", ["shop.mail.1=503", "shop.mail.1=lost,shop.charge.1=422", "shop.mail.1=late-end"])
+@pytest.mark.parametrize(
+    "plan", ["shop.mail.1=503", "shop.mail.1=lost,shop.charge.1=422", "shop.mail.1=late-end"]
+)
 def test_a_best_effort_step_may_fail_and_remain(level, plan):
     assert failing(run(with_newsletter(1), level=level, plan=plan, best_effort=["shop.mail"])) == set()
 
