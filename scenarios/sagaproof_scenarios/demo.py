@@ -1,7 +1,7 @@
 """A short demonstration: `python -m sagaproof_scenarios.demo [REPORT_DIR]`, which `./dev run` calls.
 
 It explores the credit and order stories under single faults, each as a naive saga and on the runtime, and
-prints one finding with its timeline. It exits with 0 if only the naive sagas have findings.
+prints one problem with its timeline. It exits with 0 if only the naive sagas have findings.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from sagaproof._cli.run import explore_scenarios
 from sagaproof._report.build.scenario import build
 from sagaproof._report.files import write_reports
 from sagaproof._report.schema import Report
-from sagaproof._report.text.card import card
+from sagaproof._report.text.card import problem_card
 from sagaproof._report.text.console import headline
 
 __all__ = ["main"]
@@ -31,7 +31,6 @@ EXPECTED_STATUS: Final = {
     "order-runtime": "clean",
 }
 SHOWN_SCENARIO: Final = "order-pairs"
-SHOWN_CHECK: Final = "no-silent-residue"
 
 
 def main(arguments: Sequence[str] = ()) -> int:
@@ -56,10 +55,14 @@ def _lines(report: Report, width: int) -> list[str]:
     for part in report.scenarios:
         lines += [f"{part.name}: {headline(part)}", f"  {scenario(part.name).story}"]
         lines += [f"  {problem}" for problem in (*part.errors, *part.incomplete)]
-    findings = [one for part in report.scenarios if part.name == SHOWN_SCENARIO for one in part.findings]
-    shown = next((one for one in findings if one.check == SHOWN_CHECK), None)
-    if shown is not None:
-        lines += ["", f"One of the bugs in {SHOWN_SCENARIO}:", "", *card(shown, width=width)]
+    for part in report.scenarios:
+        if part.name == SHOWN_SCENARIO and part.problems:
+            lines += [
+                "",
+                f"The worst problem in {part.name}:",
+                "",
+                *problem_card(part.problems[0], width=width),
+            ]
     runs = sum(part.runs for part in report.scenarios)
     return [*lines, "", f"{runs} runs with single faults. All scenarios, with pairs: sagaproof run"]
 

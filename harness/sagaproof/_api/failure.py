@@ -7,34 +7,29 @@ from collections.abc import Iterator
 from sagaproof._printable import printable
 from sagaproof._report.check_docs import explain_command
 from sagaproof._report.schema import ScenarioPart
-from sagaproof._report.text.console import CARDS_MAX, findings_text, gaps_text, headline, tally_line
+from sagaproof._report.text.console import count_text, gaps_text, headline, problems_text, tally_line
 from sagaproof._search.campaign import Campaign
 
 __all__ = ["CampaignFailed", "failure_text", "first_line"]
 
 
 def first_line(part: ScenarioPart, *, replayed: str | None = None) -> str:
-    """Return the headline: an error, or else the findings with the tally or the replayed plan."""
+    """Return the headline: an error, or else the problems with the tally or the replayed plan."""
     if part.errors:
         return f"harness error: {part.errors[0]}"
     if part.incomplete and not part.findings:
         return f"incomplete: {part.incomplete[0]}"
     if replayed is None:
         return headline(part)
-    count = len(part.findings)
-    found = {0: "no finding", 1: "1 finding"}.get(count, f"{count} findings")
-    return f"{found} in the replay of {replayed or 'no fault'}{gaps_text(part)}"
+    return f"{count_text(part)} in the replay of {replayed or 'no fault'}{gaps_text(part)}"
 
 
 def failure_text(
     part: ScenarioPart, *, replayed: str | None = None, width: int = 100, in_full: bool = False
 ) -> str:
-    """Return the headline, the errors and notes, and the first few findings (with `in_full`, all)."""
+    """Return the headline, the errors and notes, the problems and, with `in_full`, all findings."""
     first = first_line(part, replayed=replayed)
-    cards = len(part.findings) if in_full else CARDS_MAX
-    return "\n".join(
-        [first, *_details(part, first), *findings_text(part, width=width, cards=cards, see="-vv")]
-    )
+    return "\n".join([first, *_details(part, first), *problems_text(part, width=width, in_full=in_full)])
 
 
 def _details(part: ScenarioPart, first: str) -> Iterator[str]:

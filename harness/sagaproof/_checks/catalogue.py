@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from typing import Final
 
 from sagaproof._checks.builtin.ambiguous_pivot_is_pivot import AmbiguousPivotIsPivot
 from sagaproof._checks.builtin.applied_once import AppliedOnce
@@ -47,7 +48,7 @@ from sagaproof._checks.builtin.user_invariant import UserInvariant
 from sagaproof._checks.builtin.written_ahead import WrittenAhead
 from sagaproof._checks.campaign_check import Check
 
-__all__ = ["ALL", "checks"]
+__all__ = ["ALL", "checks", "rank"]
 
 
 def checks(
@@ -108,3 +109,41 @@ def checks(
 
 
 ALL: tuple[Check, ...] = checks()
+
+_PRIORITY: Final = (
+    "user-assertion",
+    "user-invariant",
+    "terminates",
+    "no-unwind-past-pivot",
+    "no-forward-in-unwind",
+    "no-clobber",
+    "own-effects-only",
+    "cancellation-safe",
+    "no-silent-undo-failure",
+    "late-effect-fenced",
+    "undo-commutes",
+    "undo-twice-is-once",
+    "undone-once",
+    "applied-once",
+    "one-key-per-intent",
+    "no-undo-skipped",
+    "reverse-order",
+    "empty-undo-succeeds",
+    "original-error-kept",
+    "errors-classified",
+    "retry-budgets",
+    "undo-tries-as-hard",
+    "compensated-is-clean",
+    "completed-is-complete",
+    "same-as-twin",
+    "truthful-claim",
+    "rest-is-rest",
+    "no-silent-residue",
+    "books-balance",
+)
+"""Checks that name a cause come before those that name a consequence. Unlisted checks come last."""
+
+
+def rank(slug: str) -> tuple[int, str]:
+    """Return the sort key that puts the most informative check first."""
+    return (_PRIORITY.index(slug) if slug in _PRIORITY else len(_PRIORITY), slug)

@@ -24,7 +24,7 @@ from sagaproof._plugin.session import session_of
 from sagaproof._report.build.scenario import build
 from sagaproof._report.files import merge_reports, write_reports
 from sagaproof._report.schema import GatePart, Report
-from sagaproof._report.text.console import CARDS_MAX, print_scenario, print_summary
+from sagaproof._report.text.console import print_scenario, print_summary
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.collector import Collector
 from sagaproof._search.expected_findings import Expectation, Outcome, compare, write_expected
@@ -117,8 +117,7 @@ def _print_report(report: Report, output: Output, *, in_full: bool) -> None:
     for one in report.scenarios:
         # pytest has printed the tests. Expected findings are printed only for a single target.
         if not is_test(one.name) and (in_full or (one.findings and not one.expected_met)):
-            cards = len(one.findings) if output.show_all else CARDS_MAX
-            print_scenario(one, output.out, cards=cards, see="--all")
+            print_scenario(one, output.out, in_full=output.show_all)
             output.out.print()
     if not report.scenarios:
         for problem in report.problems:

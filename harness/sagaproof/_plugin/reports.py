@@ -13,6 +13,7 @@ from sagaproof._report.files import merge_parts, merge_reports, write_part, writ
 from sagaproof._report.formatting import group_by_message
 from sagaproof._report.gates import Gates
 from sagaproof._report.json_file import from_json
+from sagaproof._report.problems import problems_of
 from sagaproof._report.schema import CodePart, GatePart, Report, ScenarioPart
 from sagaproof._report.text.card import replay_lines
 from sagaproof._report.text.console import level_line, sometimes_lines, warning_lines
@@ -116,7 +117,7 @@ class CampaignSummary(TypedDict):
     status: str
     line: str
     runs: int
-    findings: int
+    problems: int
     notes: list[str]
     warnings: list[str]
     level: str
@@ -137,7 +138,7 @@ def summarize_campaign(part: ScenarioPart, line: str, whole: str = "") -> Campai
         "status": "known" if part.status == "findings" and not part.exit_code else part.status,
         "line": line,
         "runs": part.runs,
-        "findings": len(part.findings),
+        "problems": len(problems_of(part)),
         "notes": list(part.notes),
         "warnings": warning_lines(part),
         "level": level_line(part),
@@ -203,7 +204,7 @@ def _test_lines(one: CampaignSummary, *, verbose: bool) -> list[str]:
 
 
 def _total_line(summaries: Sequence[CampaignSummary]) -> str:
-    runs, findings = sum(one["runs"] for one in summaries), sum(one["findings"] for one in summaries)
+    runs, problems = sum(one["runs"] for one in summaries), sum(one["problems"] for one in summaries)
     counts = {
         status: sum(one["status"] == status for one in summaries)
         for status in ("clean", "known", "findings", "incomplete", "error", "empty")
@@ -212,9 +213,9 @@ def _total_line(summaries: Sequence[CampaignSummary]) -> str:
     if counts["empty"]:
         parts.append(f"{counts['empty']} without a plan in this shard")
     if counts["known"]:
-        parts.append(f"{counts['known']} with known findings")
+        parts.append(f"{counts['known']} with known problems")
     if counts["findings"]:
-        parts.append(f"{counts['findings']} with findings")
+        parts.append(f"{counts['findings']} with problems")
     if counts["incomplete"]:
         parts.append(f"{counts['incomplete']} incomplete")
     if counts["error"]:
@@ -222,7 +223,7 @@ def _total_line(summaries: Sequence[CampaignSummary]) -> str:
     gaps = ", ".join(sorted({gap for one in summaries for gap in one["gaps"]}))
     return (
         f"{_plural(len(summaries), 'explored test')}: {', '.join(parts)}; "
-        f"{_plural(runs, 'run')}, {_plural(findings, 'finding')}{f'; gaps: {gaps}' if gaps else ''}"
+        f"{_plural(runs, 'run')}, {_plural(problems, 'problem')}{f'; gaps: {gaps}' if gaps else ''}"
     )
 
 

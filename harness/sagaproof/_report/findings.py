@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
+from sagaproof._checks import catalogue
 from sagaproof._report.schema import FindingPart, ScenarioPart
 
 __all__ = [
@@ -21,39 +22,6 @@ __all__ = [
     "unmet_expectations",
     "weak_steps",
 ]
-
-_PRIORITY: Final = (
-    "user-assertion",
-    "user-invariant",
-    "terminates",
-    "no-unwind-past-pivot",
-    "no-forward-in-unwind",
-    "no-clobber",
-    "own-effects-only",
-    "cancellation-safe",
-    "no-silent-undo-failure",
-    "late-effect-fenced",
-    "undo-commutes",
-    "undo-twice-is-once",
-    "undone-once",
-    "applied-once",
-    "one-key-per-intent",
-    "no-undo-skipped",
-    "reverse-order",
-    "empty-undo-succeeds",
-    "original-error-kept",
-    "errors-classified",
-    "retry-budgets",
-    "undo-tries-as-hard",
-    "compensated-is-clean",
-    "completed-is-complete",
-    "same-as-twin",
-    "truthful-claim",
-    "rest-is-rest",
-    "no-silent-residue",
-    "books-balance",
-)
-"""Checks that name a cause come before those that name a consequence. Unlisted checks come last."""
 
 
 def finding_key(finding: FindingPart) -> str:
@@ -123,8 +91,7 @@ def distinct_checks_first(groups: tuple[Group, ...]) -> tuple[Group, ...]:
 
 def rank(finding: FindingPart) -> tuple[int, str]:
     """Return the sort key that puts the most informative check first."""
-    known = finding.check in _PRIORITY
-    return (_PRIORITY.index(finding.check) if known else len(_PRIORITY), finding.check)
+    return catalogue.rank(finding.check)
 
 
 class WeakStep(NamedTuple):

@@ -12,6 +12,7 @@ from typing import Any, Final, Self, TypeVar
 
 from pydantic import BaseModel
 
+from sagaproof._model.finding import Finding
 from sagaproof._model.history import History
 from sagaproof._report.formatting import to_json_value
 from sagaproof._search.campaign import Campaign
@@ -30,6 +31,7 @@ _IDENTIFIERS: Final = frozenset(
         *("name", "plan", "script", "scripts", "replay", "snippet", "help", "check", "checks", "where"),
         *("operation", "point", "fault", "phase", "kind", "claim", "status", "how", "site", "about"),
         *("missing", "surplus", "tally", "grid", "cells", "sometimes", "settings", "code"),
+        *("id", "mistake", "unless", "severity", "file"),
     }
 )
 """The fields of a report that replays, baselines and merges depend on. They hold no data of a run."""
@@ -78,7 +80,8 @@ class Redactor:
     def of(cls, campaign: Campaign) -> Self:
         """Return a redactor that knows the credentials in all runs that a report of the campaign shows."""
         histories = [campaign.baseline, campaign.replayed]
-        histories += [one for found in campaign.findings for one in (found.history, found.twin_history)]
+        shown = (*campaign.findings, *(one.example for one in campaign.occurrences))
+        histories += [one for found in shown for one in (found.history, found.twin_history)]
         return cls(campaign.settings.redact, set(filter(None, histories)), campaign.name)
 
     def text(self, text: str) -> str:
@@ -111,11 +114,15 @@ class Redactor:
 
     def campaign(self, campaign: Campaign) -> Campaign:
         """Return a copy of a campaign with redacted histories."""
-        findings = [
-            replace(one, history=self._history(one.history), twin_history=self._history(one.twin_history))
-            for one in campaign.findings
-        ]
-        return replace(campaign, findings=findings, replayed=self._history(campaign.replayed))
+        return replace(
+            campaign,
+            findings=list(map(self._finding, campaign.findings)),
+            occurrences=[replace(one, example=self._finding(one.example)) for one in campaign.occurrences],
+            replayed=self._history(campaign.replayed),
+        )
+
+    def _finding(self, one: Finding) -> Finding:
+        return replace(one, history=self._history(one.history), twin_history=self._history(one.twin_history))
 
     def _history(self, history: History | None) -> History | None:
         if history is None:

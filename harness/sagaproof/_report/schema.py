@@ -6,6 +6,8 @@ from typing import Final, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, JsonValue
 
+from sagaproof._problems.mistakes import Severity
+
 __all__ = [
     "SCHEMA",
     "Case",
@@ -23,8 +25,11 @@ __all__ = [
     "GridCellPart",
     "GridPart",
     "GridRowPart",
+    "LocationPart",
+    "OccurrencePart",
     "OriginalPart",
     "Part",
+    "ProblemPart",
     "ReplayPart",
     "Report",
     "Residue",
@@ -408,6 +413,50 @@ class FindingPart(Part):
     known: str | None = None
 
 
+class LocationPart(Part):
+    """A call of `operation` in the user's code. `source` is the text of the line. `line` is 0 if unknown."""
+
+    operation: str
+    file: str = ""
+    line: int = 0
+    source: str = ""
+
+
+class ProblemPart(Part):
+    """One mistake in the user's code, with every place at which it is made.
+
+    `id` names the kind of mistake, so it does not change when code moves. `findings` has the keys of the
+    findings that it causes, as `check [where] claim`. `example` is its shortest run, whose plan is `plan`.
+    `known` is the reason given by the baseline, if that accepts the problem.
+    """
+
+    id: str
+    title: str
+    severity: Severity
+    locations: tuple[LocationPart, ...]
+    plan: str
+    fix: str
+    findings: tuple[str, ...]
+    example: FindingPart
+    known: str | None = None
+
+
+class OccurrencePart(Part):
+    """A mistake at one call, before it is grouped into a problem. `step` is the forward operation concerned.
+
+    It is only a symptom if one of the mistakes in `unless` occurs at the same step.
+    """
+
+    mistake: str
+    step: str = ""
+    unless: tuple[str, ...] = ()
+    severity: Severity
+    location: LocationPart | None = None
+    advice: tuple[str, ...] = ()
+    findings: tuple[str, ...]
+    example: FindingPart
+
+
 class WarningPart(Part):
     """A surfaced failure of `operation` that leaves an effect behind, with its smallest plan.
 
@@ -471,10 +520,11 @@ class ScenarioPart(Part):
 
     The status is "empty" for a shard without plans. `expected_met` is None if no findings were expected.
     `seconds` is real time. `replayed` is set for the replay of a single plan. `shard` is set if only some
-    shards were counted, and `gaps` then holds what only all shards together can decide. `fault_free` is a
-    digest of the fault-free run, which changes with the saga or its setup. `revision` comes from the
-    environment. `unchecked` names gaps that do not fail a test, such as database writes or a flaky finding,
-    with details in `notes`.
+    shards were counted, and `gaps` and `occurrences` then hold what only all shards together can decide.
+    `problems` groups the `findings` by their cause, most harmful first. `fault_free` is a digest of the
+    fault-free run, which changes with the saga or its setup. `revision` comes from the environment.
+    `unchecked` names gaps that do not fail a test, such as database writes or a flaky finding, with details
+    in `notes`.
     """
 
     name: str
@@ -485,6 +535,7 @@ class ScenarioPart(Part):
     surplus: tuple[str, ...]
     scripts: tuple[str, ...]
     runs: int
+    problems: tuple[ProblemPart, ...] = ()
     findings: tuple[FindingPart, ...]
     tally: tuple[TallyPart, ...]
     checks: tuple[CheckPart, ...]
@@ -501,6 +552,7 @@ class ScenarioPart(Part):
     settings: SettingsPart | None = None
     shard: ShardPart | None = None
     gaps: tuple[GapPart, ...] = ()
+    occurrences: tuple[OccurrencePart, ...] = ()
     fault_free: str | None = None
     revision: str | None = None
     unchecked: tuple[str, ...] = ()

@@ -12,13 +12,24 @@ from typing import Literal, NamedTuple, TypeAlias
 from sagaproof._checks.protocol import Facts, RunName, State
 from sagaproof._checks.surfaced import Caveat
 from sagaproof._coverage.results import CodeFound
-from sagaproof._model.finding import Finding
+from sagaproof._model.finding import Finding, FindingKey
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
 from sagaproof._model.point import PointClass
+from sagaproof._problems.diagnosis import Cause
 from sagaproof._search.settings import Settings
 
-__all__ = ["Campaign", "Cell", "CheckCount", "Gap", "Level", "SometimesCount", "StandIn", "Status"]
+__all__ = [
+    "Campaign",
+    "Cell",
+    "CheckCount",
+    "Gap",
+    "Level",
+    "Occurrence",
+    "SometimesCount",
+    "StandIn",
+    "Status",
+]
 
 GapKind: TypeAlias = Literal["check", "sometimes", "undo", "taken back", "called", "when", "idle", "expected"]
 
@@ -161,6 +172,15 @@ class Cell:
 
 
 @dataclass(slots=True)
+class Occurrence:
+    """A mistake at one call, with the findings that it causes. `example` is its smallest run."""
+
+    cause: Cause
+    example: Finding
+    findings: set[FindingKey]
+
+
+@dataclass(slots=True)
 class Campaign:
     """The result of exploring one saga.
 
@@ -191,6 +211,7 @@ class Campaign:
     code: CodeFound | None = None
     seconds: float = 0.0
     warnings: dict[Caveat, RunName] = field(default_factory=dict)
+    occurrences: list[Occurrence] = field(default_factory=list)
 
     @property
     def runs(self) -> int:

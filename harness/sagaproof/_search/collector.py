@@ -7,20 +7,33 @@ from functools import lru_cache
 from typing import Final
 
 from sagaproof._checks.campaign_check import Check
+from sagaproof._checks.catalogue import rank
 from sagaproof._checks.protocol import Facts, RunCheck, RunName, State, Verdict
 from sagaproof._coverage.results import CodeFound
 from sagaproof._model.finding import Finding, FindingKey
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
-from sagaproof._model.script import Script
-from sagaproof._search.campaign import Campaign, Cell, CheckCount, Gap, Level, SometimesCount, StandIn
+from sagaproof._problems.diagnosis import Cause
+from sagaproof._search.campaign import (
+    Campaign,
+    Cell,
+    CheckCount,
+    Gap,
+    Level,
+    Occurrence,
+    SometimesCount,
+    StandIn,
+)
 from sagaproof._search.results import Cells, ResultStore, RunResult
 from sagaproof.errors import SagaproofError
 
-__all__ = ["Collector", "plan_size"]
+__all__ = ["Collector", "example_order", "plan_size"]
 
 _BOUNDS: Final = ("exact", "by_rule", "lower")
 """The values of `Level.bound`, from most to least precise."""
+
+_RISKS: Final = frozenset({"ambiguous-pivot-is-pivot", "one-key-per-intent", "written-ahead"})
+"""The checks that also fail a run in which, by luck, no harm was done."""
 
 
 class Collector:
@@ -33,6 +46,7 @@ class Collector:
         self.campaign = campaign
         self._run_checks: list[tuple[str, CheckCount]] = []
         self._findings: dict[FindingKey, Finding] = {}
+        self._occurrences: dict[Cause, Occurrence] = {}
 
     def begin(self, checks: Sequence[Check]) -> None:
         """Create the counters of the levels and the checks."""
@@ -106,22 +120,26 @@ class Collector:
         for caveat in result.caveats:
             known = self.campaign.warnings.get(caveat, run)
             self.campaign.warnings[caveat] = run if _is_smaller(result.plan, known[1]) else known
-        for slug, verdict in result.violations.items():
+        for (slug, verdict), cause in zip(result.violations.items(), result.causes, strict=True):
             if not store.subset_violates(result.plan, slug):
-                self._add_finding(slug, result, store.script, verdict)
+                key = FindingKey(slug, tuple(where for where, _ in result.cells), result.claim)
+                found = Finding(key, result.plan, store.script, verdict.claim, verdict.because, verdict.calls)
+                self._add_finding(found)
+                self.add_occurrence(cause, found)
 
-    def _add_finding(self, slug: str, result: RunResult, script: Script, verdict: Verdict) -> None:
+    def _add_finding(self, found: Finding) -> None:
         """Add a finding, or count another plan for a known one and keep the smaller."""
-        key = FindingKey(slug, tuple(where for where, _ in result.cells), result.claim)
-        known = self._findings.get(key)
-        if known is not None:
-            known.plans += 1
-            if plan_size(result.plan) >= plan_size(known.plan):
-                return
-        plans = 1 if known is None else known.plans
-        self._findings[key] = Finding(
-            key, result.plan, script, verdict.claim, verdict.because, verdict.calls, plans=plans
-        )
+        known = self._findings.setdefault(found.key, found)
+        if known is not found:
+            found.plans = known.plans = known.plans + 1
+            if plan_size(found.plan) < plan_size(known.plan):
+                self._findings[found.key] = found
+
+    def add_occurrence(self, cause: Cause, found: Finding) -> None:
+        """Attribute a finding to a cause, and keep the better example."""
+        known = self._occurrences.setdefault(cause, Occurrence(cause, found, set()))
+        known.findings.add(found.key)
+        known.example = min(known.example, found, key=lambda one: example_order(one.plan, one.check))
 
     def record_campaign_check(self, slug: str, verdict: Verdict, stores: Mapping[str, ResultStore]) -> None:
         """Count the verdict of a campaign check. Raise `LookupError` if it names a run that was not made."""
@@ -148,6 +166,10 @@ class Collector:
     def findings(self) -> list[Finding]:
         """Return the distinct findings so far, not yet confirmed, smallest plan first."""
         return sorted(self._findings.values(), key=lambda f: (plan_size(f.plan), f.check, str(f.key)))
+
+    def occurrences(self) -> list[Occurrence]:
+        """Return the causes of the findings so far, not yet confirmed."""
+        return list(self._occurrences.values())
 
     # Plan counts: reachable = run + pruned + skipped, however the campaign ends -------------------------
 
@@ -212,9 +234,9 @@ class Collector:
 
     # Final results --------------------------------------------------------------------------------------
 
-    def set_findings(self, findings: Iterable[Finding]) -> None:
-        """Set the confirmed findings."""
-        self.campaign.findings = list(findings)
+    def set_findings(self, findings: Iterable[Finding], occurrences: Iterable[Occurrence]) -> None:
+        """Set the confirmed findings and their causes."""
+        self.campaign.findings, self.campaign.occurrences = list(findings), list(occurrences)
 
     def set_applies(self, slug: str, *, applies: bool) -> None:
         """Record whether a check applies to the saga."""
@@ -237,6 +259,11 @@ class Collector:
 
 def _is_smaller(plan: Plan, known: Plan) -> bool:
     return len(plan) < len(known) or (len(plan) == len(known) and plan_size(plan) < plan_size(known))
+
+
+def example_order(plan: Plan, slug: str) -> tuple[object, ...]:
+    """Return the sort key for the example of a problem: few faults, actual harm, then simple faults."""
+    return (len(plan), slug in _RISKS, plan_size(plan), rank(slug))
 
 
 @lru_cache(maxsize=1024)

@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from typing import Final
 
 from sagaproof._checks.campaign_check import Check
-from sagaproof._checks.protocol import Facts, RunName
+from sagaproof._checks.protocol import Facts, RunName, violated
 from sagaproof._drivers.simpler_alternatives import advice_for
 from sagaproof._model.finding import Finding
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import Script
+from sagaproof._problems.diagnosis import Cause
 from sagaproof._sandbox.active_run import SECONDS_MAX
-from sagaproof._search.campaign import Gap
+from sagaproof._search.campaign import Gap, Occurrence
 from sagaproof._search.collector import Collector
 from sagaproof._search.evaluate import Evaluator
 from sagaproof._search.parallel.executor import Worker
@@ -152,11 +154,11 @@ class Conclusion:
 
     def _shows(self, finding: Finding, history: History) -> bool:
         """Return whether a replay violates the check or, for a campaign check, ends as before."""
-        violated = frozenset(self._judge.judge(history).violations)
+        slugs = frozenset(self._judge.judge(history).violations)
         if not finding.over_runs:
-            return finding.check in violated
+            return finding.check in slugs
         first = self._stores[finding.script.name].lookup(finding.plan)
-        return (history.claim, violated) == (first.claim, first.violated)
+        return (history.claim, slugs) == (first.claim, first.violated)
 
     def _publish(self, findings: list[Finding]) -> None:
         """Attach the histories of each finding's plan and of the nearest passing plan, and record them.
@@ -173,7 +175,35 @@ class Conclusion:
                     finding.twin_history = self._history(finding.twin_script or finding.script, finding.twin)
             except SagaproofError as error:
                 self._collector.exception(error)
-        self._collector.set_findings(findings)
+        self._collector.set_findings(findings, self._occurrences(findings))
+
+    def _occurrences(self, findings: list[Finding]) -> Iterator[Occurrence]:
+        """Yield the causes of the confirmed findings, each with the history of its example."""
+        confirmed = {finding.key: finding for finding in findings}
+        for finding in findings:
+            if finding.over_runs:  # no single run violates its check, so it has not been diagnosed yet
+                self._collector.add_occurrence(self._cause_of(finding), finding)
+        for one in self._collector.occurrences():
+            if keys := one.findings & confirmed.keys():
+                example = self._replayed(one.example) or next(f for f in findings if f.key in keys)
+                yield Occurrence(one.cause, example, keys)
+
+    def _cause_of(self, finding: Finding) -> Cause:
+        if finding.history is None:
+            return Cause(finding.check)
+        violations = self._judge.judge(finding.history).violations
+        verdict = violated(finding.says, calls=finding.calls)
+        violations = {**violations, finding.check: verdict}
+        return dict(zip(violations, self._judge.diagnose(finding.history, violations), strict=True))[
+            finding.check
+        ]
+
+    def _replayed(self, example: Finding) -> Finding | None:
+        """Return an example with its history, or None if it does not reproduce."""
+        if example.history is None:
+            with suppress(SagaproofError):
+                example.history = self._replay(example)
+        return None if example.history is None else example
 
     def _history(self, script: Script, plan: Plan) -> History:
         """Run a plan once and cache its history, which several findings may share."""

@@ -78,6 +78,7 @@ class Evaluator:
             extensions,
             fingerprint_of(history) if self._settings.prunes and not is_last else None,
             caveats,
+            self.judge.diagnose(history, violations),
         )
 
     def retain(self, history: History) -> None:

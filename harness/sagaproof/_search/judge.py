@@ -11,6 +11,7 @@ from sagaproof._checks.campaign_check import CampaignCheck, Check, Fold, JoinedF
 from sagaproof._checks.protocol import NOT_REACHED, Facts, RunCheck, RunName, State, Verdict, verdict_of
 from sagaproof._checks.surfaced import Caveat, Surfaced
 from sagaproof._model.history import History
+from sagaproof._problems.diagnosis import Cause, diagnose
 from sagaproof._search.settings import Settings
 from sagaproof._search.sometimes import SometimesTracker
 from sagaproof._sometimes.protocol import Sometimes
@@ -85,6 +86,10 @@ class Judge:
         slugs = frozenset(passed)  # most runs share one of a few such sets
         caveats = () if surfaced is None or violations else surfaced.caveats()
         return Verdicts(violations, self._interned.setdefault(slugs, slugs), caveats)
+
+    def diagnose(self, history: History, violations: Mapping[str, Verdict]) -> tuple[Cause, ...]:
+        """Return the cause of each violation of a history that has been judged."""
+        return diagnose(self.best_effort.view(history), violations) if violations else ()
 
     def applies(self, check: Check, facts: Facts) -> bool:
         """Return whether a check applies. One that raises does not."""

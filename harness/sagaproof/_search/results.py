@@ -16,6 +16,7 @@ from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.plan import Injection, Plan
 from sagaproof._model.point import PointClass
 from sagaproof._model.script import Script
+from sagaproof._problems.diagnosis import Cause
 from sagaproof._search.fingerprints import Fingerprint
 
 __all__ = ["Cells", "ResultStore", "RunResult", "is_crash", "is_single_process"]
@@ -41,6 +42,7 @@ class RunResult(NamedTuple):
         extensions: Those faults in trace order. Empty at the last level.
         fingerprint: The input of the pruning rules. None at the last level, or if pruning is off.
         caveats: The warnings of a run that violates no check.
+        causes: The cause of each violation, in the same order.
     """
 
     plan: Plan
@@ -54,6 +56,7 @@ class RunResult(NamedTuple):
     extensions: tuple[Injection, ...] = ()
     fingerprint: Fingerprint | None = None
     caveats: tuple[Caveat, ...] = ()
+    causes: tuple[Cause, ...] = ()
 
 
 class _Summary(NamedTuple):

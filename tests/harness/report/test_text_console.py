@@ -11,7 +11,7 @@ from rich.console import Console
 from sagaproof._report.build.scenario import build
 from sagaproof._report.html.page import as_html
 from sagaproof._report.schema import Report, ScenarioPart
-from sagaproof._report.text.console import as_text, findings_text, headline, print_summary, tally_line
+from sagaproof._report.text.console import as_text, headline, print_summary, problems_text, tally_line
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.expected_findings import Outcome
 from sagaproof._search.settings import Settings
@@ -31,14 +31,15 @@ def changed_row(scenario: ScenarioPart, **values: object) -> ScenarioPart:
 def test_the_headline_counts_findings_runs_and_plans(scenario: ScenarioPart) -> None:
     run, pruned = (sum(getattr(row, name) for row in scenario.tally[:3]) for name in ("run", "pruned"))
     assert headline(scenario) == (
-        f"{len(scenario.findings)} findings in {run} runs "
+        f"{len(scenario.problems)} problems from {len(scenario.findings)} findings in {run} runs "
         f"(k<=2 complete: {run + pruned} = {run} run + {pruned} pruned)"
     )
 
 
-@pytest.mark.parametrize(("count", "words"), [(0, "no finding in"), (1, "1 finding in")])
+@pytest.mark.parametrize(("count", "words"), [(0, "no problems in"), (1, "1 problem from 1 finding in")])
 def test_the_headline_speaks_proper_english(scenario: ScenarioPart, count: int, words: str) -> None:
-    assert headline(scenario.model_copy(update={"findings": scenario.findings[:count]})).startswith(words)
+    fewer = scenario.model_copy(update={"findings": scenario.findings[:count], "problems": ()})
+    assert headline(fewer).startswith(words)
 
 
 @pytest.mark.parametrize(("status", "head"), [("error", "harness error: "), ("incomplete", "incomplete: ")])
@@ -58,13 +59,13 @@ def test_an_audit_that_disagrees_is_in_the_line(scenario: ScenarioPart) -> None:
     assert tally_line(changed_row(scenario, audited=9, mismatched=2)).endswith(", audit: 2 of 9 differ")
 
 
-def test_what_has_no_card_has_a_line(scenario: ScenarioPart) -> None:
-    lines = findings_text(scenario, cards=1)
-    replays = [line for line in lines if line.startswith("   replay")]
-    assert len(replays) == 1
+def test_each_problem_has_a_card_and_the_findings_follow_on_request(scenario: ScenarioPart) -> None:
+    replays = [line for line in problems_text(scenario) if line.startswith("   replay")]
+    assert replays == [f"   replay  {problem.example.replay}" for problem in scenario.problems]
+    everything = problems_text(scenario, in_full=True)
     for finding in scenario.findings:
-        assert any(finding.plan in line for line in lines)
-    assert not findings_text(scenario.model_copy(update={"findings": ()}))
+        assert any(finding.plan in line for line in everything)
+    assert not problems_text(scenario.model_copy(update={"findings": (), "problems": ()}))
 
 
 def test_a_pipe_gets_plain_text(scenario: ScenarioPart) -> None:
@@ -89,7 +90,7 @@ def test_what_is_missing_is_named(report: Report) -> None:
         update={"incomplete": ("check x was never reached",), "surplus": ("y [z]",), "expected_met": False}
     )
     text = as_text(Report(scenarios=(scenario,), problems=("part 1 is torn",)))
-    assert "problem: part 1 is torn" in text
+    assert "error: part 1 is torn" in text
     assert "credit-then-mail: incomplete: check x was never reached" in text
     assert "credit-then-mail: found and not expected: y [z]" in text
     assert "NOT MET" in text

@@ -16,8 +16,10 @@ from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE, Script
 from sagaproof._report.build.finding import finding_part, replay_line
 from sagaproof._report.build.grid import cells_part, grid
+from sagaproof._report.build.problem import occurrence_part
 from sagaproof._report.build.tally import rows
 from sagaproof._report.formatting import PathShortener, collapse_errors, one_line, printable
+from sagaproof._report.problems import group
 from sagaproof._report.redactor import Redactor
 from sagaproof._report.schema import (
     CheckPart,
@@ -70,6 +72,9 @@ def _scenario(outcome: Outcome, campaign: Campaign, *, stable: bool) -> Scenario
     found, replayed = grid(campaign), None
     if (run := campaign.replayed) is not None:
         replayed = ReplayPart(faults=fault_parts(run.plan, run), timeline=timeline(run, sites))
+    occurrences = tuple(
+        occurrence_part(one, campaign, sites, _replay_level(campaign)) for one in campaign.occurrences
+    )
     return ScenarioPart(
         name=one_line(campaign.name),
         status=campaign.status.value,
@@ -79,6 +84,7 @@ def _scenario(outcome: Outcome, campaign: Campaign, *, stable: bool) -> Scenario
         surplus=() if expectation is None else expectation.surplus,
         scripts=tuple(campaign.scripts),
         runs=campaign.runs,
+        problems=group(occurrences),
         findings=tuple(
             finding_part(finding, campaign.name, sites, _replay_level(campaign))
             for finding in campaign.findings
@@ -99,6 +105,7 @@ def _scenario(outcome: Outcome, campaign: Campaign, *, stable: bool) -> Scenario
         settings=_settings_part(campaign.settings),
         shard=None if shard is None else ShardPart(parts=(shard.number,), of=shard.of),
         gaps=tuple(GapPart.model_validate(gap._asdict()) for gap in campaign.gaps),
+        occurrences=() if shard is None else occurrences,
         fault_free=_history_digest(campaign.baseline),
         revision=None if stable else next(filter(None, map(os.environ.get, REVISION_NAMES)), None),
         warnings=_warnings(campaign),

@@ -22,6 +22,7 @@ from sagaproof._report.merge.counts import (
     sum_tallies,
 )
 from sagaproof._report.merge.grid import finalize_cell, merge_grids, sum_cells, worst_cell
+from sagaproof._report.problems import group, overlay_problems
 from sagaproof._report.schema import GapPart, GridPart, ScenarioPart, ShardPart, SometimesPart, TallyPart
 from sagaproof._search.campaign import SometimesCount
 from sagaproof._search.coverage import never_called, never_taken_back
@@ -39,6 +40,7 @@ def sum_shards(parts: Sequence[ScenarioPart]) -> ScenarioPart:
         (alone,) = parts
         return alone if alone.shard is None else _with_status(_with_gaps(alone, parts))
     shard = _shards_of(parts)
+    occurrences = tuple(one for part in parts for one in part.occurrences)
     tally = sum_tallies([part.tally for part in parts])
     grid = merge_grids([part.grid for part in parts], partial(sum_cells, scripts=parts[0].scripts))
     if shard is None:
@@ -48,6 +50,8 @@ def sum_shards(parts: Sequence[ScenarioPart]) -> ScenarioPart:
             "checks": sum_checks([part.checks for part in parts]),
             "sometimes": sum_sometimes([part.sometimes for part in parts]),
             "findings": merge_findings([part.findings for part in parts], parts[0].scripts, add=True),
+            "problems": group(occurrences),
+            "occurrences": () if shard is None else occurrences,
             "shard": shard,
         }
     )
@@ -99,6 +103,7 @@ def overlay(parts: Sequence[ScenarioPart]) -> ScenarioPart:
             "checks": best_checks([part.checks for part in parts]),
             "sometimes": best_sometimes([part.sometimes for part in parts]),
             "findings": merge_findings([part.findings for part in parts], leader.scripts, add=False),
+            "problems": overlay_problems(part.problems for part in (leader, *parts)),
             "code": merge_code(part.code for part in parts if part.revision == leader.revision),
             "notes": _unique(note for part in parts for note in part.notes),
         }

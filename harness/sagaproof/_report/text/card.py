@@ -1,4 +1,4 @@
-"""Render a finding as a plain-text card: the violation, the calls that led to it, and the replay command."""
+"""Render a problem or a finding as a plain-text card, with its timeline and its replay command."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from typing import Final, NamedTuple
 
 from sagaproof._report.findings import Group
 from sagaproof._report.formatting import shorten
-from sagaproof._report.schema import FindingPart, ReplayPart, Step
+from sagaproof._report.schema import FindingPart, LocationPart, ProblemPart, ReplayPart, Step
 
-__all__ = ["card", "replay_lines"]
+__all__ = ["card", "place_of", "problem_card", "replay_lines"]
 
 
 _SLUG_WIDTH: Final = 27
@@ -40,6 +40,32 @@ class _Columns(NamedTuple):
     what: int
     told: int
     width: int
+
+
+def problem_card(problem: ProblemPart, *, width: int = 100) -> list[str]:
+    """Render a problem like a compiler error, within `width` except for commands and source lines."""
+    width, example = max(width, 40), problem.example
+    return [
+        *_wrapped(f" {problem.severity}: ", f"{problem.title} [{problem.id}]", width),
+        *_locations(problem.locations),
+        *_lines(excerpt(example), {fault.number: fault.text for fault in example.faults}, width),
+        *_wrapped("   result  ", example.says, width),
+        *_wrapped("   because ", example.because, width),
+        *_wrapped("   fix     ", problem.fix, width),
+        *([f"   explain {example.help}"] if example.help else []),
+        f"   replay  {example.replay}",
+    ]
+
+
+def place_of(location: LocationPart) -> str:
+    """Return `file:line`, or the operation if the line is unknown."""
+    return f"{location.file}:{location.line}" if location.line else location.operation
+
+
+def _locations(locations: Sequence[LocationPart]) -> list[str]:
+    sources = {place_of(one): one.source for one in locations if one.line}
+    longest = max(map(len, sources), default=0)
+    return [f"   --> {place:<{longest}}  {source}".rstrip() for place, source in sources.items()]
 
 
 def card(finding: FindingPart, also: Sequence[FindingPart] = (), *, width: int = 100) -> list[str]:

@@ -11,32 +11,31 @@ from rich.segment import Segment
 from rich.table import Table
 from rich.text import Text
 
-from sagaproof._model.script import OPAQUE
 from sagaproof._printable import printable
 from sagaproof._report.build.tally import skip_reason
-from sagaproof._report.findings import Group, distinct_checks_first, group_by_run
+from sagaproof._report.findings import group_by_run
 from sagaproof._report.formatting import group_by_message, plural
-from sagaproof._report.schema import FindingPart, Report, ScenarioPart
-from sagaproof._report.text.card import card, replay_lines
+from sagaproof._report.problems import problems_of
+from sagaproof._report.schema import Report, ScenarioPart
+from sagaproof._report.text.card import card, problem_card, replay_lines
 from sagaproof._report.text.undo_coverage import code_lines
 from sagaproof._search.levels import next_level
 
 __all__ = [
-    "CARDS_MAX",
     "EscapingConsole",
     "as_text",
-    "findings_text",
+    "count_text",
     "gaps_text",
     "headline",
     "level_line",
     "print_scenario",
     "print_summary",
+    "problems_text",
     "sometimes_lines",
     "tally_line",
     "warning_lines",
 ]
 
-CARDS_MAX: Final = 5
 _COLOURS: Final = {
     "clean": "green",
     "findings": "red",
@@ -57,14 +56,22 @@ class EscapingConsole(Console):
 
 
 def headline(scenario: ScenarioPart) -> str:
-    """Return a line like `2 findings in 281 runs (k<=2 complete: 412 = 281 run + 131 pruned)`."""
+    """Return a line like `1 problem from 2 findings in 281 runs`, followed by the tally and the gaps."""
     if scenario.status == "empty":
         return f"nothing to count: {tally_line(scenario)}"
-    found, known = len(scenario.findings), sum(one.known is not None for one in scenario.findings)
-    count = plural(found, "finding") if found else "no finding"
-    count += f", {known} of them known," if known else ""
     head = {"error": "harness error: ", "incomplete": "incomplete: "}.get(scenario.status, "")
-    return f"{head}{count} in {plural(scenario.runs, 'run')} ({tally_line(scenario)}){gaps_text(scenario)}"
+    runs = plural(scenario.runs, "run")
+    return f"{head}{count_text(scenario)} in {runs} ({tally_line(scenario)}){gaps_text(scenario)}"
+
+
+def count_text(scenario: ScenarioPart) -> str:
+    """Return a phrase like `2 problems (1 known) from 9 findings`."""
+    problems = problems_of(scenario)
+    if not problems:
+        return "no problems"
+    known = sum(problem.known is not None for problem in problems)
+    count = plural(len(problems), "problem") + (f" ({known} known)" if known else "")
+    return f"{count} from {plural(len(scenario.findings), 'finding')}"
 
 
 def gaps_text(scenario: ScenarioPart) -> str:
@@ -139,40 +146,30 @@ def sometimes_lines(scenario: ScenarioPart) -> list[str]:
     return [line]
 
 
-def findings_text(
-    scenario: ScenarioPart, *, width: int = 100, cards: int = CARDS_MAX, see: str = ""
-) -> list[str]:
-    """Render the first `cards` findings in full and the rest as lines. `see` is how to view those in full."""
-    known = [finding for finding in scenario.findings if finding.known is not None]
-    groups = distinct_checks_first(
-        group_by_run(finding for finding in scenario.findings if finding.known is None)
-    )
+def problems_text(scenario: ScenarioPart, *, width: int = 100, in_full: bool = False) -> list[str]:
+    """Render each problem as a card, or as a line if the baseline accepts it. `in_full` adds all findings."""
+    problems = problems_of(scenario)
     lines: list[str] = []
-    for group in groups[:cards]:
-        lines.extend(("", *card(group.lead, group.also, width=width)))
-    rest = groups[cards:]
-    if rest:
-        how = f" (in full: {see})" if see else ""
-        lines.extend(
-            ("", f" {plural(len(list(_flat(rest))), 'finding')} more, with the plan that shows each{how}:")
-        )
-        lines.extend(f"   {_brief(finding)}" for finding in _flat(rest))
-    if known:
-        lines.extend(("", " known, by the baseline:"))
-        lines.extend(f"   {_brief(finding)}  ({finding.known})" for finding in known)
+    for problem in problems:
+        if problem.known is None:
+            lines += ["", *problem_card(problem, width=width)]
+    if known := [problem for problem in problems if problem.known is not None]:
+        lines += ["", " accepted by the baseline:"]
+        lines += [f"   {problem.title} [{problem.id}]  ({problem.known})" for problem in known]
+    groups = group_by_run(finding for finding in scenario.findings if finding.known is None)
+    if in_full and groups:
+        lines += ["", " all findings:"]
+        for group in groups:
+            lines += ["", *card(group.lead, group.also, width=width)]
     return lines
 
 
-def _brief(finding: FindingPart) -> str:
-    script = "" if finding.script == OPAQUE.name else f"  ({finding.script})"
-    return f"{finding.check}  {finding.plan or 'no fault'}{script}"
-
-
 def print_summary(report: Report, console: Console) -> None:
-    """Print the table of scenarios, followed by problems, gates, conflicts and notes."""
+    """Print the table of scenarios, followed by errors, gates, conflicts and notes."""
     table = Table(box=None, pad_edge=False, padding=(0, 2, 0, 0), header_style="bold")
     table.add_column("scenario", overflow="fold")
     table.add_column("status", no_wrap=True)
+    table.add_column("problems", justify="right", no_wrap=True)
     table.add_column("findings", justify="right", no_wrap=True)
     table.add_column("expected", no_wrap=True)
     table.add_column("tally", overflow="fold")
@@ -182,22 +179,21 @@ def print_summary(report: Report, console: Console) -> None:
         table.add_row(
             Text(scenario.name),
             Text(scenario.status, style=_COLOURS[scenario.status] if is_open else ""),
+            str(len(problems_of(scenario))),
             str(len(scenario.findings)),
             Text(met, style={"met": "green", "NOT MET": "bold red"}.get(met, "")),
             _in_red(tally_line(scenario) + gaps_text(scenario), from_=", audit: "),
         )
     if report.scenarios:
         console.print(table)
-    for line in _problem_lines(report):
+    for line in _closing_lines(report):
         console.print(Text(line), soft_wrap=True)
 
 
-def print_scenario(
-    scenario: ScenarioPart, console: Console, *, cards: int = CARDS_MAX, see: str = ""
-) -> None:
-    """Print a scenario's headline, findings and tally. See `findings_text` for `cards` and `see`."""
+def print_scenario(scenario: ScenarioPart, console: Console, *, in_full: bool = False) -> None:
+    """Print a scenario's headline, problems and tally, and with `in_full` all its findings."""
     console.print(Text.assemble((scenario.name, "bold"), " - ", headline(scenario)), soft_wrap=True)
-    lines = findings_text(scenario, width=console.width, cards=cards, see=see)
+    lines = problems_text(scenario, width=console.width, in_full=in_full)
     if scenario.replayed is not None and not scenario.findings:
         lines += replay_lines(scenario.replayed, width=console.width)
     footer = [*(row.text for row in scenario.tally), *sometimes_lines(scenario), *code_lines([scenario.code])]
@@ -218,21 +214,15 @@ def as_text(report: Report, *, width: int = 100) -> str:
         highlight=False,
     )
     for scenario in report.scenarios:
-        print_scenario(scenario, console, cards=len(scenario.findings))
+        print_scenario(scenario, console, in_full=True)
         console.print()
     print_summary(report, console)
     assert isinstance(console.file, StringIO)
     return "\n".join(line.rstrip() for line in console.file.getvalue().splitlines()) + "\n"
 
 
-def _flat(groups: tuple[Group, ...]) -> Iterator[FindingPart]:
-    for group in groups:
-        yield group.lead
-        yield from group.also
-
-
-def _problem_lines(report: Report) -> Iterator[str]:
-    yield from (f"problem: {problem}" for problem in report.problems)
+def _closing_lines(report: Report) -> Iterator[str]:
+    yield from (f"error: {problem}" for problem in report.problems)
     for gate in report.gates:
         yield f"{'gate' if gate.passed else 'gate not passed'}: {gate.text}"
     yield from (f"conflict: {conflict.line}" for conflict in report.conflicts)

@@ -1,0 +1,1 @@
+"""Trace findings to the mistakes that cause them, and say how to fix each."""

@@ -1,0 +1,201 @@
+"""Say how to fix a mistake, using only what the service concerned offers."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator
+from typing import Final
+
+from sagaproof._model.fault import CALLABLE
+from sagaproof._model.history import History
+from sagaproof._model.operation import EffectClass, Operation
+from sagaproof._problems.diagnosis import Cause
+from sagaproof._problems.mistakes import Mistake
+
+__all__ = ["OPERATIONS", "advice_for"]
+
+OPERATIONS: Final = "{operations}"
+"""The placeholder for the operations to which a sentence applies, so that equal sentences can be joined."""
+
+_SENTENCE_END: Final = re.compile(r"(?<=\.) (?=[A-Z])")
+_M = Mistake
+_GENERAL: Final[dict[str, str]] = {
+    _M.SILENT_COMPENSATION_FAILURE: """
+        Do not discard the error of {operations}, and do not report a clean rollback after it. {report}""",
+    _M.COMPENSATION_AFTER_PIVOT: """
+        Call {operations} last, after all the steps that can fail. If a step has to follow, retry that step
+        instead of compensating. {report}""",
+    _M.IGNORED_FAILURE: """
+        After a failure of {operations}, retry, or compensate the earlier steps and report the failure. If
+        the saga may succeed anyway, pass best_effort=["{operations}"] to @explore.""",
+    _M.UNCHECKED_RESPONSE: """
+        Check the response of {operations} beyond its status class: an error in the body is a failure, and
+        202 means that the outcome is not known yet.""",
+    _M.MALFORMED_RESPONSE: """
+        Parsing the response of {operations} raises an exception that your error handling does not catch.
+        Catch it too and handle it like a timeout, because the call may have been applied.""",
+    _M.ROLLBACK_STOPS: """
+        Catch the error of {operations}, and go on with the remaining compensations. {report}""",
+    _M.INCOMPLETE_COMPENSATION: """
+        Make the compensation reverse everything that the step changed: the full amount and each side
+        effect.""",
+    _M.WRONG_TARGET: """
+        Pass {operations} the id that this saga's own call returned, not one from a search.""",
+    _M.OVERWRITTEN_UPDATE: """
+        Before restoring the old value with {operations}, read the current one. If it is not what the saga
+        wrote, leave it alone.""",
+    _M.RESUMED_AFTER_ROLLBACK: """
+        Record that the saga is rolling back before the first compensation. From then on, also after a
+        restart, refuse further steps and do not report success.""",
+    _M.FORGOTTEN_AFTER_CRASH: """
+        Store the intent and the idempotency key durably before calling {operations}. In recovery, treat
+        each stored intent as possibly applied: finish it or compensate it.""",
+    _M.REPEATED_RECOVERY: """
+        Store the final status of the saga, and make recovery return it without any call.""",
+    _M.DAMAGED_JOURNAL: """
+        If a journal record cannot be read, raise or escalate. Do not treat it as absent.""",
+    _M.STALE_PROCESS: """
+        Give each process that takes over a higher epoch, and check the epoch before each call and each
+        write.""",
+    _M.UNHANDLED_CANCELLATION: """
+        `except Exception` does not catch asyncio.CancelledError. Catch it too, run the compensations under
+        asyncio.shield and outside any deadline, and then re-raise it.""",
+    _M.LATE_EFFECT: """
+        A call that timed out can still arrive, so finding nothing to compensate does not settle it. If the
+        step has an idempotency key, retry it with that key until you get a response. {report}""",
+    _M.LATE_EVENT: """
+        In the event handler, check the status of the saga first, and never change a final one.""",
+    _M.EXPIRED_KEY: """
+        Stop retrying {operations} before the service forgets the key. After that, look the object up
+        instead. {report}""",
+    _M.MISSING_ESCALATION: """
+        The saga can neither finish nor roll back here, so someone has to follow up. {report}""",
+    _M.NO_END: """
+        Give each call a timeout, and each retry loop or wait a limit. {report}""",
+    _M.BROKEN_INVARIANT: """
+        Change the saga so that the invariant also holds after the calls in this timeline.""",
+    _M.FAILED_ASSERTION: """
+        Change the saga so that the assertion holds in this run. If it describes only the happy path, pass
+        saga= to @explore, which applies the assertions of a test to the fault-free run alone.""",
+    _M.FALSE_OUTCOME: """
+        Report success only if every step took effect, and a rollback only if nothing is left. If the result
+        of the saga means something else, translate it with claim=.""",
+    _M.AGENT_MISINFORMED: """
+        Return each result to the tool call that it belongs to. Say 'ok' only after a success, 'failed' only
+        after a definite rejection, and 'unknown' otherwise.""",
+    _M.WRONG_ORDER: """
+        Compensate the most recent step first. If the order of these steps does not matter, list them in
+        independent= of @explore.""",
+    _M.LOST_ESCALATION: """
+        Retry {operations}, and store the escalation so that recovery can send it again.""",
+    _M.INCOMPLETE_ESCALATION: """
+        In one log record or alert, give the original error and each step with its state and its id or
+        idempotency key. For a step that returned no id, give the order or other object that it was for.""",
+    _M.TWO_PIVOTS: """
+        Split the tool, so that each tool call makes at most one irreversible write.""",
+    _M.REUSED_KEY: """
+        Derive the key of {operations} from the order and the step, and send the same parameters on each
+        attempt.""",
+    _M.ORIGINAL_ERROR_LOST: """
+        Chain the error of the compensation to the original one (`raise error from original`), and name the
+        original error in any escalation.""",
+    _M.WEAK_COMPENSATION_RETRY: """
+        Give {operations} at least as many attempts as the forward call.""",
+    _M.NEEDLESS_COMPENSATION: """
+        Treat 'not found' from {operations} as success.""",
+    _M.RETRY_COUNT: """
+        Give {operations} a separate retry budget: the number declared in attempts=, or at most 50.""",
+    _M.BLIND_RETRY: """
+        Retry {operations} only after a timeout, a 5xx or a 429, and wait between attempts. Other 4xx
+        responses are final.""",
+    _M.EARLY_RETRY: """
+        After a 429, wait at least as long as its Retry-After header says.""",
+}
+
+
+def advice_for(cause: Cause, history: History, level: str) -> tuple[str, ...]:
+    """Return the sentences of the fix for a cause, with `OPERATIONS` in place of its operation.
+
+    `level` decides what is enough to report a failure. A custom check has no advice.
+    """
+    operation, specific = history.operations.get(cause.operation), _SPECIFIC.get(cause.mistake)
+    text = _GENERAL.get(cause.mistake, "")
+    if operation is not None and specific is not None:
+        text = " ".join(specific(operation, history))
+    text = " ".join(text.replace("{report}", _how_to_report(history, level)).split())
+    return tuple(filter(None, _SENTENCE_END.split(text)))
+
+
+def _takes_key(operation: Operation) -> bool:
+    return operation.keyed or "idempotent" in operation.traits
+
+
+def _duplicate_write(operation: Operation, _history: History) -> Iterator[str]:
+    if _takes_key(operation):
+        yield """Send an idempotency key with {operations}, derived from the order or request and the step, so
+            that every retry, rerun and restart sends the same key."""
+        return
+    declaration = "idempotent=True in world.tool()" if CALLABLE in operation.traits else "key= in observed()"
+    yield "No idempotency key is declared for {operations}."
+    yield f"If the service accepts one, send the same key on each attempt and declare it with {declaration}."
+    yield """Without a key, repeat a call only if it certainly had no effect (429, 503, connection refused),
+        and never after a timeout or another 5xx."""
+
+
+def _double_compensation(operation: Operation, _history: History) -> Iterator[str]:
+    if _takes_key(operation):
+        yield "Send an idempotency key with {operations}, derived from the id of the object to compensate."
+    else:
+        yield "No idempotency key is declared for {operations}, so read the object's state before each call."
+    yield "Drop a step from the list of compensations once it has been compensated."
+
+
+def _unknown_outcome(operation: Operation, _history: History) -> Iterator[str]:
+    yield "After a timeout or a 5xx a call may have been applied, so do not treat it as rejected."
+    if operation.restores is not None:
+        yield "Restore the previous value of {operations} whatever the outcome."
+    elif _takes_key(operation):
+        yield "Retry {operations} with the same idempotency key to learn the outcome."
+    else:
+        yield "Do not retry {operations}, for which no idempotency key is declared."
+    if operation.cls is EffectClass.IRREVERSIBLE:
+        yield "While the outcome of the irreversible {operations} is unknown, do not compensate anything."
+    yield "{report}"
+
+
+def _missing_compensation(operation: Operation, history: History) -> Iterator[str]:
+    undos = [
+        other.full
+        for other in history.operations.values()
+        if other.system == operation.system and operation.name in other.undoes
+    ]
+    if operation.restores is not None:
+        yield "If a later step fails, restore the previous value of {operations}."
+    elif undos:
+        yield f"If a later step fails, compensate {operation.full} by passing its id to {undos[0]}."
+    else:
+        yield """No compensation is declared for {operations}. If the service has one, call it when a later
+            step fails, and declare it with undo=. Otherwise make this step the last one."""
+
+
+_SPECIFIC: Final[dict[str, Callable[[Operation, History], Iterator[str]]]] = {
+    _M.DUPLICATE_WRITE: _duplicate_write,
+    _M.DOUBLE_COMPENSATION: _double_compensation,
+    _M.UNKNOWN_OUTCOME: _unknown_outcome,
+    _M.MISSING_COMPENSATION: _missing_compensation,
+}
+
+
+def _how_to_report(history: History, level: str) -> str:
+    if level == "basic":
+        return "If the failure persists, let its exception reach the caller or log it at ERROR."
+    naming = "naming every effect that may be left by its id or idempotency key"
+    if level == "standard":
+        return f"If the failure persists, log it at ERROR or send an alert, {naming}."
+    alerts = [operation.full for operation in history.operations.values() if operation.escalates]
+    if alerts:
+        return f"If the failure persists, escalate with {alerts[0]}, {naming}."
+    return (
+        f"If the failure persists, send an alert {naming}. Declare that call with alert=True in write() "
+        "or escalates=True in world.tool()."
+    )

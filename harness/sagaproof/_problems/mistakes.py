@@ -1,0 +1,136 @@
+"""The mistakes that a history can reveal, with the harm that each does and its title in reports."""
+
+from __future__ import annotations
+
+from enum import Enum, StrEnum
+from typing import Final, Literal, NamedTuple, TypeAlias
+
+__all__ = ["SEVERITIES", "Mistake", "Severity", "harm_order", "severity_of", "title_of"]
+
+Severity: TypeAlias = Literal["critical", "high", "medium", "low"]
+SEVERITIES: Final[tuple[Severity, ...]] = ("critical", "high", "medium", "low")
+
+
+class Mistake(StrEnum):
+    """A kind of mistake. The values are the ids of problems, which baselines store: never rename one."""
+
+    SILENT_COMPENSATION_FAILURE = "silent-compensation-failure"
+    DUPLICATE_WRITE = "duplicate-write"
+    UNKNOWN_OUTCOME = "unknown-outcome"
+    COMPENSATION_AFTER_PIVOT = "compensation-after-pivot"
+    MISSING_COMPENSATION = "missing-compensation"
+    DOUBLE_COMPENSATION = "double-compensation"
+    IGNORED_FAILURE = "ignored-failure"
+    UNCHECKED_RESPONSE = "unchecked-response"
+    MALFORMED_RESPONSE = "malformed-response"
+    ROLLBACK_STOPS = "rollback-stops"
+    INCOMPLETE_COMPENSATION = "incomplete-compensation"
+    WRONG_TARGET = "wrong-compensation-target"
+    OVERWRITTEN_UPDATE = "overwritten-update"
+    RESUMED_AFTER_ROLLBACK = "resumed-after-rollback"
+    FORGOTTEN_AFTER_CRASH = "forgotten-after-crash"
+    REPEATED_RECOVERY = "repeated-recovery"
+    DAMAGED_JOURNAL = "damaged-journal"
+    STALE_PROCESS = "stale-process"
+    UNHANDLED_CANCELLATION = "unhandled-cancellation"
+    LATE_EFFECT = "late-effect"
+    LATE_EVENT = "late-event"
+    EXPIRED_KEY = "expired-key"
+    MISSING_ESCALATION = "missing-escalation"
+    NO_END = "no-end"
+    BROKEN_INVARIANT = "broken-invariant"
+    FAILED_ASSERTION = "failed-assertion"
+    FALSE_OUTCOME = "false-outcome"
+    AGENT_MISINFORMED = "agent-misinformed"
+    WRONG_ORDER = "wrong-compensation-order"
+    LOST_ESCALATION = "lost-escalation"
+    INCOMPLETE_ESCALATION = "incomplete-escalation"
+    TWO_PIVOTS = "two-pivots-in-one-step"
+    REUSED_KEY = "reused-key"
+    ORIGINAL_ERROR_LOST = "original-error-lost"
+    WEAK_COMPENSATION_RETRY = "weak-compensation-retry"
+    NEEDLESS_COMPENSATION = "needless-compensation"
+    RETRY_COUNT = "retry-count"
+    BLIND_RETRY = "blind-retry"
+    EARLY_RETRY = "early-retry"
+
+
+class _Harm(Enum):
+    EFFECT = "an effect is duplicated, lost or left behind"
+    SILENCE = "the saga fails and nobody learns of it"
+    REPORT = "the state is recoverable, but what the saga reports or does next is wrong"
+    CONDUCT = "the saga is hard on its services or its operators"
+
+
+class _Entry(NamedTuple):
+    harm: _Harm
+    title: str
+
+
+_M = Mistake
+_EFFECT, _SILENCE, _REPORT, _CONDUCT = _Harm.EFFECT, _Harm.SILENCE, _Harm.REPORT, _Harm.CONDUCT
+_ENTRIES: Final[dict[str, _Entry]] = {
+    mistake: _Entry(harm, title)
+    for mistake, harm, title in (
+        (_M.SILENT_COMPENSATION_FAILURE, _SILENCE, "the compensation of {} can fail unnoticed"),
+        (_M.DUPLICATE_WRITE, _EFFECT, "{} can be applied twice"),
+        (_M.UNKNOWN_OUTCOME, _EFFECT, "{} can take effect although the saga treats the call as failed"),
+        (_M.COMPENSATION_AFTER_PIVOT, _EFFECT, "earlier steps are compensated after the irreversible {}"),
+        (_M.MISSING_COMPENSATION, _EFFECT, "{} is not compensated when the saga fails"),
+        (_M.DOUBLE_COMPENSATION, _EFFECT, "{} can be compensated twice"),
+        (_M.IGNORED_FAILURE, _EFFECT, "the saga reports success although {} failed"),
+        (_M.UNCHECKED_RESPONSE, _EFFECT, "a 2xx response is taken for success although {} had no effect"),
+        (_M.MALFORMED_RESPONSE, _EFFECT, "an unexpected response to {} bypasses the compensations"),
+        (_M.ROLLBACK_STOPS, _EFFECT, "a failure to compensate {} leaves earlier steps uncompensated"),
+        (_M.INCOMPLETE_COMPENSATION, _EFFECT, "the compensation of {} leaves part of its effect"),
+        (_M.WRONG_TARGET, _EFFECT, "the compensation of {} hits an object that the saga did not write"),
+        (_M.OVERWRITTEN_UPDATE, _EFFECT, "the compensation of {} overwrites someone else's change"),
+        (_M.RESUMED_AFTER_ROLLBACK, _EFFECT, "the saga goes forward again after it has begun to compensate"),
+        (_M.FORGOTTEN_AFTER_CRASH, _EFFECT, "{} is forgotten after a crash"),
+        (_M.REPEATED_RECOVERY, _EFFECT, "recovering a finished saga changes {} again"),
+        (_M.DAMAGED_JOURNAL, _EFFECT, "a damaged journal goes unnoticed, and {} is left behind"),
+        (_M.STALE_PROCESS, _EFFECT, "a paused process keeps writing after another one has taken over"),
+        (_M.UNHANDLED_CANCELLATION, _EFFECT, "cancelling the saga leaves its effects behind"),
+        (_M.LATE_EFFECT, _EFFECT, "a delayed {} can take effect after the saga has moved on"),
+        (_M.LATE_EVENT, _EFFECT, "a late event changes a saga that has already ended"),
+        (_M.EXPIRED_KEY, _EFFECT, "{} is applied twice if it is retried after its idempotency key expired"),
+        (_M.MISSING_ESCALATION, _SILENCE, "the saga can stop halfway at {} without escalating"),
+        (_M.NO_END, _SILENCE, "the saga can hang or loop forever"),
+        (_M.BROKEN_INVARIANT, _SILENCE, "an invariant is violated"),
+        (_M.FAILED_ASSERTION, _REPORT, "an assertion of the test fails"),
+        (_M.FALSE_OUTCOME, _REPORT, "the reported outcome does not match what happened"),
+        (_M.AGENT_MISINFORMED, _REPORT, "the agent receives a wrong result for {}"),
+        (_M.WRONG_ORDER, _REPORT, "{} is compensated before a later step"),
+        (_M.LOST_ESCALATION, _REPORT, "the escalation is lost if {} fails"),
+        (_M.INCOMPLETE_ESCALATION, _REPORT, "the log record or alert does not say enough about {}"),
+        (_M.TWO_PIVOTS, _REPORT, "one tool call makes two irreversible writes"),
+        (_M.REUSED_KEY, _REPORT, "the idempotency key of {} is used for two different requests"),
+        (_M.ORIGINAL_ERROR_LOST, _CONDUCT, "the error from {} is lost during compensation"),
+        (_M.WEAK_COMPENSATION_RETRY, _CONDUCT, "the compensation of {} gets fewer attempts than the step"),
+        (_M.NEEDLESS_COMPENSATION, _CONDUCT, "the saga keeps compensating {}, which never took effect"),
+        (_M.RETRY_COUNT, _CONDUCT, "{} gets the wrong number of attempts"),
+        (_M.BLIND_RETRY, _CONDUCT, "{} is retried when that cannot help"),
+        (_M.EARLY_RETRY, _CONDUCT, "{} is retried before its Retry-After time"),
+    )
+}  # fmt: skip
+_ORDER: Final = {mistake: position for position, mistake in enumerate(_ENTRIES)}
+
+
+def severity_of(mistake: str, *, is_costly: bool) -> Severity:
+    """Return the severity of a mistake. `is_costly` says that money or an irreversible effect is at stake."""
+    harm = _ENTRIES[mistake].harm if mistake in _ENTRIES else _REPORT
+    if harm is _EFFECT:
+        return "critical" if is_costly else "high"
+    return "high" if harm is _SILENCE else "medium" if harm is _REPORT else "low"
+
+
+def harm_order(mistake: str, severity: Severity) -> tuple[int, int, str]:
+    """Return the sort key that puts the most harmful problem first."""
+    return (SEVERITIES.index(severity), _ORDER.get(mistake, len(_ORDER)), mistake)
+
+
+def title_of(mistake: str, step: str) -> str:
+    """Return the title of a problem at a step. Any other name is taken for the slug of a check."""
+    if mistake not in _ENTRIES:
+        return f"the check {mistake} is violated"
+    return _ENTRIES[mistake].title.format(step or "a step")

@@ -1,0 +1,54 @@
+"""Build the report of each occurrence of a mistake: its place in the source, its severity and its fix."""
+
+from __future__ import annotations
+
+import linecache
+
+from sagaproof._model.history import History
+from sagaproof._model.operation import EffectClass
+from sagaproof._problems.advice import advice_for
+from sagaproof._problems.diagnosis import Cause
+from sagaproof._problems.mistakes import severity_of
+from sagaproof._report.build.finding import finding_part
+from sagaproof._report.formatting import PathShortener, one_line
+from sagaproof._report.schema import LocationPart, OccurrencePart
+from sagaproof._search.campaign import Campaign, Occurrence
+
+__all__ = ["occurrence_part"]
+
+
+def occurrence_part(
+    occurrence: Occurrence, campaign: Campaign, sites: PathShortener, level: str
+) -> OccurrencePart:
+    """Convert an occurrence. `level` is the level that its replay must name, if any.
+
+    After a harness error the example has no history, and so there is no advice.
+    """
+    cause, history = occurrence.cause, occurrence.example.history
+    step = None if history is None else history.operations.get(cause.step)
+    is_costly = step is not None and (step.cls >= EffectClass.COMPENSABLE or step.amount is not None)
+    return OccurrencePart(
+        mistake=cause.mistake,
+        step=cause.step,
+        unless=cause.unless,
+        severity=severity_of(cause.mistake, is_costly=is_costly),
+        location=_location(cause, history, sites) if cause.operation else None,
+        advice=() if history is None else advice_for(cause, history, campaign.settings.level),
+        findings=tuple(sorted(map(str, occurrence.findings))),
+        example=finding_part(occurrence.example, campaign.name, sites, level),
+    )
+
+
+def _location(cause: Cause, history: History | None, sites: PathShortener) -> LocationPart:
+    """Locate the call. A line that sends several operations is in a helper, so its caller is used."""
+    place, _, caller = cause.site.partition(" < ")
+    if caller and history is not None:
+        calls = (*history.calls, *(history.twin or history).calls)
+        sent = {call.operation.full for call in calls if call.first.site.partition(" < ")[0] == place}
+        place = caller if len(sent) > 1 else place
+    file, _, line = place.rpartition(":")
+    if not line.isdigit():
+        return LocationPart(operation=cause.operation)
+    linecache.checkcache(file)
+    source = one_line(linecache.getline(file, int(line)).strip())
+    return LocationPart(operation=cause.operation, file=sites.short(file), line=int(line), source=source)

@@ -1,0 +1,141 @@
+"""Group the occurrences of mistakes into problems, and rank them by harm."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from sagaproof._model.plan import Plan
+from sagaproof._problems.advice import OPERATIONS
+from sagaproof._problems.mistakes import SEVERITIES, harm_order, severity_of, title_of
+from sagaproof._report.findings import finding_key, is_new
+from sagaproof._report.schema import FindingPart, OccurrencePart, ProblemPart, ScenarioPart
+from sagaproof._search.collector import example_order
+
+__all__ = ["findings_of", "group", "new_problems", "overlay_problems", "problems_of"]
+
+_NAMES_MAX = 3
+
+
+def group(occurrences: Iterable[OccurrencePart]) -> tuple[ProblemPart, ...]:
+    """Return one problem for each mistake, most harmful first. The input order does not matter."""
+    ordered = sorted(occurrences, key=_example_order)
+    by_mistake: dict[str, list[OccurrencePart]] = {}
+    for one in ordered:
+        by_mistake.setdefault(_explanation(one, ordered).mistake, []).append(one)
+    return _ranked(_problem(mistake, some) for mistake, some in by_mistake.items())
+
+
+def _example_order(one: OccurrencePart) -> tuple[object, ...]:
+    example = one.example
+    size = example_order(Plan.parse(example.plan), example.check)
+    return (
+        SEVERITIES.index(one.severity),
+        size,
+        example.script,
+        str(one.location),
+        one.unless,
+    )
+
+
+def _explanation(one: OccurrencePart, others: Sequence[OccurrencePart]) -> OccurrencePart:
+    """Follow `unless` to the occurrence of which this one is only a symptom."""
+    seen = {one.mistake}
+    while True:
+        deeper = (
+            other
+            for mistake in one.unless
+            for other in others
+            if (other.mistake, other.step) == (mistake, one.step) and mistake not in seen
+        )
+        if (found := next(deeper, None)) is None:
+            return one
+        one = found
+        seen.add(one.mistake)
+
+
+def _problem(mistake: str, occurrences: Sequence[OccurrencePart]) -> ProblemPart:
+    own = [one for one in occurrences if one.mistake == mistake]
+    lead = own[0]
+    locations = (one.location for one in (*own, *occurrences) if one.location is not None)
+    return ProblemPart(
+        id=mistake,
+        title=title_of(mistake, lead.step),
+        severity=lead.severity,
+        locations=tuple(dict.fromkeys(locations)),
+        plan=lead.example.plan,
+        fix=_fix(own),
+        findings=tuple(sorted({key for one in occurrences for key in one.findings})),
+        example=lead.example,
+    )
+
+
+def _fix(occurrences: Sequence[OccurrencePart]) -> str:
+    """Join the advice of all occurrences. Each sentence appears once, and closing sentences stay last."""
+    operations: dict[str, list[str]] = {}
+    last = {one.advice[-1] for one in occurrences if one.advice}
+    for one in occurrences:
+        for sentence in one.advice:
+            operations.setdefault(sentence, []).append("" if one.location is None else one.location.operation)
+    return " ".join(
+        sentence.replace(f'"{OPERATIONS}"', ", ".join(f'"{name}"' for name in dict.fromkeys(names))).replace(
+            OPERATIONS, _listed(list(filter(None, names))) or "the call"
+        )
+        for sentence, names in sorted(operations.items(), key=lambda item: item[0] in last)
+    )
+
+
+def _listed(names: Sequence[str]) -> str:
+    names = list(dict.fromkeys(names))
+    if len(names) > _NAMES_MAX:
+        names = [*names[: _NAMES_MAX - 1], f"{len(names) - _NAMES_MAX + 1} other operations"]
+    return " and ".join(filter(None, (", ".join(names[:-1]), *names[-1:])))
+
+
+def _ranked(problems: Iterable[ProblemPart]) -> tuple[ProblemPart, ...]:
+    return tuple(sorted(problems, key=lambda one: harm_order(one.id, one.severity)))
+
+
+def overlay_problems(lists: Iterable[Sequence[ProblemPart]]) -> tuple[ProblemPart, ...]:
+    """Merge the problems of repeated runs of a scenario by id. The first list provides the examples."""
+    merged: dict[str, ProblemPart] = {}
+    for one in (one for some in lists for one in some):
+        known = merged.get(one.id, one)
+        operations = {location.operation for location in known.locations}
+        locations = (*known.locations, *(at for at in one.locations if at.operation not in operations))
+        findings = tuple(sorted({*known.findings, *one.findings}))
+        merged[one.id] = known.model_copy(update={"locations": locations, "findings": findings})
+    return _ranked(merged.values())
+
+
+def problems_of(scenario: ScenarioPart) -> tuple[ProblemPart, ...]:
+    """Return the problems of a scenario, so that each finding is in at least one.
+
+    Reports of release 0.1.0 have no problems, and no histories to derive them from. There each violated check
+    is shown as one.
+    """
+    covered = {key for problem in scenario.problems for key in problem.findings}
+    undiagnosed = (
+        OccurrencePart(
+            mistake=finding.check,
+            severity=severity_of(finding.check, is_costly=False),
+            findings=(finding_key(finding),),
+            example=finding,
+        )
+        for finding in scenario.findings
+        if finding_key(finding) not in covered
+    )
+    return (*scenario.problems, *group(undiagnosed))
+
+
+def findings_of(problem: ProblemPart, scenario: ScenarioPart) -> tuple[FindingPart, ...]:
+    """Return the findings that a problem causes."""
+    return tuple(finding for finding in scenario.findings if finding_key(finding) in problem.findings)
+
+
+def new_problems(scenario: ScenarioPart) -> tuple[ProblemPart, ...]:
+    """Return the problems that fail the scenario: neither in the baseline nor expected."""
+    return tuple(
+        problem
+        for problem in problems_of(scenario)
+        if problem.known is None and any(is_new(one, scenario) for one in findings_of(problem, scenario))
+    )
