@@ -30,8 +30,10 @@ class Impatient(Reference):
     def run(self) -> str:
         """Each call id is a step of its own."""
         for step in self.steps:
-            ids = (f"{step.name}-call-{n}" for n in (1, 2))
-            if not any(self.do(step._replace(name=name)) for name in ids):
+            if self.do(step._replace(name=f"{step.name}-call-1")):
+                continue
+            time.sleep(60.0)
+            if not self.do(step._replace(name=f"{step.name}-call-2")):
                 return self.abort()
         return self.end("completed")
 
@@ -79,7 +81,7 @@ class KeptFailure(Reference):
 
     def forward(self, entry: Entry) -> Result:
         """Retry until it is done, which it never will be."""
-        stored = send(lambda _: self.call(entry), 1)
+        stored = send(lambda _: self.call(entry), 1, needs=entry.step.handle)
         while stored.state == "unknown":
             time.sleep(3600.0)
         return stored

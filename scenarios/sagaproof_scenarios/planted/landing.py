@@ -6,9 +6,9 @@ from typing import ClassVar
 
 from sagaproof_scenarios.planted.listening import PAID, RECEIPT, Event, Listens
 from sagaproof_scenarios.planted.plant import plant
-from sagaproof_scenarios.planted.reference import Entry, Reference
+from sagaproof_scenarios.planted.reference import Entry, Reference, Step
 from sagaproof_scenarios.planted.replaying import local_commit
-from sagaproof_scenarios.planted.sending import Answer, Result, send
+from sagaproof_scenarios.planted.sending import FAILURES, Result, send
 from sagaproof_scenarios.planted.stories import BOOKING, CUSTOMER
 
 __all__ = ["PLANTED"]
@@ -36,12 +36,16 @@ class MarkerRolledBack(Reference):
         self.marked: set[str] = set()
         return super().run()
 
-    def call(self, entry: Entry) -> Answer:
-        """The effect, and then the transaction that holds the mark."""
-        answer = super().call(entry)
-        self.commit(entry.step.name)
-        self.marked.add(entry.step.name)
-        return answer
+    def do(self, step: Step) -> bool:
+        """Make the step, and then commit the transaction that holds the mark."""
+        done = super().do(step)
+        try:
+            self.commit(step.name)
+        except FAILURES as error:
+            self.cause = self.cause or f"commit: {error}"
+            return False
+        self.marked.add(step.name)
+        return done
 
     def undo_call(self, entry: Entry) -> Result:
         """What has no mark never happened."""

@@ -54,8 +54,8 @@ class PictureFromMemory(Reference):
 
     def picture(self) -> dict[str, Any]:
         """What is remembered."""
-        whole = super().picture()
-        made = [row for row, name in zip(whole["steps"], self.entries, strict=True) if name in self.here]
+        whole, here = super().picture(), getattr(self, "here", ())
+        made = [row for row, name in zip(whole["steps"], self.entries, strict=True) if name in here]
         return {**whole, "steps": made}
 
 

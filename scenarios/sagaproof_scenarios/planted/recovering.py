@@ -70,6 +70,7 @@ class PhaseTooLate(Reference):
         todo = self.to_undo()
         if todo and self.status == "running" and not any(e.step.pivot for e in todo):
             self.undo(todo[0])
+            time.sleep(2.0 if todo[0].state == "left" else 0.0)
         return super().abort()
 
     def load(self) -> None:

@@ -32,8 +32,8 @@ class TwoInOne(Reference):
 
     def call(self, entry: Entry) -> Answer:
         """Two effects."""
-        self.world.direct.ledger.post_transfer(**BOOKING.args({}), key=f"{entry.key}-booking")
-        return super().call(entry)
+        booked = self.world.direct.ledger.post_transfer(**BOOKING.args({}), key=f"{entry.key}-booking")
+        return super().call(entry) if booked.get("id") else booked
 
 
 class Bulk(Reference):
@@ -46,6 +46,8 @@ class Bulk(Reference):
         for item in ("1", "2", "3"):
             args = {**entry.args, "reference": f"4921-{item}"}
             entry.answer = self.world.direct.ledger.post_transfer(**args)
+            if not entry.answer.get("id"):
+                break
         return entry.answer
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable
 from typing import Any
 
@@ -45,13 +46,14 @@ class MailInTransaction(Reference):
     def run(self) -> str:
         """Mail and commit."""
         commit = local_commit(self.world)
-        entry = Entry(MAIL, None, MAIL.args({}))
-        for _ in range(self.tries):
+        for number in range(self.tries):
+            if not self.do(MAIL._replace(name=f"mail-of-transaction-{number}")):
+                return self.abort()
             try:
-                self.call(entry)
                 commit("order 4921 is mailed")
             except FAILURES as error:
                 self.cause = str(error)
+                time.sleep(60.0)
             else:
                 return "completed"
         raise RuntimeError(f"rolled back: {self.cause}")

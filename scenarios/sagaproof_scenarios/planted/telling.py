@@ -19,22 +19,24 @@ class RetriesAll(Reference):
     """Retries whatever the error is."""
 
     tries: ClassVar[int | None] = 5
+    final: ClassVar[frozenset[str]] = frozenset({"done", "lapsed"})
 
     def forward(self, entry: Entry) -> Result:
         """Until it is done, or the tries are used up."""
         result = Result("refused")
         for _ in itertools.count() if self.tries is None else range(self.tries):
-            result = send(lambda _: self.call(entry), 1)
-            if result.state == "done":
+            result = send(lambda _: self.call(entry), 1, needs=entry.step.handle, since=entry.at)
+            if result.state in self.final:
                 break
             time.sleep(60.0)
         return result
 
 
 class RetriesForEver(RetriesAll):
-    """The same without an end."""
+    """Retries a transient failure without a limit."""
 
     tries: ClassVar[int | None] = None
+    final: ClassVar[frozenset[str]] = frozenset({"done", "lapsed", "refused"})
 
 
 class NeverRetries(Reference):
