@@ -26,6 +26,7 @@ from sagaproof._model.fault import Applied, Fault, Harm, Learnt
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import STORE_HOOKS
 from sagaproof._model.point import Phase
+from sagaproof._problems.mistakes import Mistake, severity_text, title_of
 from sagaproof._report.check_docs import error_pages, explanations
 from sagaproof._sometimes.catalogue import sometimes
 from sagaproof._world.operation import Declared
@@ -63,6 +64,11 @@ def table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     """A table in Markdown."""
     lines = [head, ["---"] * len(head), *rows]
     return "\n".join("| " + " | ".join(cell.replace("|", "\\|") for cell in line) + " |" for line in lines)
+
+
+def _problems(_argument: str) -> str:
+    rows = ([f"`{one}`", severity_text(one), title_of(one, "")] for one in Mistake)
+    return table(["id", "severity", "meaning"], rows)
 
 
 # Faults -------------------------------------------------------------------------------------------------
@@ -323,6 +329,7 @@ _PARTS: Final[dict[str, Callable[[str], str]]] = {
     "errors": _errors,
     "fake": _fake,
     "faults": _faults,
+    "problems": _problems,
     "options": _options,
     "planted": _planted,
     "sometimes": _sometimes,

@@ -1,4 +1,4 @@
-"""The `sagaproof explain` command: the documentation of a check, an error or a fault."""
+"""The `sagaproof explain` command: the documentation of a problem, a check, an error or a fault."""
 
 from __future__ import annotations
 
@@ -17,13 +17,15 @@ from sagaproof._api.registry import planted
 from sagaproof._cli.common import Output
 from sagaproof._cli.listing import fault_data
 from sagaproof._model.fault_table import FAULTS
+from sagaproof._problems.advice import general_advice
+from sagaproof._problems.mistakes import Mistake, severity_text, title_of
 from sagaproof._report.check_docs import Explanation, error_pages, explanations
 from sagaproof.errors import UsageError, suggest
 
 __all__ = ["EPILOG", "explain_command", "explanation_page", "print_explanation"]
 
 
-EPILOG: Final = "Exit codes: 0 explained. 3 no such check, error or fault."
+EPILOG: Final = "Exit codes: 0 explained. 3 no such problem, check, error or fault."
 
 _WIDTH = 110
 
@@ -31,10 +33,12 @@ _WIDTH = 110
 def explain_command(
     slug: Annotated[
         str | None,
-        typer.Argument(metavar="SLUG", help="A check, an error or a fault. Default: list all checks."),
+        typer.Argument(
+            metavar="SLUG", help="A problem, a check, an error or a fault. Default: list all checks."
+        ),
     ] = None,
 ) -> None:
-    """Explain a check, an error or a fault."""
+    """Explain a problem, a check, an error or a fault."""
     output = Output(as_json=False)
     with output.exit_on_error():
         print_explanation(slug, output.out)
@@ -45,15 +49,23 @@ def explanation_page(slug: str) -> str:
     known = explanations()
     if slug not in known and slug in error_pages():
         return f"# {slug}\n\n{error_pages()[slug]}"
+    if slug in set(Mistake):
+        return _problem_page(Mistake(slug))
     if slug not in known:
         if pages := _fault_pages(slug):
             return pages
-        names = [*known, *error_pages(), *FAULTS]
+        names = [*known, *Mistake, *error_pages(), *FAULTS]
         nearest = suggest(slug, get_close_matches(slug, names, n=1, cutoff=0.5) or known)
-        raise UsageError(f"there is no check {slug!r}, and no error or fault", advice=nearest)
+        raise UsageError(f"there is no check {slug!r}, and no problem, error or fault", advice=nearest)
     one = known[slug]
     parts = [f"# {slug}", f"**{one.effect}**", "\n".join(_facts(one)), one.page.strip(), _skip_hint(one)]
     return "\n\n".join([*parts, "## Exactly", one.exactly]) + "\n"
+
+
+def _problem_page(mistake: Mistake) -> str:
+    title, fix = title_of(mistake, ""), textwrap.fill(general_advice(mistake), _WIDTH)
+    summary = f"**{title[0].upper()}{title[1:]}.** Severity: {severity_text(mistake)}."
+    return f"# {mistake}\n\n{summary}\n\n## The fix\n\n{fix}\n"
 
 
 def print_explanation(slug: str | None, console: Console) -> None:

@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator
-from typing import Final
+from collections.abc import Callable, Iterator, Mapping
+from typing import Final, TypeAlias
 
 from sagaproof._model.fault import CALLABLE
-from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._problems.diagnosis import Cause
 from sagaproof._problems.mistakes import Mistake
 
-__all__ = ["OPERATIONS", "advice_for"]
+__all__ = ["OPERATIONS", "advice_for", "general_advice"]
+
+Operations: TypeAlias = Mapping[str, Operation]
 
 OPERATIONS: Final = "{operations}"
 """The placeholder for the operations to which a sentence applies, so that equal sentences can be joined."""
@@ -113,24 +114,33 @@ _GENERAL: Final[dict[str, str]] = {
 }
 
 
-def advice_for(cause: Cause, history: History, level: str) -> tuple[str, ...]:
+def advice_for(cause: Cause, operations: Operations, level: str) -> tuple[str, ...]:
     """Return the sentences of the fix for a cause, with `OPERATIONS` in place of its operation.
 
     `level` decides what is enough to report a failure. A custom check has no advice.
     """
-    operation, specific = history.operations.get(cause.operation), _SPECIFIC.get(cause.mistake)
+    operation, specific = operations.get(cause.operation), _SPECIFIC.get(cause.mistake)
     text = _GENERAL.get(cause.mistake, "")
     if operation is not None and specific is not None:
-        text = " ".join(specific(operation, history))
-    text = " ".join(text.replace("{report}", _how_to_report(history, level)).split())
+        text = " ".join(specific(operation, operations))
+    text = " ".join(text.replace("{report}", _how_to_report(operations, level)).split())
     return tuple(filter(None, _SENTENCE_END.split(text)))
+
+
+def general_advice(mistake: Mistake) -> str:
+    """Return the fix for a typical service, which has idempotency keys and compensation by id."""
+    step = Operation("service", "step", EffectClass.COMPENSABLE)
+    undo = Operation("service", "undo", EffectClass.COMPENSABLE, undoes=(step.name,))
+    sentences = advice_for(Cause(mistake, step.full), {step.full: step, undo.full: undo}, "standard")
+    text = " ".join(sentences).replace(f'"{OPERATIONS}"', "...").replace(OPERATIONS, "the call")
+    return text.replace(step.full, "the call").replace(undo.full, "its compensation")
 
 
 def _takes_key(operation: Operation) -> bool:
     return operation.keyed or "idempotent" in operation.traits
 
 
-def _duplicate_write(operation: Operation, _history: History) -> Iterator[str]:
+def _duplicate_write(operation: Operation, _operations: Operations) -> Iterator[str]:
     if _takes_key(operation):
         yield """Send an idempotency key with {operations}, derived from the order or request and the step, so
             that every retry, rerun and restart sends the same key."""
@@ -142,7 +152,7 @@ def _duplicate_write(operation: Operation, _history: History) -> Iterator[str]:
         and never after a timeout or another 5xx."""
 
 
-def _double_compensation(operation: Operation, _history: History) -> Iterator[str]:
+def _double_compensation(operation: Operation, _operations: Operations) -> Iterator[str]:
     if _takes_key(operation):
         yield "Send an idempotency key with {operations}, derived from the id of the object to compensate."
     else:
@@ -150,7 +160,7 @@ def _double_compensation(operation: Operation, _history: History) -> Iterator[st
     yield "Drop a step from the list of compensations once it has been compensated."
 
 
-def _unknown_outcome(operation: Operation, _history: History) -> Iterator[str]:
+def _unknown_outcome(operation: Operation, _operations: Operations) -> Iterator[str]:
     yield "After a timeout or a 5xx a call may have been applied, so do not treat it as rejected."
     if operation.restores is not None:
         yield "Restore the previous value of {operations} whatever the outcome."
@@ -163,10 +173,10 @@ def _unknown_outcome(operation: Operation, _history: History) -> Iterator[str]:
     yield "{report}"
 
 
-def _missing_compensation(operation: Operation, history: History) -> Iterator[str]:
+def _missing_compensation(operation: Operation, operations: Operations) -> Iterator[str]:
     undos = [
         other.full
-        for other in history.operations.values()
+        for other in operations.values()
         if other.system == operation.system and operation.name in other.undoes
     ]
     if operation.restores is not None:
@@ -178,7 +188,7 @@ def _missing_compensation(operation: Operation, history: History) -> Iterator[st
             step fails, and declare it with undo=. Otherwise make this step the last one."""
 
 
-_SPECIFIC: Final[dict[str, Callable[[Operation, History], Iterator[str]]]] = {
+_SPECIFIC: Final[dict[str, Callable[[Operation, Operations], Iterator[str]]]] = {
     _M.DUPLICATE_WRITE: _duplicate_write,
     _M.DOUBLE_COMPENSATION: _double_compensation,
     _M.UNKNOWN_OUTCOME: _unknown_outcome,
@@ -186,13 +196,13 @@ _SPECIFIC: Final[dict[str, Callable[[Operation, History], Iterator[str]]]] = {
 }
 
 
-def _how_to_report(history: History, level: str) -> str:
+def _how_to_report(operations: Operations, level: str) -> str:
     if level == "basic":
         return "If the failure persists, let its exception reach the caller or log it at ERROR."
     naming = "naming every effect that may be left by its id or idempotency key"
     if level == "standard":
         return f"If the failure persists, log it at ERROR or send an alert, {naming}."
-    alerts = [operation.full for operation in history.operations.values() if operation.escalates]
+    alerts = [operation.full for operation in operations.values() if operation.escalates]
     if alerts:
         return f"If the failure persists, escalate with {alerts[0]}, {naming}."
     return (

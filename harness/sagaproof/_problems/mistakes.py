@@ -5,7 +5,7 @@ from __future__ import annotations
 from enum import Enum, StrEnum
 from typing import Final, Literal, NamedTuple, TypeAlias
 
-__all__ = ["SEVERITIES", "Mistake", "Severity", "harm_order", "severity_of", "title_of"]
+__all__ = ["SEVERITIES", "Mistake", "Severity", "harm_order", "severity_of", "severity_text", "title_of"]
 
 Severity: TypeAlias = Literal["critical", "high", "medium", "low"]
 SEVERITIES: Final[tuple[Severity, ...]] = ("critical", "high", "medium", "low")
@@ -122,6 +122,11 @@ def severity_of(mistake: str, *, is_costly: bool) -> Severity:
     if harm is _EFFECT:
         return "critical" if is_costly else "high"
     return "high" if harm is _SILENCE else "medium" if harm is _REPORT else "low"
+
+
+def severity_text(mistake: Mistake) -> str:
+    """Return the severities that a mistake can have, such as `critical or high`."""
+    return " or ".join(dict.fromkeys(severity_of(mistake, is_costly=costly) for costly in (True, False)))
 
 
 def harm_order(mistake: str, severity: Severity) -> tuple[int, int, str]:

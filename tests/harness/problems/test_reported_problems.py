@@ -11,10 +11,11 @@ import respx
 from sagaproof import HELD, explore, observed, violated, write
 from sagaproof._api.campaigns import campaign_of_call
 from sagaproof._api.explored_test import exploration_of
-from sagaproof._problems.advice import advice_for
-from sagaproof._problems.diagnosis import Cause
-from sagaproof._problems.mistakes import Mistake, title_of
+from sagaproof._cli.explain import explanation_page
+from sagaproof._model.fault_table import FAULTS
+from sagaproof._problems.mistakes import Mistake
 from sagaproof._report.build.scenario import build_scenario
+from sagaproof._report.check_docs import error_pages, explanations
 from sagaproof._report.findings import finding_key
 from sagaproof._report.problems import problems_of
 from sagaproof._report.text.card import problem_card
@@ -192,14 +193,12 @@ def test_a_report_without_problems_shows_each_violated_check_as_one():
 
 
 @pytest.mark.parametrize("mistake", Mistake)
-def test_each_mistake_has_a_title_and_a_fix(mistake):
-    @explore(faults=0)
-    def test(world):
-        world.billing.add_customer("cus_7")
-        world.direct.billing.issue_credit(customer="cus_7", amount=100)
+def test_each_problem_is_explained_with_a_title_and_a_fix(mistake):
+    title, fix = explanation_page(mistake).split("## The fix")
+    assert "is violated" not in title or mistake is Mistake.BROKEN_INVARIANT
+    assert len(fix.split()) > 5
+    assert "{" not in fix
 
-    history = campaign_of_call(exploration_of(test), (), {}).baseline
-    fix = " ".join(advice_for(Cause(mistake, "billing.issue_credit"), history, "basic"))
-    assert fix.endswith(".")
-    assert "{" not in fix.replace("{operations}", "")
-    assert "check" not in title_of(mistake, "billing.issue_credit")
+
+def test_a_problem_has_no_name_that_explain_knows_otherwise():
+    assert set(Mistake).isdisjoint({*explanations(), *error_pages(), *FAULTS})

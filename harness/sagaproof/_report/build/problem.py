@@ -33,7 +33,7 @@ def occurrence_part(
         unless=cause.unless,
         severity=severity_of(cause.mistake, is_costly=is_costly),
         location=_location(cause, history, sites) if cause.operation else None,
-        advice=() if history is None else advice_for(cause, history, campaign.settings.level),
+        advice=() if history is None else advice_for(cause, history.operations, campaign.settings.level),
         findings=tuple(sorted(map(str, occurrence.findings))),
         example=finding_part(occurrence.example, campaign.name, sites, level),
     )
