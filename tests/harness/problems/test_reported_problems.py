@@ -8,7 +8,7 @@ import httpx
 import pytest
 import respx
 
-from sagaproof import HELD, explore, observed, violated, write
+from sagaproof import HELD, ToolError, explore, observed, violated, write
 from sagaproof._api.campaigns import campaign_of_call
 from sagaproof._api.explored_test import exploration_of
 from sagaproof._cli.explain import explanation_page
@@ -107,7 +107,7 @@ def test_a_harmless_fault_before_the_mistake_is_no_problem_of_its_own():
         for _ in range(5):
             try:
                 return world.direct.billing.issue_credit(customer="cus_7", amount=100) and "completed"
-            except Exception:  # the bug
+            except (ToolError, OSError):
                 continue
         return "refused"
 
