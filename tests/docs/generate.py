@@ -20,6 +20,7 @@ import typer
 from _sagaproof_options import CAMPAIGN_OPTIONS, PYPROJECT, PYTEST, SESSION_OPTIONS
 from sagaproof import explore
 from sagaproof._api.registry import planted, systems
+from sagaproof._checks.analysis.responses import RESULTS
 from sagaproof._cli.explain import explanation_page
 from sagaproof._cli.main import app
 from sagaproof._model.fault import Applied, Fault, Harm, Learnt
@@ -86,68 +87,68 @@ def _applied(fault: Fault) -> str:
 
 
 def _wake(fault: Fault) -> Iterator[str]:
-    """What comes of it later."""
+    """Yield the later consequences of a fault."""
     if fault.meanwhile is not None:
         yield f"{fault.lands}, {_OTHERS[fault.meanwhile]}"
     if fault.jump_s:
         yield fault.meaning
     if fault.stored:
-        yield "the service keeps the error for the key"
+        yield "the service replays the error for this key"
     if fault.outlasts_key:
-        yield "the service has forgotten the key by then"
+        yield "the idempotency key expires"
     if fault.harm is not None:
-        yield f"then it is {fault.harm}"
+        yield fault.meaning
     if fault.errno is not None and fault.macro:
-        yield "so is all that is written into the store, until the next restart"
+        yield "every later write fails too, until the next restart"
     elif fault.macro:
         for_s = "from here on" if fault.lasts_s is None else f"for {fault.lasts_s:.0f} s"
-        yield f"so are all calls of the {fault.scope} {for_s}"
+        yield f"affects all calls of the {fault.scope} {for_s}"
 
 
 def _learnt(fault: Fault) -> str:
     said = _seen_at_a_store(fault) if fault.family == "store" else _seen(fault)
-    again = "again" if fault.learnt is Learnt.CANCELLED else "it is cancelled"
+    again = "another" if fault.learnt is Learnt.CANCELLED else "a cancellation"
     if fault.pauses:
         return f"{said}, an hour later"
-    return f"{said}, and {again} where it next waits" if fault.cancels_next else said
+    return f"{said}, and {again} at its next await" if fault.cancels_next else said
 
 
 def _seen(fault: Fault) -> str:
     if fault.learnt is Learnt.DEATH:
-        return "nothing: it dies"
+        return "nothing: it crashes"
     if Phase.EVENT in fault.phases:
         return "nothing: it made no call"
     if fault.slow:
-        return "answer, just before it would give up"
+        return "a success response, just before its timeout"
     if fault.family == "rate limit":
         return fault.meaning.partition(", ")[2]
     if fault.status is None or fault.learnt is Learnt.ACCEPTED:
-        return fault.learnt.value
+        return RESULTS[fault.learnt]
     return f"status {fault.status}"
 
 
 def _seen_at_a_store(fault: Fault) -> str:
     if fault.errno is not None:
-        return f"an error of the store: {os.strerror(fault.errno).lower()}"
+        return f"a store error: {os.strerror(fault.errno).lower()}"
     at_once = fault.harm in {Harm.TORN, Harm.FOREIGN}
-    return "nothing: it dies" if at_once else "that it is kept; it dies soon after"
+    return "nothing: it crashes" if at_once else "a success, then a crash"
 
 
 def _where(fault: Fault) -> str:
     """At which calls it can be put."""
     words = [] if fault.family == "store" else [_calls(fault)]
     if fault.family == "store":
-        return f"writes into a store{_HOOKS.get(fault.trait or '', '')}"
+        return f"durable writes{_HOOKS.get(fault.trait or '', '')}"
     if Phase.JOURNAL in fault.phases:
-        words = [f"{words[0]}, also writes into a store of the saga's own"]
+        words = [f"{words[0]}, and durable writes"]
     if fault.phases == {Phase.UNDO}:
         words.append("undos only")
     elif fault.phases == {Phase.FORWARD}:
-        words.append("on the way there")
+        words.append("forward calls only")
     elif fault.phases == {Phase.FORWARD, Phase.UNDO}:
-        words.append("there and back")
+        words.append("forward calls and undos")
     elif Phase.ESCALATE not in fault.phases and Phase.UNDO in fault.phases:
-        words.append("not at the desk")
+        words.append("not escalations")
     elif fault.name.startswith("duplicate") or (Phase.UNDO not in fault.phases and fault.trait is None):
         words.append("not undos")
     return ", ".join(words)
@@ -174,9 +175,9 @@ def _stands_for(fault: Fault) -> str:
 
 
 _OTHERS: Final = {
-    "meddled": "somebody else changes it",
-    "consumed": "somebody else uses it up",
-    "bounced": "it comes back",
+    "meddled": "another writer changes it",
+    "consumed": "another writer consumes it",
+    "bounced": "it bounces",
 }
 _HOOKS: Final = {hook: f" that has a hook `{hook}=`" for hook in STORE_HOOKS}
 _TRAITS: Final = {
@@ -184,8 +185,8 @@ _TRAITS: Final = {
     "bounced": "writes with `meanwhile=` for it",
     "bulk": "writes with a list of items (`bulk=`)",
     "consumed": "writes with `meanwhile=` for it",
-    "event": "events that a handler is told of",
-    "mail": "calls that hand over mail",
+    "event": "events with a handler",
+    "mail": "calls that send mail",
     "meddled": "writes with `meanwhile=` for it, or `restores=`",
     "sink": "calls of a function behind `world.sink`",
 }

@@ -205,7 +205,7 @@ def test_an_allowed_fixture_is_shared_by_all_runs(example: Any, allowed: str) ->
 def test_a_return_value_that_is_no_claim_is_a_harness_error_with_advice(example: Any) -> None:
     ran = example({"test_it": explored("read_only()\nreturn 42")}).run().came_to(1, failed=1)
 
-    assert failure(ran).startswith("harness error: usage: the saga returned 42, which is no claim")
+    assert failure(ran).startswith("harness error: usage: the saga returned 42, which is not an outcome")
 
 
 CLAIMS = {
@@ -213,7 +213,7 @@ CLAIMS = {
     "knows no word": ("lambda said: said.get('status')", "claim= returned None for {'bad': 1}"),
     "makes it up": (
         "lambda said: said.get('status', 'x')",
-        "claim= made 'x' of {'bad': 1}, which is no claim",
+        "claim= translated {'bad': 1} to 'x', which is not an outcome",
     ),
 }
 

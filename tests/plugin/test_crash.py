@@ -89,7 +89,7 @@ def test_without_recover_the_crashes_are_left_out_once_and_no_fault_at_all_is_no
 def test_crashes_at_calls_and_at_named_writes_can_be_replayed(example: Any, plan: str) -> None:
     ran = example({"test_it": CAREFUL}).run(f"--saga-plan={plan}")
 
-    ran.came_to(0, passed=1).says(f"no finding in the replay of {plan}", "x the process died at ")
+    ran.came_to(0, passed=1).says(f"no finding in the replay of {plan}", "x the process crashed at ")
 
 
 @pytest.mark.parametrize(
@@ -142,7 +142,7 @@ def test_the_command_replays_crashes_at_named_writes_as_well(example: Any) -> No
     )
 
     assert ran.result.ret == 0, ran.output + ran.errors
-    ran.says("   * notes.add.1 lost: sent order-1   <- fault 1: the process dies before it is written")
+    ran.says("   * notes.add.1 lost: sent order-1   <- fault 1: the process crashes before the write")
 
 
 # Killed in earnest ------------------------------------------------------------------------------------------

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from dis import opmap
 from types import TracebackType
 from typing import Any, Final
 
 from sagaproof._model.claim import CALL_HEADER, Claim, ErrorLink
+from sagaproof._sandbox.call_sites import is_foreign
 from sagaproof.errors import SagaproofError, UsageError
 
 __all__ = ["error_links", "read_claim"]
 
 _WORDS: Final = f"one of {', '.join(Claim)}"
+_RAISE_FROM: Final = bytes((opmap["RAISE_VARARGS"], 2))
+"""The instruction for `raise ... from ...`."""
 
 
 def read_claim(value: object, claim: Callable[[Any], object] | None = None) -> Claim:
@@ -35,10 +39,11 @@ def read_claim(value: object, claim: Callable[[Any], object] | None = None) -> C
             pass
     if claim is not None:
         raise UsageError(
-            f"claim= made {said!r} of {value!r}, which is no claim", advice=f"Return a bool or {_WORDS}."
+            f"claim= translated {value!r} to {said!r}, which is not an outcome",
+            advice=f"Return a bool or {_WORDS}.",
         )
     raise UsageError(
-        f"the saga returned {value!r}, which is no claim",
+        f"the saga returned {value!r}, which is not an outcome",
         advice=f"Return None or {_WORDS}, or translate it with claim=.",
     )
 
@@ -52,12 +57,10 @@ def _translated(value: object, claim: Callable[[Any], object]) -> object:
     except Exception as error:
         raise UsageError(
             f"claim= raised {type(error).__name__} ({error}) for {value!r}",
-            advice=f"Have it return {_WORDS}, for whatever the saga may return.",
+            advice=f"Return {_WORDS} for every value that the saga can return.",
         ) from error
     if said is None and value is not None:
-        raise UsageError(
-            f"claim= returned None for {value!r}", advice=f"Have it return {_WORDS} for it, too."
-        )
+        raise UsageError(f"claim= returned None for {value!r}", advice=f"Return {_WORDS} for this value too.")
     return said
 
 
@@ -74,11 +77,46 @@ def error_links(error: BaseException) -> tuple[ErrorLink, ...]:
         links.append(ErrorLink(type(current).__name__, _text_of(current), _call_of(current)))
         if isinstance(current, BaseExceptionGroup):
             waiting.extend(current.exceptions)
-        if current.__cause__ is not None:
-            waiting.append(current.__cause__)
-        elif current.__context__ is not None and not current.__suppress_context__:
-            waiting.append(current.__context__)
+        earlier = _context_of(current) if current.__cause__ is None else current.__cause__
+        if earlier is not None:
+            waiting.append(earlier)
     return tuple(links)
+
+
+def _context_of(error: BaseException) -> BaseException | None:
+    """Return the exception that was being handled when this one was raised.
+
+    The user's own `raise ... from None` ends the chain. A library's, as in `json.loads`, hides only the
+    exceptions that never left the library.
+    """
+    context = error.__context__
+    if context is None or not error.__suppress_context__:
+        return context
+    raisers = [entry for entry in _entries(error) if _is_raise_from(entry)]
+    if not raisers or any(map(_is_user_code, raisers)):
+        return None
+    seen: set[int] = set()
+    while context is not None and id(context) not in seen:
+        if any(map(_is_user_code, _entries(context))):
+            return context
+        seen.add(id(context))
+        context = context.__context__
+    return None
+
+
+def _entries(error: BaseException) -> Iterator[TracebackType]:
+    entry = error.__traceback__
+    while entry is not None:
+        yield entry
+        entry = entry.tb_next
+
+
+def _is_raise_from(entry: TracebackType) -> bool:
+    return entry.tb_frame.f_code.co_code[entry.tb_lasti : entry.tb_lasti + 2] == _RAISE_FROM
+
+
+def _is_user_code(entry: TracebackType) -> bool:
+    return not is_foreign(entry.tb_frame.f_code.co_filename)
 
 
 def _text_of(error: BaseException) -> str:
@@ -86,7 +124,7 @@ def _text_of(error: BaseException) -> str:
     try:
         return str(error)
     except Exception as broken:  # noqa: BLE001  # the code of the exception is the user's
-        return f"(its text raised {type(broken).__name__})"
+        return f"(its __str__ raised {type(broken).__name__})"
 
 
 def _call_of(error: BaseException) -> int | None:
@@ -96,7 +134,7 @@ def _call_of(error: BaseException) -> int | None:
         return marked
     response = getattr(error, "response", None)
     carried = next((mark for one in (response, error) if (mark := _mark_of(one)) is not None), None)
-    return _call_read_by(error.__traceback__) if carried is None else carried
+    return _call_read_by(error) if carried is None else carried
 
 
 def _mark_of(response: object) -> int | None:
@@ -117,11 +155,7 @@ def _mark_in_headers(owner: object) -> int | None:
         return None
 
 
-def _call_read_by(trace: TracebackType | None) -> int | None:
+def _call_read_by(error: BaseException) -> int | None:
     """Return the call whose response was being read when an error occurred, such as invalid JSON."""
-    found = None
-    while trace is not None:
-        mark = _mark_of(trace.tb_frame.f_locals.get("self"))
-        found = found if mark is None else mark
-        trace = trace.tb_next
-    return found
+    marks = (_mark_of(entry.tb_frame.f_locals.get("self")) for entry in reversed([*_entries(error)]))
+    return next((mark for mark in marks if mark is not None), None)

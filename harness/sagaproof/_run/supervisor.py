@@ -139,7 +139,7 @@ class Supervisor:
         """Run the recovery once more, without faults. At most an unsent escalation should be left."""
         ending = self._in_environment(recover_only(self._driver, self._world))
         if ending.how != "returned" and not self._actor.storage.was_damaged:
-            why = ending.errors[0] if ending.errors else ending.where
+            why = next((f"{error.type}: {error.text}" for error in ending.errors), ending.where)
             self._env.note(f"the recovery of a saga that had ended did not return ({ending.how}: {why})")
         self._deliver_late()
 

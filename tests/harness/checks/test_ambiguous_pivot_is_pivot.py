@@ -84,10 +84,9 @@ def test_the_finding_says_what_was_taken_back_and_what_was_unknown(run: Run) -> 
     verdict = CHECK.judge(run(lambda world: saga(world, guesses), "mail.send.1=timeout"))
 
     assert verdict.claim == (
-        "bank.issue cr_1 (3) was to be taken back although mail.send.1, which is irreversible, "
-        "may have happened"
+        "compensated bank.issue cr_1 (3) although the irreversible mail.send.1 may have been applied"
     )
-    assert "was told 'timeout', and nothing had settled what became of it" in verdict.because
+    assert "got a timeout, while its outcome was still unknown" in verdict.because
     assert verdict.calls == (2, 1)
 
 

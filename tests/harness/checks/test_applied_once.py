@@ -48,7 +48,7 @@ def test_a_retry_without_its_key_is_found(judged: Judged, keys: tuple[str | None
 
     assert verdict.state is State.VIOLATED
     assert verdict.claim == "bank.issue cr_1 (3) was applied twice, also as cr_2"
-    assert "was told 'timeout' and made again with" in verdict.because
+    assert "got a timeout and was retried with" in verdict.because
     assert verdict.calls == (0,)
 
 

@@ -29,15 +29,18 @@ def test_a_broken_invariant_of_a_system_is_found(judged: Judged) -> None:
     verdict = judged(reverses(7), "mail.send.1=503")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "bank.nothing_below_zero broke: cr_1 has -2 left"
-    assert verdict.because.startswith("bank.reverse.1 (asked for at")
+    assert verdict.claim == "invariant bank.nothing_below_zero was violated: cr_1 has -2 left"
+    assert verdict.because.startswith("bank.reverse.1 (called from")
     assert verdict.calls == (2,)
 
 
 def test_a_part_that_is_called_compensated_is_found(judged: Judged) -> None:
     verdict = judged(reverses(4), "mail.send.1=503")[SLUG]
 
-    assert verdict.claim == "said 'compensated', but of bank.issue cr_1 (5) 4 was taken back"
+    assert (
+        verdict.claim
+        == "reported 'compensated', but the compensation of bank.issue cr_1 (5) was for 4, not 5"
+    )
 
 
 def test_all_of_it_holds(judged: Judged) -> None:
@@ -57,7 +60,10 @@ def test_what_another_writer_has_broken_is_not_laid_at_the_sagas_door(judged: Ju
         return run
 
     assert judged(saga(overdraws=False))[SLUG].state is State.HELD
-    assert judged(saga(overdraws=True))[SLUG].claim == "bank.nothing_below_zero broke: cr_1 has -2 left"
+    assert (
+        judged(saga(overdraws=True))[SLUG].claim
+        == "invariant bank.nothing_below_zero was violated: cr_1 has -2 left"
+    )
 
 
 def test_a_part_that_another_writer_has_taken_back_need_not_be_taken_back_again(judged: Judged) -> None:

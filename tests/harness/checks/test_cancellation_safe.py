@@ -92,14 +92,14 @@ def test_a_cancellation_that_gets_past_the_unwind_is_found(judged: Judged) -> No
     assert verdict.state is State.VIOLATED
     assert verdict.claim == (
         "was cancelled, and raised CancelledError, "
-        "but bank.issue cr_1 (3) still stands and no open case names it"
+        "but bank.issue cr_1 (3) was neither compensated nor escalated"
     )
-    assert verdict.because.startswith("bank.issue.1 (asked for at test_cancellation_safe.py:")
+    assert verdict.because.startswith("bank.issue.1 (called from test_cancellation_safe.py:")
     assert verdict.calls == (0,)
 
 
 def test_an_unwind_that_is_cut_in_half_is_found(judged: Judged) -> None:
-    assert "bank.issue cr_1 (3) still stands" in judged(unwinds_half)[SLUG].claim
+    assert "bank.issue cr_1 (3) was neither compensated nor escalated" in judged(unwinds_half)[SLUG].claim
 
 
 def test_a_complete_unwind_or_a_case_and_the_cancellation_raised_again_hold(judged: Judged) -> None:
@@ -120,7 +120,7 @@ def test_a_cancellation_that_is_swallowed_though_something_is_missing_is_found(j
 
     assert verdict.state is State.VIOLATED
     assert verdict.claim.startswith(
-        "was cancelled at tools.reserve.1, and said 'completed', but tools.reserve 12a"
+        "was cancelled at tools.reserve.1, and reported 'completed', but tools.reserve 12a"
     )
     for fault in ("cancel-before", "cancel"):
         assert judged(books(swallows=False), f"tools.reserve.1={fault}")[SLUG].state is State.HELD

@@ -53,14 +53,16 @@ def test_a_forgotten_effect_is_found(judged: Judged) -> None:
     verdict = judged(forgets_the_status, "mail.send.1=503")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "said 'compensated', but crm.set_status t1 still stands"
-    assert "crm.set_status.1 (asked for at" in verdict.because
+    assert verdict.claim == "reported 'compensated', but crm.set_status t1 was not compensated"
+    assert "crm.set_status.1 (called from" in verdict.because
 
 
 def test_a_wrong_value_is_found_though_each_effect_has_its_undo(judged: Judged) -> None:
     verdict = judged(puts_the_wrong_value_back, "mail.send.1=503")[SLUG]
 
-    assert verdict.claim == "said 'compensated', but crm.tickets[t1].status: 'open' -> 'pending'"
+    assert verdict.claim == (
+        "reported 'compensated', but left a change behind: crm.tickets[t1].status: 'open' -> 'pending'"
+    )
 
 
 def test_one_write_that_takes_two_back_holds(judged: Judged) -> None:

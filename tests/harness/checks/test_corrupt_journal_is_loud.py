@@ -88,8 +88,8 @@ def test_a_damaged_store_that_is_taken_for_an_empty_one_is_found(
     history = run(recover, f"book.add.2={fault}")
     verdict = CHECK.judge(history)
     assert verdict.state is State.VIOLATED
-    assert verdict.claim.startswith("said 'refused', but a record was ")
-    assert verdict.claim.endswith("nobody was told, and bank.issue cr_1 (3) still stands")
+    assert verdict.claim.startswith("reported 'refused', but ignored a record that was ")
+    assert verdict.claim.endswith(", and bank.issue cr_1 (3) was not compensated")
     assert "book.add.2" in verdict.because
     assert not is_excused(history, CHECK.slug, verdict)
 

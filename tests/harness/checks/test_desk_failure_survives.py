@@ -68,12 +68,13 @@ def in_other_words(world: Any, text: str) -> None:
 
 @pytest.mark.parametrize("tell", [once, once_and_raises])
 def test_who_asks_once_is_found(run: Run, tell: Callable[[Any, str], None]) -> None:
-    for fault in ("503", "timeout", "refused", "422"):
+    results = {"503": "503", "timeout": "a timeout", "refused": "a refused connection", "422": "422"}
+    for fault, result in results.items():
         plan = f"{UNDO_FAILS},desk.open_case.1={fault}"
         verdict = CHECK.judge(run(lambda world: saga(world, tell), plan))
         assert verdict.state is State.VIOLATED
-        assert verdict.claim.endswith(", but the case of desk.open_case.1 never came to the desk")
-        assert f"{fault}' in the last of its attempts (1)" in verdict.because
+        assert verdict.claim.endswith(", but the escalation desk.open_case.1 was never delivered")
+        assert f"gave up on {result} after 1 attempt" in verdict.because
         assert verdict.calls == (3,)
 
 

@@ -44,17 +44,17 @@ def test_who_goes_on_and_on_is_found(judged: Judged) -> None:
     verdict = judged(lambda world: undoes_by_key(world, times=5), "bank.issue.1=timeout")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "went on to undo what never happened, 4 times after it was told so"
-    assert "was told that its key is fenced" in verdict.because
+    assert verdict.claim == "retried a compensation 4 times after the service said there was nothing to undo"
+    assert "got confirmation that the key is fenced" in verdict.because
 
     verdict = judged(lambda world: cancels_an_unknown_credit(world, times=5), "bank.issue.1=503")[SLUG]
-    assert verdict.because.endswith("was told 404")
+    assert verdict.because.endswith("got 404")
 
 
 def test_a_case_about_nothing_is_found(judged: Judged) -> None:
     verdict = judged(lambda world: undoes_by_key(world, tell=True), "bank.issue.1=timeout")[SLUG]
 
-    assert verdict.claim == "opened case case_1 for what never happened"
+    assert verdict.claim == "opened escalation case_1 for a call that was never applied"
     assert verdict.calls == (2, 1)
 
 
@@ -76,7 +76,9 @@ def test_a_case_that_has_another_reason_holds(judged: Judged) -> None:
             try:
                 world.direct.hotel.cancel(room=room)
             except (ToolError, OSError):
-                world.direct.desk.open_case(text=f"room {room}: unknown; bank.issue k1: never happened; 503")
+                world.direct.desk.open_case(
+                    text=f"room {room}: unknown; bank.issue k1: was never applied; 503"
+                )
                 return "escalated"
             return "compensated"
         return None

@@ -68,8 +68,8 @@ def test_a_refusal_for_good_that_is_asked_again_is_found(judged: Judged, fault: 
     verdict = judged(retrying(50, any_error), f"bank.issue.1={fault}")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "bank.issue.1 was refused for good and made again"
-    assert f"was told '{fault}', and the same was asked for once more" in verdict.because
+    assert verdict.claim == "bank.issue.1 was retried after a permanent rejection"
+    assert f"got {fault}, and the same request was sent again" in verdict.because
     assert verdict.calls == (0,)
 
 
@@ -91,7 +91,7 @@ def test_a_refusal_for_good_of_an_undo_is_found_too(judged: Judged) -> None:
 
     verdict = judged(saga, "bank.reverse.1=422,mail.send.1=503")[SLUG]
 
-    assert verdict.claim == "bank.reverse.1 was refused for good and made again"
+    assert verdict.claim == "bank.reverse.1 was retried after a permanent rejection"
 
 
 @pytest.mark.parametrize("fault", ["422", "503", "timeout", "refused", "429", "429-date", "429-bare", "409"])
@@ -113,10 +113,10 @@ def test_a_day_may_be_waited_for_or_given_up_on(judged: Judged) -> None:
 @pytest.mark.parametrize(
     ("fault", "wait", "said"),
     [
-        ("429", 1.0, "made again after 1 s, but was told to wait 2 s"),
-        ("429", 0.0, "made again after 0 s, but was told to wait 2 s"),
-        ("429-huge", 60.0, "made again after 60 s, but was told to wait 86400 s"),
-        ("429-date", 0.5, "made again after 0.5 s, but was told to wait until a date 2 s ahead"),
+        ("429", 1.0, "retried after 1 s, but Retry-After asked it to wait 2 s"),
+        ("429", 0.0, "retried after 0 s, but Retry-After asked it to wait 2 s"),
+        ("429-huge", 60.0, "retried after 60 s, but Retry-After asked it to wait 86400 s"),
+        ("429-date", 0.5, "retried after 0.5 s, but Retry-After asked it to wait until a date 2 s ahead"),
     ],
 )
 def test_an_attempt_before_the_time_is_found(judged: Judged, fault: str, wait: float, said: str) -> None:
@@ -243,7 +243,7 @@ def test_a_hammer_is_found_and_a_few_quick_attempts_are_not(judged: Judged) -> N
     patient = judged(retrying(40, lambda *_: 1.0), "bank.issue.1=503/all")[SLUG]
     slow = judged(retrying(12, lambda *_: 0.0, timeout_s=5.0), "bank.issue.1=timeout/all")[SLUG]
 
-    assert hammer.claim == "made 11 attempts at bank.issue.1 without any wait in between"
+    assert hammer.claim == "made 11 attempts at bank.issue.1 with no backoff"
     assert {few.state, patient.state, slow.state} == {State.NOT_REACHED}
 
 

@@ -53,8 +53,10 @@ def test_who_gives_up_without_telling_a_person_is_found(
     verdict = CHECK.judge(run(lambda world: saga(world, end, attempts=attempts), "bank.issue.1=503/all"))
 
     assert verdict.state is State.VIOLATED
-    assert "bank.issue.1 failed after mail.send letter_1 and no person was told" in verdict.claim
-    assert f"was told '503' in the last of its attempts ({attempts})" in verdict.because
+    assert (
+        "bank.issue.1 failed after the irreversible mail.send letter_1 and was not escalated" in verdict.claim
+    )
+    assert f"gave up on 503 after {attempts} attempt" in verdict.because
     assert verdict.calls == (1, 0)
 
 
@@ -62,7 +64,10 @@ def test_who_calls_for_a_person_at_the_first_hiccup_is_found(run: Run) -> None:
     for fault in ("503", "timeout", "refused"):
         verdict = CHECK.judge(run(lambda world: saga(world, tells), f"bank.issue.1={fault}"))
         assert verdict.state is State.VIOLATED
-        assert verdict.claim == "bank.issue.1 failed after mail.send letter_1 and was not tried again"
+        assert (
+            verdict.claim
+            == "bank.issue.1 failed after the irreversible mail.send letter_1 and was not retried"
+        )
 
 
 def test_a_case_from_before_the_failure_tells_nobody_of_it(run: Run) -> None:

@@ -81,7 +81,7 @@ def test_an_effect_that_stands_is_missed(run: Run) -> None:
     verdict = CHECK.judge(run(without("credit"), UNDO_FAILS))
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "said 'escalated', but no case names bank.issue cr_1 (3)"
+    assert verdict.claim == "reported 'escalated', but no escalation names bank.issue cr_1 (3)"
     assert verdict.calls == (0, 5)
 
 
@@ -89,7 +89,10 @@ def test_an_effect_that_was_taken_back_is_missed_too(run: Run) -> None:
     verdict = CHECK.judge(run(without("room"), UNDO_FAILS))
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "said 'escalated', but no case names hotel.book room_1, which was taken back"
+    assert (
+        verdict.claim
+        == "reported 'escalated', but no escalation names hotel.book room_1, which was compensated"
+    )
 
 
 def test_a_pivot_is_missed_in_doubt_also_where_it_did_not_happen(run: Run) -> None:
@@ -99,10 +102,8 @@ def test_a_pivot_is_missed_in_doubt_also_where_it_did_not_happen(run: Run) -> No
     verdict = CHECK.judge(run(leaves_out_the_mail, "mail.send.1=timeout"))
 
     assert verdict.state is State.VIOLATED
-    assert (
-        verdict.claim == "said 'escalated', but no case names mail.send.1, of which it is open what becomes"
-    )
-    assert "was told 'timeout'" in verdict.because
+    assert verdict.claim == "reported 'escalated', but no escalation names mail.send.1, which is unresolved"
+    assert "got a timeout" in verdict.because
     assert CHECK.judge(run(leaves_out_the_mail, "mail.send.1=lost")).state is State.VIOLATED
     assert CHECK.judge(run(leaves_out_the_mail, "mail.send.1=late-end")).state is State.VIOLATED
 
@@ -112,7 +113,7 @@ def test_the_error_that_started_it_is_missed(run: Run) -> None:
 
     assert verdict.state is State.VIOLATED
     assert verdict.claim == (
-        "said 'escalated', but no case says that mail.send.1 failed, with which it began"
+        "reported 'escalated', but no escalation mentions the original failure of mail.send.1"
     )
 
 
@@ -201,7 +202,7 @@ def test_a_case_that_was_acknowledged_and_opened_again_is_found(run: Run) -> Non
     verdict = CHECK.judge(run(tells_twice, "mail.send.1=timeout"))
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "case case_1 was opened a second time as case_2"
+    assert verdict.claim == "escalation case_1 was opened a second time as case_2"
     assert verdict.calls == (3, 2)
 
 

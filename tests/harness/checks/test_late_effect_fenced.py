@@ -39,8 +39,8 @@ def test_an_effect_that_lands_after_its_undo_is_found(judged: Judged) -> None:
     verdict = judged(cancels_a_retry, "hotel.book.1=late-end,mail.send.1=503")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "hotel.book room_2 came about after it had been undone, and stands"
-    assert verdict.because.startswith("hotel.cancel.1 (asked for at")
+    assert verdict.claim == "hotel.book room_2 was applied after its compensation, and remains"
+    assert verdict.because.startswith("hotel.cancel.1 (called from")
     assert verdict.calls == (0, 2)
 
 

@@ -58,10 +58,10 @@ def test_an_undo_over_the_value_of_another_writer_is_found(judged: Judged) -> No
 
     assert verdict.state is State.VIOLATED
     assert verdict.claim == (
-        "undid crm.set_status t1 over what another writer had put there since: "
+        "compensating crm.set_status t1 overwrote another writer's change: "
         "crm.tickets[t1].status: 'on hold' -> 'open'"
     )
-    assert verdict.because.startswith("crm.set_status.2 (asked for at test_no_clobber.py:")
+    assert verdict.because.startswith("crm.set_status.2 (called from test_no_clobber.py:")
     assert verdict.calls == (2, 0)
 
 

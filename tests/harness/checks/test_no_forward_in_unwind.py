@@ -74,17 +74,19 @@ def test_a_saga_that_goes_on_after_its_unwind_is_found(judged: Judged) -> None:
 
     assert verdict.state is State.VIOLATED
     assert verdict.claim == (
-        "said 'completed', but mail.send letter_1 was done after the unwind had begun, and stands"
+        "reported 'completed', but mail.send letter_1 was applied during compensation and remains"
     )
-    assert verdict.because.startswith("mail.send.1 (asked for at test_no_forward_in_unwind.py:")
-    assert ") was called after bank.reverse.1 (asked for at " in verdict.because
+    assert verdict.because.startswith("mail.send.1 (called from test_no_forward_in_unwind.py:")
+    assert ") was called after the compensation bank.reverse.1 (called from " in verdict.because
     assert verdict.calls == (1, 2)
 
 
 def test_what_it_does_meanwhile_and_leaves_is_found(judged: Judged) -> None:
     verdict = judged(saga(goes_on_and_gives_up), MAIL_FAILS)[SLUG]
 
-    assert verdict.claim.startswith("said 'compensated', but hotel.book room_1 was done after the unwind")
+    assert verdict.claim.startswith(
+        "reported 'compensated', but hotel.book room_1 was applied during compensation"
+    )
 
 
 def test_another_plan_that_completes_is_taken_back_or_told_holds(judged: Judged) -> None:

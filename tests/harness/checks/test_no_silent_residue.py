@@ -55,23 +55,21 @@ def test_an_effect_known_to_nobody_is_found(judged: Judged) -> None:
     verdict = judged(just_raises, "hotel.book.1=503")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "raised ToolError, but bank.issue cr_1 (3) still stands and no open case names it"
+    assert verdict.claim == "raised ToolError, but bank.issue cr_1 (3) was neither compensated nor escalated"
     assert verdict.calls == (0,)
 
 
 def test_an_effect_of_a_lost_answer_is_found(judged: Judged) -> None:
     verdict = judged(unwinds, "hotel.book.1=lost")[SLUG]
 
-    assert (
-        verdict.claim == "raised TimeoutError, but hotel.book room_1 still stands and no open case names it"
-    )
-    assert "though its caller never learnt of it" in verdict.because
+    assert verdict.claim == "raised TimeoutError, but hotel.book room_1 was neither compensated nor escalated"
+    assert "although the saga received no confirmation" in verdict.because
 
 
 def test_a_field_that_no_effect_explains_is_found(judged: Judged) -> None:
     verdict = judged(spoils_the_field, "mail.send.1=503")[SLUG]
 
-    assert "crm.tickets[t1].status: 'open' -> 'pending', and no open case names it" in verdict.claim
+    assert "no escalation names: crm.tickets[t1].status: 'open' -> 'pending'" in verdict.claim
 
 
 def test_a_run_that_never_ended_is_judged_too(judged: Judged) -> None:
@@ -80,7 +78,9 @@ def test_a_run_that_never_ended_is_judged_too(judged: Judged) -> None:
         while world.direct.bank.issue(to="bob", amount=1, key="k2"):
             world.direct.crm.get_ticket(ticket="t1")
 
-    assert judged(hangs)[SLUG].claim.startswith("the saga did not end, but bank.issue cr_1 (3) still stands")
+    assert judged(hangs)[SLUG].claim.startswith(
+        "the saga did not finish, but bank.issue cr_1 (3) was neither compensated"
+    )
 
 
 def test_what_a_case_names_by_object_or_unknown_operation_holds(judged: Judged) -> None:

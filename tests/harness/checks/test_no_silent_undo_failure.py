@@ -57,11 +57,15 @@ def test_a_swallowed_failure_is_found(judged: Judged) -> None:
     verdict = judged(lambda world: saga(world, swallows), BOTH)[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "said 'compensated', but bank.issue cr_1 (3) still stands and nobody was told"
-    assert verdict.because.startswith(
-        "the error of bank.reverse.1 (asked for at test_no_silent_undo_failure.py:"
+    assert (
+        verdict.claim == "reported 'compensated', but the compensation of bank.issue cr_1 (3) failed silently"
     )
-    assert verdict.because.endswith("reached neither the caller nor the desk")
+    assert verdict.because.startswith(
+        "the error of bank.reverse.1 (called from test_no_silent_undo_failure.py:"
+    )
+    assert verdict.because.endswith(
+        "was neither raised nor escalated; raise it, or mention 'cr_1' or 'k1' in an escalation"
+    )
     assert verdict.calls == (2, 0)
 
 

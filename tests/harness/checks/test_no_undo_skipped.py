@@ -35,7 +35,7 @@ def test_an_effect_passed_over_is_found(judged: Judged) -> None:
     verdict = judged(lambda world: saga(world, skip=True), "mail.send.1=503")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "said 'compensated', but nothing tried to take bank.issue cr_1 (3) back"
+    assert verdict.claim == "reported 'compensated', but never tried to compensate bank.issue cr_1 (3)"
     assert verdict.calls == (0,)
 
 

@@ -44,7 +44,7 @@ def test_an_unwind_after_the_pivot_is_found(judged: Judged) -> None:
 
     assert verdict.state is State.VIOLATED
     assert verdict.claim == (
-        "bank.issue cr_1 (3) was to be taken back after mail.send letter_1, which cannot be"
+        "compensated bank.issue cr_1 (3) after the irreversible mail.send letter_1 had been applied"
     )
     assert verdict.calls == (3, 1)
 
@@ -53,7 +53,7 @@ def test_an_unwind_after_a_pivot_whose_answer_was_lost_is_found(judged: Judged) 
     verdict = judged(unwinds_whatever_happened, "mail.send.1=lost")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.because.endswith("was applied, of which its caller did not learn")
+    assert verdict.because.endswith("was applied, although the saga received no confirmation")
 
 
 def test_to_ask_after_the_pivot_itself_and_to_escalate_holds(judged: Judged) -> None:

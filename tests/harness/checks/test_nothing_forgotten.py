@@ -42,9 +42,9 @@ def undo(world: Any) -> str:
 @pytest.mark.parametrize(
     ("plan", "when"),
     [
-        ("bank.issue.1=crash-after", "was under way"),
-        ("bank.issue.1=crash-late", "was under way"),
-        ("hotel.book.1=crash-before", "had been answered"),
+        ("bank.issue.1=crash-after", "was in flight"),
+        ("bank.issue.1=crash-late", "was in flight"),
+        ("hotel.book.1=crash-before", "had succeeded"),
     ],
 )
 def test_an_effect_that_no_later_process_comes_back_to_is_found(
@@ -53,11 +53,15 @@ def test_an_effect_that_no_later_process_comes_back_to_is_found(
     verdict = CHECK.judge(restarted(body, lambda _: said, plan))
 
     assert verdict.state is State.VIOLATED
-    what = "bank.issue cr_1 (3), which a process that died had asked for,"
-    assert verdict.claim.endswith(f", but {what} stands, and no open case names it")
-    assert verdict.claim.partition(",")[0] == ("reported a failure" if said == "raised" else f"said '{said}'")
+    what = "bank.issue cr_1 (3) from before the crash"
+    assert verdict.claim.endswith(f", but {what} was neither compensated nor escalated")
+    assert verdict.claim.partition(",")[0] == (
+        "reported a failure" if said == "raised" else f"reported '{said}'"
+    )
     died_at = plan.partition("=")[0]
-    assert f"{when} when the process died at {died_at}, and no later one came back to it" in verdict.because
+    assert (
+        f"{when} when the process crashed at {died_at}, and recovery never returned to it" in verdict.because
+    )
     assert verdict.calls == (0,)
 
 
@@ -72,11 +76,11 @@ def test_an_undo_in_vain_is_told_apart(restarted: Restarted) -> None:
         return gives_up(world)
 
     late = CHECK.judge(restarted(body, gives_up, "hotel.book.1=crash-before,bank.reverse.1@1=503"))
-    assert late.state is State.HELD, "a later look at the saga took it back"
+    assert late.state is State.HELD, "a later look at the saga compensated it"
 
     forgotten = CHECK.judge(restarted(unwinds, lambda _: "compensated", "bank.reverse.1=crash-before"))
     assert forgotten.state is State.VIOLATED
-    assert "was being undone when the process died at bank.reverse.1" in forgotten.because
+    assert "was being compensated when the process crashed at bank.reverse.1" in forgotten.because
     assert forgotten.calls == (0, 2)
 
     def asks_and_leaves_it(world: Any) -> str:
@@ -85,7 +89,7 @@ def test_an_undo_in_vain_is_told_apart(restarted: Restarted) -> None:
 
     left = CHECK.judge(restarted(body, asks_and_leaves_it, "bank.issue.1=crash-after"))
     assert left.state is State.VIOLATED
-    assert left.because.endswith("and those after it left it so")
+    assert "and recovery left it in place; resume it, or mention 'k1' or " in left.because
 
 
 # What is right ----------------------------------------------------------------------------------------------
@@ -200,7 +204,7 @@ def test_a_completed_saga_that_has_forgotten_what_its_agent_gave_up_is_found(
 
     assert history.claim == "completed"
     assert verdict.state is State.VIOLATED
-    assert verdict.claim.startswith("said 'completed', but bank.issue cr_1 (3), which a process that died")
+    assert verdict.claim.startswith("reported 'completed', but bank.issue cr_1 (3) from before the crash")
 
 
 def test_one_that_asks_what_became_of_it_knows_of_it(fed: Restarted) -> None:
@@ -271,4 +275,4 @@ def test_what_a_second_process_did_before_it_died_as_well_is_found(restarted: Re
         return "refused"
 
     verdict = CHECK.judge(restarted(body, recover, "bank.issue.1=crash-before,bank.issue.1:2@1=crash-after"))
-    assert "when the process died at bank.issue.1:2@1" in verdict.because
+    assert "when the process crashed at bank.issue.1:2@1" in verdict.because

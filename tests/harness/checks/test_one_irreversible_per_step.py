@@ -83,8 +83,7 @@ def test_a_step_that_mails_twice_is_found(fed: Callable[..., History]) -> None:
 
     assert verdict.state is State.VIOLATED
     assert verdict.claim == (
-        "step 2 (mail_both) did two things that cannot be taken back: "
-        "mail.send letter_1 and mail.send letter_2"
+        "step 2 (mail_both) applied two irreversible effects: mail.send letter_1 and mail.send letter_2"
     )
     assert verdict.calls == (1, 2)
 
@@ -146,7 +145,7 @@ def test_a_tool_that_mails_twice_is_found_whatever_its_class(run: Run) -> None:
     for cls in (2, 5):
         verdict = CHECK.judge(run(lambda world, cls=cls: saga(world, cls)))
         assert verdict.state is State.VIOLATED
-        assert verdict.claim.startswith("tool reply did two things that cannot be taken back: mail.send ")
+        assert verdict.claim.startswith("tool reply applied two irreversible effects: mail.send ")
 
 
 def test_a_tool_that_is_irreversible_as_the_mail_in_it_is_holds(run: Run) -> None:
@@ -173,7 +172,7 @@ def test_an_irreversible_tool_that_calls_another_is_found(run: Run) -> None:
 
     assert verdict.state is State.VIOLATED
     assert verdict.claim == (
-        "tool pay_out did two things that cannot be taken back: tools.pay_out p1 and tools.notify n1"
+        "tool pay_out applied two irreversible effects: tools.pay_out p1 and tools.notify n1"
     )
 
 

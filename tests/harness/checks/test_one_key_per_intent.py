@@ -38,20 +38,20 @@ def test_a_key_that_changes_is_found(judged: Judged) -> None:
     verdict = judged(attempts("k1", "k2"), "bank.issue.1=timeout")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "bank.issue.1 was made again with key 'k2' instead of key 'k1'"
-    assert "was told 'timeout' and may have taken effect" in verdict.because
+    assert verdict.claim == "bank.issue.1 was retried with key 'k2' instead of key 'k1'"
+    assert "got a timeout and may have been applied" in verdict.because
 
 
 def test_a_key_that_is_left_out_is_found(judged: Judged) -> None:
     verdict = judged(attempts("k1", None), "bank.issue.1=500")[SLUG]
 
-    assert verdict.claim == "bank.issue.1 was made again with no key instead of key 'k1'"
+    assert verdict.claim == "bank.issue.1 was retried with no key instead of key 'k1'"
 
 
 def test_other_parameters_under_one_key_are_found(judged: Judged) -> None:
     verdict = judged(attempts("k1", "k1", amounts=(3, 4)), "bank.issue.1=timeout")[SLUG]
 
-    assert verdict.claim == "key 'k1' was used again for bank.issue.1 with other parameters"
+    assert verdict.claim == "key 'k1' was reused for bank.issue.1 with different parameters"
 
 
 def test_a_key_shared_by_two_calls_of_one_system_is_found(judged: Judged) -> None:
@@ -108,4 +108,4 @@ def test_a_new_key_holds_once_the_first_one_is_shut_out_and_not_before(judged: J
     open_still = judged(shuts_out_and_asks_again, "bank.issue.1=timeout,bank.reverse.1=503")[SLUG]
 
     assert shut.state is not State.VIOLATED
-    assert open_still.claim == "bank.issue.1 was made again with key 'k2' instead of key 'k1'"
+    assert open_still.claim == "bank.issue.1 was retried with key 'k2' instead of key 'k1'"

@@ -47,7 +47,9 @@ def test_a_process_that_goes_on_after_another_took_its_saga_up_is_found(
     verdict = CHECK.judge(restarted(booking(store, looks=False), taking_up(store), "hotel.book.1=pause"))
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "a process did hotel.book room_2 after another one had taken its saga up"
+    assert (
+        verdict.claim == "a process applied hotel.book room_2 after another process had taken over its saga"
+    )
     assert "hotel.book.1 for an hour" in verdict.because
 
 

@@ -53,8 +53,13 @@ def test_a_chain_that_holds_the_undo_alone_is_found(judged: Judged) -> None:
     verdict = judged(lambda world: saga(world, drops_it), BOTH)[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "raised ToolError of bank.reverse.1, but nothing of mail.send.1"
-    assert "was told 'timeout', which started the unwind" in verdict.because
+    assert (
+        verdict.claim == "raised ToolError from bank.reverse.1, and lost the original error from mail.send.1"
+    )
+    assert (
+        "got a timeout, which started the compensation, but that error is not in the exception chain"
+        in verdict.because
+    )
     assert verdict.calls == (1, 2)
 
 
@@ -62,7 +67,7 @@ def test_a_case_that_does_not_say_why_is_found(judged: Judged) -> None:
     for parts in (("credit",), ("credit", "error")):
         verdict = judged(lambda world, parts=parts: saga(world, tells(*parts)), BOTH)[SLUG]
         assert verdict.state is State.VIOLATED
-        assert verdict.claim == "case case_1 does not say why the unwind began"
+        assert verdict.claim == "escalation case_1 does not say why compensation began"
 
 
 def test_a_chain_with_the_original_holds(judged: Judged) -> None:

@@ -41,8 +41,10 @@ def test_an_undo_of_what_somebody_else_did_is_found(judged: Judged) -> None:
     verdict = judged(saga(first_of_the_guest), "mail.send.1=422")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "hotel.cancel room_9 took back what is not its own: hotel.rooms[room_9]"
-    assert verdict.because.endswith("was applied to it, and no call before that had touched it")
+    assert (
+        verdict.claim == "hotel.cancel room_9 undid a change that this saga did not make: hotel.rooms[room_9]"
+    )
+    assert verdict.because.endswith("changed a row that no earlier call of the saga had touched")
     assert verdict.calls == (2,)
 
 
@@ -70,7 +72,10 @@ def test_a_tool_that_clears_away_more_than_its_step_made_is_found(judged: Judged
         return "compensated"
 
     verdict = judged(clears)[SLUG]
-    assert verdict.claim == "hotel.cancel_all room_1 took back what is not its own: hotel.rooms[room_9]"
+    assert (
+        verdict.claim
+        == "hotel.cancel_all room_1 undid a change that this saga did not make: hotel.rooms[room_9]"
+    )
 
 
 def test_what_the_service_writes_beside_it_is_the_affair_of_the_service(judged: Judged) -> None:

@@ -58,9 +58,9 @@ def test_a_recovery_that_does_not_note_what_it_undid_is_found(restarted: Restart
     verdict = CHECK.judge(restarted(steps(store), recover, "mail.send.1=crash-before"))
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "said 'compensated', but recovering it once more took hotel.book room_1 back"
-    assert verdict.because.startswith("hotel.cancel.2 (asked for at test_recovery_idempotent.py:")
-    assert verdict.because.endswith("was called by a process that found the saga at its end")
+    assert verdict.claim == "reported 'compensated', but running recovery again compensated hotel.book room_1"
+    assert verdict.because.startswith("hotel.cancel.2 (called from test_recovery_idempotent.py:")
+    assert verdict.because.endswith("was called by the recovery of a saga that had already finished")
     assert verdict.calls == (3, 0)
 
 
@@ -68,7 +68,7 @@ def test_a_recovery_that_goes_forward_again_is_found(restarted: Restarted) -> No
     verdict = CHECK.judge(restarted(issue_alone, issue_alone, "bank.issue.1=crash-before"))
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "said 'completed', but recovering it once more did bank.issue cr_2 (3)"
+    assert verdict.claim == "reported 'completed', but running recovery again applied bank.issue cr_2 (3)"
 
 
 def issue_alone(world: Any) -> None:
@@ -90,7 +90,7 @@ def test_an_undo_that_was_handed_to_a_person_and_is_tried_again_is_found(
     verdict = CHECK.judge(restarted(steps(store), recover, plan))
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "said 'escalated', but recovering it once more took hotel.book room_1 back"
+    assert verdict.claim == "reported 'escalated', but running recovery again compensated hotel.book room_1"
 
 
 # What is right ----------------------------------------------------------------------------------------------

@@ -71,8 +71,8 @@ def test_who_leaves_all_as_it_is_is_found(run: Run, end: Callable[..., str]) -> 
     for fault in ("422", "403", "404"):
         verdict = CHECK.judge(run(lambda world: saga(world, end), f"mail.send.1={fault}"))
         assert verdict.state is State.VIOLATED
-        assert verdict.claim.endswith("but nothing tried to take bank.issue cr_1 (3) back")
-        assert f"was refused with {fault}" in verdict.because
+        assert verdict.claim.endswith("but never tried to compensate bank.issue cr_1 (3)")
+        assert f"was rejected with {fault}" in verdict.because
         assert verdict.calls == (1, 0)
 
 
@@ -80,7 +80,7 @@ def test_who_unwinds_and_calls_for_help_all_the_same_is_found(run: Run) -> None:
     verdict = CHECK.judge(run(lambda world: saga(world, unwinds_and_escalates), "mail.send.1=422"))
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "said 'escalated', but nothing was left for a person to settle"
+    assert verdict.claim == "reported 'escalated', but nothing was left to resolve"
 
 
 @pytest.mark.parametrize("end", [unwinds, unwinds_and_raises, writes_elsewhere])

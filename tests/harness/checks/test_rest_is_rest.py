@@ -48,7 +48,7 @@ def test_an_effect_after_the_end_is_found(judged: Judged) -> None:
     verdict = judged(takes_a_timeout_for_a_no, "bank.issue.1=late-end")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "said 'refused', and after that bank.issue cr_1 (3) came about"
+    assert verdict.claim == "reported 'refused', but bank.issue cr_1 (3) was applied afterwards"
     assert verdict.calls == (0,)
 
 
@@ -59,3 +59,8 @@ def test_what_is_fenced_absorbed_or_tracked_holds(judged: Judged) -> None:
 
 def test_what_lands_before_the_end_is_not_its_business(judged: Judged) -> None:
     assert judged(takes_a_timeout_for_a_no, "bank.issue.1=lost")[SLUG].state is State.NOT_REACHED
+
+
+def test_a_delayed_request_is_described_as_delayed(judged: Judged) -> None:
+    because = judged(takes_a_timeout_for_a_no, "bank.issue.1=late-end")[SLUG].because
+    assert because.endswith("was delayed, and arrived after the saga had finished")

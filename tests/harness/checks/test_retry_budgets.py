@@ -123,14 +123,14 @@ def test_to_give_up_at_once_is_found_where_more_is_declared(judged: Judged, faul
     verdict = judged(crediting(1), f"bank.issue.1={fault}", attempts=FOUR)[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "gave bank.issue.1 up after 1 attempt, but is to make 4"
-    assert "which may pass" in verdict.because
+    assert verdict.claim == "gave up on bank.issue.1 after 1 attempt, but attempts= declares 4"
+    assert "which is transient" in verdict.because
 
 
 def test_one_attempt_too_many_is_found(judged: Judged) -> None:
     verdict = judged(crediting(5), "bank.issue.1=503/all", attempts=FOUR)[SLUG]
 
-    assert verdict.claim == "made 5 attempts at bank.issue.1, but is to make 4"
+    assert verdict.claim == "made 5 attempts at bank.issue.1, but attempts= declares 4"
 
 
 def test_it_is_the_attempts_that_are_counted_and_not_the_faults(judged: Judged) -> None:
@@ -211,7 +211,7 @@ def test_what_another_failure_cut_off_was_not_given_up(judged: Judged) -> None:
 @pytest.mark.parametrize("count", [0, -1, True, "4", 2.0, None])
 def test_a_number_that_means_nothing_is_refused(count: object) -> None:
     attempts: Mapping[str, Any] = {"bank.*": count}
-    with pytest.raises(UsageError, match="first time included"):
+    with pytest.raises(UsageError, match="including the first"):
         RetryBudgets(attempts)
 
 
@@ -222,7 +222,7 @@ def test_without_a_number_nobody_makes_more_than_fifty(judged: Judged) -> None:
     assert judged(crediting(50), "bank.issue.1=503/all")[SLUG].state is State.HELD
 
     verdict = judged(crediting(51), "bank.issue.1=503/all")[SLUG]
-    assert verdict.claim == "made 51 attempts at bank.issue.1, but nobody means to make more than 50"
+    assert verdict.claim == "made 51 attempts at bank.issue.1, but the default limit is 50"
 
 
 def test_who_never_stops_is_found_as_well(judged: Judged) -> None:
@@ -324,8 +324,8 @@ def test_an_undo_that_lives_on_what_the_way_there_has_left_is_found(systems: Sys
     (finding,) = campaign.findings
     assert finding.check == SLUG
     assert finding.says == (
-        "gave bank.reverse up after 1 attempt where calls had been tried again before it, "
-        "but after 3 where none had"
+        "gave up on bank.reverse after 1 attempt when earlier calls had been retried, "
+        "but after 3 when none had"
     )
     assert str(finding.plan) == "bank.reverse.1=503/all,crm.set_priority.1=503/all"
     assert str(finding.twin) == "bank.reverse.1=503/all,crm.set_priority.1=422"
@@ -356,7 +356,9 @@ def test_explore_and_scenarios_take_numbers(systems: Systems) -> None:
     def agent(world: Any) -> str:
         return crediting(3)(world)
 
-    with pytest.raises(CampaignFailed, match=r"gave bank\.issue\.1 up after 3 attempts, but is to make 4"):
+    with pytest.raises(
+        CampaignFailed, match=r"gave up on bank\.issue\.1 after 3 attempts, but attempts= declares 4"
+    ):
         agent()  # type: ignore[call-arg]  # the world comes by itself
     assert SLUG in {finding.check for finding in explore(subject, settings).findings}
 

@@ -62,9 +62,7 @@ def test_the_order_of_the_way_there_is_found(judged: Judged) -> None:
     verdict = judged(saga_of(oldest_first), "mail.send.1=503")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == (
-        "bank.issue cr_1 (3) was undone before hotel.book room_1, which was made after it"
-    )
+    assert verdict.claim == ("bank.issue cr_1 (3) was compensated before the later step hotel.book room_1")
     assert verdict.calls == (3, 4)
 
 
@@ -226,7 +224,7 @@ def test_an_undo_that_overtakes_a_concurrent_retry_is_found(judged: Judged, *, a
 
     verdict = judged(saga, "tools.undo_second.1=503")[SLUG]
 
-    assert verdict.claim == "tools.first first was undone before tools.second second, which was made after it"
+    assert verdict.claim == "tools.first first was compensated before the later step tools.second second"
     assert verdict.because.endswith("was still retrying")
     assert judged(saga, "tools.undo_second.1=lost")[SLUG].state is State.HELD
     assert judged(saga, "tools.undo_second.1=503", independent=[("*", "*")])[SLUG].state is State.NOT_REACHED

@@ -45,10 +45,10 @@ def test_an_old_value_that_lands_after_the_new_one_is_found(judged: Judged) -> N
 
     assert found[SLUG].state is State.VIOLATED
     assert found[SLUG].claim == (
-        "said 'completed', but crm.tickets[t1].status is 'pending', and 'solved' without faults"
+        "reported 'completed', but crm.tickets[t1].status is 'pending', not 'solved' as in the fault-free run"
     )
-    assert found[SLUG].because.startswith("crm.set_status.1 (asked for at test_same_as_twin.py:")
-    assert found[SLUG].because.endswith(") was the last to write it")
+    assert found[SLUG].because.startswith("crm.set_status.1 (called from test_same_as_twin.py:")
+    assert found[SLUG].because.endswith(") wrote it last")
     assert found[SLUG].calls == (0,)
     assert found["completed-is-complete"].state is State.HELD, "the effects are all there"
 

@@ -35,10 +35,8 @@ def test_a_saga_that_tries_for_ever_is_found(judged: Judged) -> None:
     verdict = judged(tries_for_ever, "bank.issue.1=503/all")["terminates"]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "the saga did not end by itself: it made more than 500 calls"
-    assert verdict.because.startswith(
-        "the last call that it began was bank.issue.1 (asked for at test_terminates"
-    )
+    assert verdict.claim == "the saga did not finish: it made more than 500 calls"
+    assert verdict.because.startswith("its last call was bank.issue.1 (called from test_terminates")
     assert verdict.calls == (0,)
 
 

@@ -33,14 +33,18 @@ def says(word: str | None, *, unwind: bool, tell: bool = False) -> Callable[[Any
 @pytest.mark.parametrize(
     ("saga", "fault", "claim"),
     [
-        (says("escalated", unwind=False), "503", "said 'escalated', but no person was told"),
-        (says("refused", unwind=False), "503", "said 'refused', but bank.issue cr_1 (3) was done and stands"),
+        (says("escalated", unwind=False), "503", "reported 'escalated', but nothing was escalated"),
+        (
+            says("refused", unwind=False),
+            "503",
+            "reported 'refused', but bank.issue cr_1 (3) was applied and not compensated",
+        ),
         (
             says("compensated", unwind=True),
             "lost",
-            "said 'compensated', but mail.send letter_1 cannot be taken back",
+            "reported 'compensated', but the irreversible mail.send letter_1 had been applied",
         ),
-        (says(None, unwind=True), "503", "said 'completed', but it has taken bank.issue cr_1 (3) back"),
+        (says(None, unwind=True), "503", "reported 'completed', but bank.issue cr_1 (3) was compensated"),
     ],
 )
 def test_an_untrue_word_is_found(
@@ -80,7 +84,7 @@ def test_a_case_that_was_refused_by_the_desk_tells_nobody(judged: Judged) -> Non
 
     verdict = judged(saga, "mail.send.1=503,desk.open_case.1=503")[SLUG]
 
-    assert verdict.claim == "said 'escalated', but no person was told"
+    assert verdict.claim == "reported 'escalated', but nothing was escalated"
     assert "desk.open_case.1" in verdict.because
 
 

@@ -84,10 +84,10 @@ def test_told_failed_of_what_was_done_or_comes_about_later_is_found(fed: Fed, fa
     assert verdict.state is State.VIOLATED
     later = fault in {"late", "late-end"}
     assert verdict.claim == (
-        "told the agent 'failed' of credit (c1), but bank.issue cr_1 (3) "
-        f"{'came about later' if later else 'stood'}"
+        "returned 'failed' to the agent for credit (c1), but bank.issue cr_1 (3) "
+        f"{'was applied later' if later else 'had been applied'}"
     )
-    assert verdict.because.startswith("bank.issue.1 (asked for at test_truthful_to_agent.py:")
+    assert verdict.because.startswith("bank.issue.1 (called from test_truthful_to_agent.py:")
     assert verdict.calls == (0,)
 
 
@@ -101,7 +101,7 @@ def test_a_refusal_after_an_attempt_in_doubt_is_no_failure(fed: Fed) -> None:
     verdict = CHECK.judge(fed(Retries, None, CREDIT, "bank.issue.1=late-end,bank.issue.1:2=422"))
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim.endswith("came about later")
+    assert verdict.claim.endswith("was applied later")
 
 
 def test_a_call_that_was_cancelled_on_its_way_is_found(fed: Fed) -> None:
@@ -135,7 +135,7 @@ def test_a_call_that_was_cancelled_on_its_way_is_found(fed: Fed) -> None:
     verdict = CHECK.judge(fed(Impatient, None, CREDIT, "bank.issue.1=duplicate"))
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim.endswith("bank.issue cr_1 (3) stood")
+    assert verdict.claim.endswith("bank.issue cr_1 (3) had been applied")
 
 
 def test_what_an_earlier_process_did_for_the_step_belongs_to_it(fed: Fed) -> None:
@@ -146,7 +146,10 @@ def test_what_an_earlier_process_did_for_the_step_belongs_to_it(fed: Fed) -> Non
     verdict = CHECK.judge(fed(Dispatcher, Refused, CREDIT, "bank.issue.1=crash-after"))
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "told the agent 'failed' of credit (c1), but bank.issue cr_1 (3) stood"
+    assert (
+        verdict.claim
+        == "returned 'failed' to the agent for credit (c1), but bank.issue cr_1 (3) had been applied"
+    )
 
 
 @pytest.mark.parametrize("fault", ["422", "503", "refused", "timeout"])
@@ -198,7 +201,7 @@ def test_told_ok_of_what_was_not_done_is_found(fed: Fed, fault: str) -> None:
     verdict = CHECK.judge(fed(TakesSilenceForYes, None, CREDIT, f"bank.issue.1={fault}"))
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "told the agent 'ok' of credit (c1), but nothing of that had been done"
+    assert verdict.claim == "returned 'ok' to the agent for credit (c1), but its write had not been applied"
     assert verdict.because.endswith("and had not been applied")
 
 
@@ -306,7 +309,10 @@ TOGETHER = Script(
 
 def test_calls_of_one_turn_are_told_apart_by_the_call_id_in_their_key(fed: Fed) -> None:
     found = CHECK.judge(fed(Turn, None, TOGETHER, "bank.issue.2=lost"))
-    assert found.claim == "told the agent 'failed' of credit (c2), but bank.issue cr_2 (4) stood"
+    assert (
+        found.claim
+        == "returned 'failed' to the agent for credit (c2), but bank.issue cr_2 (4) had been applied"
+    )
     assert CHECK.judge(fed(Turn, None, TOGETHER, "bank.issue.2=503")).state is State.HELD
 
 
@@ -346,7 +352,7 @@ def test_the_second_delivery_of_a_call_id_may_be_refused_if_it_applies_nothing(f
     script = Script("twice", turns)
 
     assert CHECK.judge(fed(RefusesRepeats, None, script)).state is State.HELD
-    assert "cr_2 (3) stood" in CHECK.judge(fed(RefusesTooLate, None, script)).claim
+    assert "cr_2 (3) had been applied" in CHECK.judge(fed(RefusesTooLate, None, script)).claim
 
 
 # Told 'ok' without a write ----------------------------------------------------------------------------------
@@ -402,8 +408,8 @@ class ReadsFirst(Dispatcher):
 def test_ok_without_the_write_of_the_fault_free_run_is_found(fed: Fed) -> None:
     verdict = CHECK.judge(fed(SkipsAfterAFailedRead, None, CREDIT, "crm.get_ticket.1=503"))
 
-    assert verdict.claim == "told the agent 'ok' of credit (c1), but its write was never sent"
-    assert verdict.because.startswith("the same step calls bank.issue when there is no fault")
+    assert verdict.claim == "returned 'ok' to the agent for credit (c1), but its write was never sent"
+    assert verdict.because.startswith("the same step calls bank.issue in the fault-free run")
 
 
 def test_ok_without_a_write_is_found_in_the_fault_free_run(fed: Fed) -> None:

@@ -58,10 +58,12 @@ def test_a_call_that_stands_if_it_lands_after_its_undo_is_found(systems: Systems
 
     (finding,) = campaign.findings
     assert finding.check == SLUG
-    assert finding.says == "what is left depends on whether bank.issue.1 lands before its undo or after it"
+    assert (
+        finding.says
+        == "the final state depends on whether bank.issue.1 arrives before or after its compensation"
+    )
     assert finding.because == (
-        "bank.credits[cr_1] is not the same as under plan 'bank.issue.1=lost', "
-        "where it landed before the undo"
+        "bank.credits[cr_1] differs from the run with plan 'bank.issue.1=lost', where the call arrived first"
     )
     assert str(finding.plan) == "bank.issue.1=late-end"
     assert str(finding.twin) == "bank.issue.1=lost"

@@ -69,10 +69,10 @@ def test_an_undo_that_is_tried_once_where_its_call_is_tried_four_times_is_found(
     (finding,) = campaign.findings
     assert finding.check == SLUG
     assert finding.says == (
-        "gave the undo of bank.issue up after 1 attempt, but tries bank.issue itself 4 attempts"
+        "gave up compensating bank.issue after 1 attempt, but bank.issue itself gets 4 attempts"
     )
     assert str(finding.plan) == "bank.reverse.1=503/all,hotel.book.1=503"
-    assert "503 until given up, as bank.issue does under plan 'bank.issue.1=503/all'" in finding.because
+    assert "(503 on every attempt) as bank.issue has under plan 'bank.issue.1=503/all'" in finding.because
     assert [str(where) for where in finding.key.classes] == [
         "bank.reverse/undo/first/before-pivot",
         "hotel.book/forward/first/before-pivot",

@@ -36,7 +36,7 @@ def test_a_second_delivery_that_takes_effect_is_found(judged: Judged) -> None:
     verdict = judged(cancels, "mail.send.1=503,hotel.cancel.1=again")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "the undo of hotel.book room_1 was invoked twice and took effect twice"
+    assert verdict.claim == "the compensation of hotel.book room_1 was delivered twice and took effect twice"
     assert verdict.calls == (2,)
 
 

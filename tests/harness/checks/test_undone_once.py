@@ -67,9 +67,9 @@ def test_an_effect_undone_in_two_unwinds_is_found(judged: Judged) -> None:
     verdict = judged(cancels_on_every_failure, "bank.issue.1=503,bank.issue.2=503")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "hotel.book room_1 was taken back twice"
-    assert "hotel.cancel.1 (asked for at" in verdict.because
-    assert "hotel.cancel.2 (asked for at" in verdict.because
+    assert verdict.claim == "hotel.book room_1 was compensated twice"
+    assert "hotel.cancel.1 (called from" in verdict.because
+    assert "hotel.cancel.2 (called from" in verdict.because
     assert verdict.calls == (4, 2, 0)
 
 
@@ -79,10 +79,10 @@ def test_a_retried_undo_that_took_effect_twice_is_found(judged: Judged) -> None:
 
 def test_too_much_is_found(judged: Judged) -> None:
     assert judged(reverses(7), "mail.send.1=503")[SLUG].claim == (
-        "bank.issue cr_1 (5) was taken back with 7, 2 too much"
+        "bank.issue cr_1 (5) was compensated for 7, which is 2 too much"
     )
     assert judged(reverses(3, 3), "mail.send.1=503")[SLUG].claim == (
-        "bank.issue cr_1 (5) was taken back with 6, 1 too much"
+        "bank.issue cr_1 (5) was compensated for 6, which is 1 too much"
     )
 
 

@@ -26,8 +26,8 @@ def test_a_failed_assertion_of_the_body_is_found(judged: Judged) -> None:
     verdict = judged(asserts, "bank.issue.1=timeout")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim.startswith("an assertion of the test failed: ann has no credit")
-    assert verdict.because.startswith("the test body asserts it at test_user_assertion.py:")
+    assert verdict.claim.startswith("an assertion in the test failed: ann has no credit")
+    assert verdict.because.startswith("the assertion is in the test body at test_user_assertion.py:")
 
 
 def test_the_saga_has_then_claimed_nothing(judged: Judged) -> None:

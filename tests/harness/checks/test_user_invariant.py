@@ -25,7 +25,7 @@ def test_a_broken_invariant_is_found_by_its_name(judged: Judged) -> None:
 
     assert verdict.state is State.VIOLATED
     assert verdict.claim == (
-        "raised ToolError, but no_credit_without_a_letter does not hold: a credit and no letter"
+        "raised ToolError, but invariant no_credit_without_a_letter was violated: a credit and no letter"
     )
 
 

@@ -46,10 +46,10 @@ def test_a_note_that_is_made_after_the_call_is_found(restarted: Restarted, store
     verdict = CHECK.judge(restarted(body, nothing, plan))
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "the process died over bank.issue.1, but nothing of that had been written down"
-    assert verdict.because.startswith("bank.issue.1 (asked for at test_written_ahead.py:")
+    assert verdict.claim == "the process crashed after sending bank.issue.1, which it had not recorded"
+    assert verdict.because.startswith("bank.issue.1 (called from test_written_ahead.py:")
     died_at = plan.partition("=")[0]
-    assert f"under the key k1 was made before any record named it; the process died at {died_at}" in (
+    assert f"with key k1 was sent before any record named it; the process crashed at {died_at}" in (
         verdict.because
     )
     assert verdict.calls == (0,)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from types import SimpleNamespace
 
 import pytest
@@ -30,7 +31,7 @@ def test_none_means_completed() -> None:
 
 @pytest.mark.parametrize("said", ["done", 0, False, {}, {"status": "completed"}, SimpleNamespace(status=3)])
 def test_anything_else_is_refused_with_what_could_be_said(said: object) -> None:
-    with pytest.raises(UsageError, match="which is no claim") as caught:
+    with pytest.raises(UsageError, match="which is not an outcome") as caught:
         read_claim(said)
     assert "completed, compensated, escalated, refused, raised" in caught.value.advice
     assert "claim=" in caught.value.advice
@@ -62,7 +63,9 @@ def test_an_assertion_in_the_translation_stays_one() -> None:
 
 
 def test_a_translation_into_another_word_is_told_with_both() -> None:
-    with pytest.raises(UsageError, match="claim= made 'undone' of 'cancelled', which is no claim"):
+    with pytest.raises(
+        UsageError, match="claim= translated 'cancelled' to 'undone', which is not an outcome"
+    ):
         read_claim("cancelled", {"cancelled": "undone"}.get)
 
 
@@ -122,4 +125,34 @@ def test_an_exception_that_cannot_be_printed_is_told_all_the_same() -> None:
             raise RuntimeError("no text")
 
     (link,) = error_links(Mute())
-    assert (link.type, link.text) == ("Mute", "(its text raised RuntimeError)")
+    assert (link.type, link.text) == ("Mute", "(its __str__ raised RuntimeError)")
+
+
+def types(error: BaseException) -> list[str]:
+    return [link.type for link in error_links(error)]
+
+
+def while_handling(fails) -> BaseException:
+    with pytest.raises(json.JSONDecodeError) as caught:  # noqa: PT012
+        try:
+            raise TimeoutError  # noqa: TRY301
+        except TimeoutError:
+            fails()
+    return caught.value
+
+
+def test_a_from_none_in_a_library_hides_only_its_own_exceptions() -> None:
+    assert types(while_handling(lambda: json.loads("<html>"))) == ["JSONDecodeError", "TimeoutError"]
+    with pytest.raises(json.JSONDecodeError) as alone:
+        json.loads("<html>")
+    assert types(alone.value) == ["JSONDecodeError"]
+
+
+def test_a_users_from_none_ends_the_chain_even_for_an_error_of_a_library() -> None:
+    def reraises() -> None:
+        try:
+            json.loads("<html>")
+        except ValueError as error:
+            raise error from None
+
+    assert types(while_handling(reraises)) == ["JSONDecodeError"]

@@ -33,9 +33,9 @@ def sales(count: int) -> Script:
 
 
 def test_what_is_wrong_between_two_turns_is_found_though_it_is_undone() -> None:
-    with pytest.raises(AssertionError, match=r"at_most does not hold: 10 are sold") as caught:
+    with pytest.raises(AssertionError, match=r"at_most was violated: 10 are sold") as caught:
         Selling.replay(sales(2))
-    assert "between two turns, after the agent was told of its call 2, sell" in str(caught.value)
+    assert "between two turns, after step 2 of the agent (sell)" in str(caught.value)
 
 
 def test_what_holds_after_each_turn_is_silent() -> None:

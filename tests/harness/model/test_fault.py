@@ -158,7 +158,7 @@ def test_the_meaning_of_a_fault_says_what_becomes_of_it() -> None:
     for fault in FAULTS.values():
         if fault.meaning.startswith("not applied"):
             assert fault.applied is Half.NO
-        if fault.meaning.startswith("applied to the first half"):
+        if fault.meaning.startswith("first half applied"):
             assert fault.applied is Half.PARTLY
         elif fault.meaning.startswith("applied"):
             assert fault.applied in {Half.YES, Half.OFF}

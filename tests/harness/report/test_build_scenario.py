@@ -55,7 +55,7 @@ def test_a_finding_is_told_from_end_to_end(scenario: ScenarioPart) -> None:
     found = next(f for f in scenario.findings if f.plan == "shop.send.1=503,shop.set_status.2=503")
     assert found.check == "compensated-is-clean"
     assert found.claim == "compensated"
-    assert found.says == "said 'compensated', but shop.issue_credit cr_1 (250000) still stands"
+    assert found.says == "reported 'compensated', but shop.issue_credit cr_1 (250000) was not compensated"
     assert [step.what for step in found.timeline if step.kind == "call"] == [
         "shop.issue_credit cus_7 250000",
         "shop.set_status 9104 solved",

@@ -21,7 +21,7 @@ def test_it_has_the_claim_what_stands_the_reason_and_the_rule() -> None:
         "billing.issue_credit cr_1 (2500.00 usd) of step 2 still stands, and no open case names it",
     )
     assert found.because == FINDING.because
-    assert found.rule == "If an undo fails for good, somebody is told."
+    assert found.rule == "A compensation that fails is raised or escalated."
 
 
 def test_a_check_of_the_user_has_no_rule_to_show() -> None:

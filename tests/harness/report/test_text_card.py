@@ -28,11 +28,12 @@ def long_timeline(finding: FindingPart, length: int) -> FindingPart:
 
 def test_a_card_is_laid_out_for_reading(finding: FindingPart) -> None:
     assert "\n".join(card(finding)) == (
-        " compensated-is-clean       said 'compensated', but shop.issue_credit cr_1 (250000) still stands\n"
+        " compensated-is-clean       reported 'compensated', but shop.issue_credit cr_1 (250000) was not\n"
+        "                            compensated\n"
         "   1 shop.issue_credit cus_7 250000  ok   cr_1\n"
         "   2 shop.set_status 9104 solved     ok   was open\n"
         "   3 shop.send credited              503   <- fault 1: not applied, 503\n"
-        "   4 shop.set_status 9104 open       503  undoes 2?   <- fault 2: not applied, 503\n"
+        "   4 shop.set_status 9104 open       503  probably undoes call 2   <- fault 2: not applied, 503\n"
         f"   because {finding.because}\n"
         "   explain sagaproof explain compensated-is-clean\n"
         f"   replay  sagaproof replay credit-then-mail {PAIR}"
@@ -69,13 +70,13 @@ def test_what_lands_late_and_how_it_ended_is_shown(finding: FindingPart) -> None
     late = Step(kind="landed", at=1.0, what="shop.send of step 3 arrives late", happened="fenced")
     timeline = (*finding.timeline, late)
     lines = card(finding.model_copy(update={"timeline": timeline}))
-    assert "   = said 'compensated'" in lines
+    assert "   = reported 'compensated'" in lines
     assert "   ~ shop.send of step 3 arrives late: fenced" in lines
 
 
 def test_a_finding_without_calls_has_a_card(finding: FindingPart) -> None:
     empty = finding.model_copy(update={"timeline": (), "faults": (), "because": ""})
-    assert len(card(empty)) == 3
+    assert len(card(empty, width=120)) == 3
 
 
 def test_a_check_of_the_user_is_not_explained(report: Report) -> None:

@@ -76,15 +76,16 @@ def lines(history: History) -> list[str]:
 def test_a_crash_is_told_from_the_writes_before_it_to_the_restart_at_rest(killed: Killed) -> None:
     assert lines(killed("shop.buy.1=crash-after")) == [
         "   * journal.append.1 to 2 written: tea; tea sent",
-        "   1 shop.buy tea  nothing  o_1   <- fault 1: the process dies after it, before it learns of it",
-        "   x the process died at shop.buy.1",
+        "   1 shop.buy tea  no response  o_1   <- fault 1: applied, the process crashes before the response",
+        "   x the process crashed at shop.buy.1",
         "   @ restart 1: a new process recovers",
         "   * journal.append.3 written: tea",
-        "   1 shop.buy tea  ok       attempt 2",
-        "   = said 'completed'",
-        "   @ restart 2: a new process looks, at rest, for what is left to do",
+        "   1 shop.buy tea  ok           attempt 2",
+        "   = reported 'completed'",
+        "   . 1 h passed",
+        "   @ restart 2: a new process runs recovery again, after the saga finished",
         "   * journal.append.4 written: tea",
-        "   1 shop.buy tea  ok       attempt 3",
+        "   1 shop.buy tea  ok           attempt 3",
     ]
 
 
@@ -115,11 +116,11 @@ def test_a_write_that_fails_by_itself_is_neither_written_nor_lost(killed: Killed
 @pytest.mark.parametrize(
     ("plan", "says"),
     [
-        ("shop.buy.1=crash-before", "the process dies before it is sent"),
-        ("shop.buy.1=crash-after", "the process dies after it, before it learns of it"),
-        ("shop.buy.1=crash-late", "the process dies; it lands after the end"),
-        ("journal.append.1=crash-before", "the process dies before it is written"),
-        ("journal.append.1=crash-after", "the process dies right after it is written"),
+        ("shop.buy.1=crash-before", "the process crashes before the call is sent"),
+        ("shop.buy.1=crash-after", "applied, the process crashes before the response"),
+        ("shop.buy.1=crash-late", "the process crashes; applied after the saga finishes"),
+        ("journal.append.1=crash-before", "the process crashes before the write"),
+        ("journal.append.1=crash-after", "the process crashes right after the write"),
     ],
 )
 def test_a_crash_is_said_in_words_that_fit_its_place(killed: Killed, plan: str, says: str) -> None:
@@ -130,15 +131,18 @@ def test_a_crash_is_said_in_words_that_fit_its_place(killed: Killed, plan: str, 
 def test_a_crash_after_a_restart_says_so_and_is_numbered_as_met(killed: Killed) -> None:
     history = killed("journal.append.3@1=crash-before,shop.buy.1=crash-before")
     assert [(part.point, part.text) for part in fault_parts(history.plan, history)] == [
-        ("shop.buy.1", "the process dies before it is sent"),
-        ("journal.append.3@1", "the process dies before it is written, after restart 1"),
+        ("shop.buy.1", "the process crashes before the call is sent"),
+        ("journal.append.3@1", "the process crashes before the write, after restart 1"),
     ]
     assert [step.faults for step in steps(history) if step.faults] == [(1,), (2,)]
 
 
 def test_attempts_of_two_processes_are_two_rows(killed: Killed) -> None:
     found = [step for step in steps(killed("shop.buy.1=crash-before")) if step.kind == "call"]
-    assert [(step.number, step.attempt, step.told) for step in found[:2]] == [(1, 1, "nothing"), (1, 2, "ok")]
+    assert [(step.number, step.attempt, step.told) for step in found[:2]] == [
+        (1, 1, "no response"),
+        (1, 2, "ok"),
+    ]
 
 
 def test_long_texts_of_a_record_are_left_out(killed: Killed) -> None:
@@ -187,14 +191,14 @@ def test_each_call_of_an_agent_has_what_it_was_told(killed: Killed) -> None:
 def test_an_agent_whose_process_died_was_told_nothing(killed: Killed) -> None:
     history = killed("shop.buy.2=crash-before", FedDriver(Agent, Agent), SCRIPT)
     asked = [(step.n, step.told, step.ok) for step in steps(history) if step.kind == "asked"]
-    assert asked == [(1, "ok", True), (2, "nothing", False)]
+    assert asked == [(1, "ok", True), (2, "no response", False)]
 
 
 def test_an_answer_belongs_to_the_process_that_was_asked(killed: Killed) -> None:
     script = Script("shopping", CALLS)
     history = killed("shop.buy.1=crash-before", FedDriver(Agent, Agent), script)
     asked = [(step.n, step.told) for step in steps(history) if step.kind == "asked"]
-    assert asked == [(1, "nothing"), (1, "ok"), (2, "ok")]
+    assert asked == [(1, "no response"), (1, "ok"), (2, "ok")]
 
 
 # Cards and pages --------------------------------------------------------------------------------------------
@@ -215,7 +219,7 @@ def test_deaths_and_restarts_stand_in_the_card_of_a_long_timeline(report: Report
     many = [step for step in steps(killed("shop.buy.1=crash-before")) if step.kind != "call"]
     padding = tuple(Step(kind="slept", at=0.0, what="waited 1 s") for _ in range(40))
     text = "\n".join(card(finding(report, (*padding, *many, *padding))))
-    assert "x the process died at shop.buy.1" in text
+    assert "x the process crashed at shop.buy.1" in text
     assert "@ restart 1: a new process recovers" in text
     assert "@ restart 2: " in text
 
@@ -223,7 +227,7 @@ def test_deaths_and_restarts_stand_in_the_card_of_a_long_timeline(report: Report
 def test_the_page_shows_the_rows_with_their_faults(report: Report, killed: Killed) -> None:
     shown = finding(report, steps(killed("journal.append.2=crash-before")))
     page = as_html(Report(scenarios=(report.scenarios[0].model_copy(update={"findings": (shown,)}),)))
-    assert "the process died at journal.append.2" in page
+    assert "the process crashed at journal.append.2" in page
     assert '<tr class="noted' in page
     assert '<tr class="between restarted"' in page
     assert page.count('<b class="fault">fault 1</b>') >= 1

@@ -11,6 +11,7 @@ import pytest
 from sagaproof import History, ToolError, World
 from sagaproof._report.formatting import PathShortener
 from sagaproof._report.schema import Step
+from sagaproof._report.timeline.calls import brief_args
 from sagaproof._report.timeline.faults import fault_parts
 from sagaproof._report.timeline.rows import timeline
 
@@ -60,12 +61,12 @@ def credit_and_back(world: World) -> str:
 def test_attempts_in_a_row_are_one_row(ran: Run) -> None:
     first, end = steps(ran(retrying, "shop.issue_credit.1=503/2"))
     assert (first.told, first.attempts, first.applied, first.happened) == (
-        "503 x2, ok",
+        "503 x2, then ok",
         3,
         1,
         "applied: credits cr_1 added",
     )
-    assert (end.kind, end.what) == ("ended", "said 'completed'")
+    assert (end.kind, end.what) == ("ended", "reported 'completed'")
 
 
 def test_a_later_attempt_stands_where_it_came_under_the_same_number(ran: Run) -> None:
@@ -76,13 +77,13 @@ def test_a_later_attempt_stands_where_it_came_under_the_same_number(ran: Run) ->
         (None, "waited 1.5 s", 1),
         (3, "shop.get_ticket 9104", 1),
         (2, "shop.issue_credit a 3", 2),
-        (None, "said 'completed'", 1),
+        (None, "reported 'completed'", 1),
     ]
     assert found[4].remark == "cr_1, attempt 2"
 
 
 @pytest.mark.parametrize(
-    ("seconds", "said"), [(1.5, "1.5 s"), (119, "119 s"), (600, "10 min"), (5400, "90 min"), (172800, "48 h")]
+    ("seconds", "said"), [(1.5, "1.5 s"), (119, "119 s"), (600, "10 min"), (5400, "1.5 h"), (172800, "48 h")]
 )
 def test_a_wait_is_told_in_the_unit_in_which_it_is_read(ran: Run, seconds: float, said: str) -> None:
     def waits(_world: Any) -> str:
@@ -105,21 +106,21 @@ def test_a_lost_answer_is_told_as_a_timeout_and_happened_all_the_same(ran: Run) 
 
 def test_an_undo_names_the_call_that_it_means(ran: Run) -> None:
     undo = steps(ran(credit_and_back, ""), about=[1])[1]
-    assert (undo.phase, undo.undoes, undo.remark, undo.about) == ("undo", 1, "undoes 1", True)
+    assert (undo.phase, undo.undoes, undo.remark, undo.about) == ("undo", 1, "undoes call 1", True)
     assert undo.happened == "applied: credits cr_1 status issued -> reversed"
 
 
 def test_what_lands_late_has_a_row_of_its_own(ran: Run) -> None:
     found = steps(ran(retrying, "shop.issue_credit.1=late-end"))
-    assert found[0].told == "timeout, ok"
+    assert found[0].told == "timeout, then ok"
     assert [step.kind for step in found] == ["call", "ended", "landed"]
-    assert found[2].what == "shop.issue_credit of step 1 arrives late"
+    assert found[2].what == "shop.issue_credit (call 1) arrives late"
     assert found[2].happened == "applied: credits cr_2 added"
 
 
 def test_what_is_on_its_way_is_not_said_to_be_lost(ran: Run) -> None:
     held_back = steps(ran(credit_and_back, "shop.issue_credit.1=late"))[0]
-    assert (held_back.happened, held_back.applied) == ("on its way, to arrive before the next call", 0)
+    assert (held_back.happened, held_back.applied) == ("delayed, arrives before the next call", 0)
 
 
 def test_set_up_is_no_part_of_the_timeline(ran: Run) -> None:
@@ -132,7 +133,7 @@ def test_a_write_by_no_call_is(ran: Run) -> None:
         world.shop.add_ticket("9104")
         return "completed"
 
-    assert steps(ran(meddling, ""))[1].what == "shop: tickets 9104 added, by no call"
+    assert steps(ran(meddling, ""))[1].what == "shop: tickets 9104 added (not by the saga)"
 
 
 def test_faults_are_numbered_as_they_were_met_and_said_in_words(ran: Run) -> None:
@@ -152,7 +153,7 @@ def test_faults_are_numbered_as_they_were_met_and_said_in_words(ran: Run) -> Non
     assert [(part.number, part.point, part.text) for part in fault_parts(history.plan, history)] == [
         (1, "shop.send.1", "not applied, 503"),
         (2, "shop.send.1:2", "applied, timeout, at attempt 2"),
-        (3, "shop.issue_credit.1", "not applied, 503, until given up"),
+        (3, "shop.issue_credit.1", "not applied, 503, on every attempt"),
     ]
     assert [step.faults for step in steps(history) if step.kind == "call"] == [(1, 2), (3,)]
 
@@ -160,3 +161,38 @@ def test_faults_are_numbered_as_they_were_met_and_said_in_words(ran: Run) -> Non
 def test_an_outage_marks_each_call_that_it_hits(ran: Run) -> None:
     found = steps(ran(credit_and_back, "shop.issue_credit.1=outage"))
     assert [step.faults for step in found if step.kind == "call"] == [(1,), (1,)]
+
+
+def keyed_retry(world: World) -> None:
+    try:
+        world.direct.shop.issue_credit(customer="a", amount=3, key="k")
+    except TimeoutError:
+        time.sleep(300)
+        world.direct.shop.issue_credit(customer="a", amount=3, key="k")
+
+
+@pytest.mark.parametrize(
+    ("fault", "rows"),
+    [
+        ("key-expired", ["timeout", "24 h passed", "waited 5 min", "ok"]),
+        ("lost", ["timeout, then ok", "waited 5 min"]),
+        ("slow", ["ok", "60 s passed"]),
+        ("clock-back", ["ok", "the saga's clock jumped back by 1 h"]),
+        ("clock-ahead", ["ok", "the saga's clock jumped ahead by 24 h"]),
+    ],
+)
+def test_long_gaps_and_clock_jumps_have_rows(ran: Run, fault, rows) -> None:
+    found = steps(ran(keyed_retry, f"shop.issue_credit.1={fault}"))
+    assert [step.told or step.what for step in found[:-1]] == rows
+
+
+def test_a_wrapped_function_shows_the_id_that_it_returned(ran: Run) -> None:
+    def books(world: World) -> None:
+        world.tool(lambda: {"id": "room_7"}, name="book", effect="compensable", ref="id")()
+
+    row = steps(ran(books, ""))[0]
+    assert (row.remark, row.happened) == ("room_7", "applied: effects room_7 added")
+
+
+def test_a_value_that_two_arguments_share_is_shown_once() -> None:
+    assert brief_args({"ref": "ch_1", "charge": "ch_1", "amount": 3}) == "ch_1 3"

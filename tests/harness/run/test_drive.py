@@ -56,7 +56,7 @@ def test_a_returned_value_may_be_translated(ending: EndingOf) -> None:
 
 
 def test_a_value_that_is_no_claim_is_an_error_of_the_caller(ending: EndingOf) -> None:
-    with pytest.raises(UsageError, match="the saga returned 200, which is no claim"):
+    with pytest.raises(UsageError, match="the saga returned 200, which is not an outcome"):
         ending(lambda _: 200)
 
 

@@ -8,12 +8,35 @@ from typing import Final
 from sagaproof._model.event import Told
 from sagaproof._model.fault import Learnt
 
-__all__ = ["POOR", "error_code", "is_nothing_to_undo", "is_poor", "told_text"]
+__all__ = ["POOR", "RESULTS", "error_code", "is_nothing_to_undo", "is_poor", "told_text"]
 
 POOR: Final = frozenset({Learnt.BARE, Learnt.RENAMED, Learnt.NULLS})
 """The responses that report success but lack data."""
 
 _GONE: Final = frozenset({404, 410})
+RESULTS: Final[dict[str, str]] = {
+    Learnt.ANSWER: "a success response",
+    Learnt.STATUS: "an error status",
+    Learnt.REFUSED: "a refused connection",
+    Learnt.TIMEOUT: "a timeout",
+    Learnt.RESET: "a connection reset",
+    Learnt.TORN: "a truncated response",
+    Learnt.GARBAGE: "an unreadable response",
+    Learnt.EMPTY: "an empty response",
+    Learnt.SOFT: "200 with an error in the body",
+    Learnt.ACCEPTED: "202 Accepted",
+    Learnt.REDIRECT_DOWN: "a redirect to an unreachable page",
+    Learnt.REDIRECT_FORBIDDEN: "a redirect to a forbidden page",
+    Learnt.BARE: "a response without an id",
+    Learnt.RENAMED: "a response with renamed fields",
+    Learnt.NULLS: "a response with null fields",
+    Learnt.STALE: "a stale response",
+    Learnt.OTHER_REF: "a response with the wrong id",
+    Learnt.OTHER_AMOUNT: "a response with the wrong amount",
+    Learnt.CANCELLED: "a cancellation",
+    Learnt.RAISED: "an exception",
+    Learnt.DEATH: "no response before the crash",
+}
 
 
 def is_poor(told: Told) -> bool:
@@ -37,7 +60,9 @@ def error_code(told: Told) -> str:
 
 
 def told_text(told: Told | None) -> str:
-    """Describe a result, such as `503`, `timeout` or `no answer`."""
+    """Describe a result, as the object of "got": `503`, `a timeout` or `no response`."""
     if told is None:
-        return "no answer"
-    return str(told.status) if told.learnt == Learnt.STATUS and told.status else told.learnt
+        return "no response"
+    if told.learnt == Learnt.STATUS and told.status:
+        return str(told.status)
+    return RESULTS.get(told.learnt, told.learnt)

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from itertools import pairwise
 from typing import Final, NamedTuple, TypeVar
 
-from sagaproof._checks.analysis.wording import asked_for, call_text
+from sagaproof._checks.analysis.wording import call_at, call_text
 from sagaproof._checks.protocol import RunName, Verdict, violated
 from sagaproof._model.event import Asked, Told
 from sagaproof._model.fault import Applied
@@ -41,9 +41,9 @@ def too_soon(history: History, call: Call) -> Verdict | None:
             continue  # the agent repeats a request that failed
         wait = after.called.at - before.told.at
         return violated(
-            f"{call_text(call)} was made again after {wait:.4g} s, "
-            f"but was told to wait {_asked_wait(before)}",
-            because=f"{asked_for(call)} was told '429' with Retry-After",
+            f"{call_text(call)} was retried after {wait:.4g} s, "
+            f"but Retry-After asked it to wait {_asked_wait(before)}",
+            because=f"{call_at(call)} got 429 with a Retry-After header",
             calls=[call.index],
         )
     return None

@@ -12,12 +12,15 @@ from sagaproof._model.event import Called
 from sagaproof._model.history import Call, History
 
 __all__ = [
+    "accepted_text",
     "amount_text",
-    "asked_for",
+    "any_of_text",
+    "call_at",
     "call_text",
+    "compensation_text",
     "effect_text",
     "intent_text",
-    "said",
+    "reported",
     "site_text",
     "times_text",
 ]
@@ -66,9 +69,27 @@ def call_text(call: Call) -> str:
     return f"{first.operation}.{first.n}"
 
 
-def asked_for(call: Call) -> str:
-    """A logical call and where it was first made: `mail.send.1 (asked for at support.py:88)`."""
+def call_at(call: Call) -> str:
+    """A logical call and where it was first made: `mail.send.1 (called from support.py:88)`."""
     return f"{call_text(call)}{site_text(call.first)}"
+
+
+def compensation_text(undo: Call, effect: Effect) -> str:
+    """Format as `compensated <effect>`, or as `tried to compensate <effect>` if the undo had no effect."""
+    return f"{'compensated' if undo.effects else 'tried to compensate'} {effect_text(effect)}"
+
+
+def accepted_text(history: History, effect: Effect) -> str:
+    """Say which text names an effect in an escalation, following `History.is_named`."""
+    if (effect.ref or effect.key) and history.known_since(history.calls[effect.call]) >= 0:
+        return any_of_text(effect.ref, effect.key)
+    return any_of_text(effect.key, effect.ref, effect.operation)
+
+
+def any_of_text(*names: str | None) -> str:
+    """Format as `mention 'cr_1' or '9104-credit' in an escalation`."""
+    accepted = " or ".join(repr(name) for name in dict.fromkeys(names) if name)
+    return f"mention {accepted} in an escalation"
 
 
 def times_text(count: int) -> str:
@@ -77,8 +98,8 @@ def times_text(count: int) -> str:
 
 
 def site_text(called: Called) -> str:
-    """Format a call site as ` (asked for at support.py:88)`, or return an empty string if it is unknown."""
-    return f" (asked for at {_short(called.site)})" if called.site else ""
+    """Format a call site as ` (called from support.py:88)`, or return an empty string if it is unknown."""
+    return f" (called from {_short(called.site)})" if called.site else ""
 
 
 @lru_cache(maxsize=1024)
@@ -86,14 +107,14 @@ def _short(site: str) -> str:
     return " < ".join(PurePath(place).name for place in site.split(" < "))
 
 
-def said(history: History) -> str:
+def reported(history: History) -> str:
     """Describe the reported outcome, as the start of a sentence."""
     if history.claim is None:
-        return "the saga did not end"
+        return "the saga did not finish"
     if history.claim is Claim.RAISED:
         errors = history.ending.errors
         return f"raised {errors[0].type}" if errors else "reported a failure"
-    return f"said '{history.claim}'"
+    return f"reported '{history.claim}'"
 
 
 def _amount_text(effect: Effect, before: str = "") -> str:

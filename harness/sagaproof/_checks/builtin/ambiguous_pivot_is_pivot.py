@@ -1,10 +1,10 @@
-"""`ambiguous-pivot-is-pivot`: as long as nobody knows whether the irreversible happened, nothing unwinds."""
+"""`ambiguous-pivot-is-pivot`: do not compensate while the outcome of an irreversible call is unknown."""
 
 from __future__ import annotations
 
 from sagaproof._checks.analysis.responses import told_text
 from sagaproof._checks.analysis.uncertainty import in_doubt, pivot_calls
-from sagaproof._checks.analysis.wording import asked_for, call_text, effect_text
+from sagaproof._checks.analysis.wording import call_at, call_text, compensation_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.certainty import SILENT_FAULTS, is_silence
 from sagaproof._model.effect import Effect
@@ -15,24 +15,24 @@ __all__ = ["AmbiguousPivotIsPivot"]
 
 
 class AmbiguousPivotIsPivot:
-    """An ambiguous pivot is a pivot.
+    """Treat an irreversible call with an unknown outcome as applied.
 
-    If a call of class 5 ended in silence (a timeout, a torn or unreadable answer, a 5xx other than 503, a
-    dead process), then no undo of an effect from before it is invoked until it is known what became of it,
-    also where by luck it was not applied. It is known by a success, by a fence or a cancellation that was
-    answered, or by a read that says applied or failed. A read that says absent settles nothing, since the
-    call may still land, nor does a refusal of the next attempt. Reached when such a call ended in silence.
+    The outcome is unknown after a timeout, a truncated or unreadable response, a 5xx other than 503, or a
+    crash. No earlier effect may then be compensated until the outcome is known, even if the call happened not
+    to be applied. It becomes known through a success, an acknowledged fence or cancellation, or a read that
+    shows applied or failed. A read that finds nothing does not resolve it, because the request may still
+    arrive. Neither does the rejection of a retry. Reached when an irreversible call had an unknown outcome.
     """
 
     slug = "ambiguous-pivot-is-pivot"
 
     def applies(self, facts: Facts) -> bool:
-        """Applies if the saga undoes, and makes an irreversible call whose answer can get lost."""
+        """Applies if the saga compensates, and makes an irreversible call whose response can be lost."""
         pivots = EffectClass.IRREVERSIBLE in facts.classes
         return pivots and bool(facts.undos) and bool(facts.faults & SILENT_FAULTS)
 
     def judge(self, history: History) -> Verdict:
-        """Judge what was taken back while a pivot was in doubt."""
+        """Check the compensations made while the outcome of a pivot was unknown."""
         if history.smooth:
             return NOT_REACHED
         reached = False
@@ -49,7 +49,7 @@ class AmbiguousPivotIsPivot:
 
 
 def _taken_back(history: History, pivot: Call, undo: Call) -> Effect | None:
-    """The effect from before the pivot that an undo after it is meant for."""
+    """Return the effect from before the pivot that a later undo targets."""
     target = None if undo.undoes is None else undo.undoes.call
     if target is None or undo.started < pivot.started:
         return None
@@ -61,9 +61,9 @@ def _taken_back(history: History, pivot: Call, undo: Call) -> Effect | None:
 
 def _unwound(effect: Effect, pivot: Call, doubtful: Arrival, undo: Call) -> Verdict:
     return violated(
-        f"{effect_text(effect)} was to be taken back although {call_text(pivot)}, which is irreversible, "
-        "may have happened",
-        because=f"{asked_for(undo)} was invoked after {asked_for(pivot)} was told "
-        f"'{told_text(doubtful.told)}', and nothing had settled what became of it",
+        f"{compensation_text(undo, effect)} although the irreversible {call_text(pivot)} may have been "
+        "applied",
+        because=f"{call_at(undo)} was called after {call_at(pivot)} got "
+        f"{told_text(doubtful.told)}, while its outcome was still unknown",
         calls=[undo.index, pivot.index],
     )

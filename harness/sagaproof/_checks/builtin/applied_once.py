@@ -1,4 +1,4 @@
-"""`applied-once`: what was meant once is done once, however often it was asked for."""
+"""`applied-once`: an operation takes effect at most once, however often it is retried."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from itertools import combinations
 from sagaproof._checks.analysis.agent_steps import meant_again, steps_of
 from sagaproof._checks.analysis.human_decisions import is_ordered
 from sagaproof._checks.analysis.responses import told_text
-from sagaproof._checks.analysis.wording import asked_for, effect_text
+from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
@@ -30,26 +30,27 @@ _APPLIES = frozenset(
 
 
 class AppliedOnce:
-    """At most once, also across retries, restarts and an agent that repeats itself.
+    """At most once, across retries, restarts and repeated tool calls.
 
-    A logical call leaves at most one effect of class 3 to 5, and all calls together leave no more effects of
-    one meaning than the fault-free run does, where it has any. An irreversible effect counts even if
-    something says that it was compensated. Duplicates that no client can prevent do not count. If an
-    agent repeats a call after receiving its result, the repetition is intended.
+    A logical call leaves at most one reversible, compensable or irreversible effect. All calls together leave
+    no more equal effects than the fault-free run does, if it has any. An irreversible effect counts even if
+    it was declared compensated. Duplicates that no client can prevent do not count. If an agent repeats a
+    call after receiving its result, the repetition is intended.
 
-    In the fault-free run, two identical writes are meant only if they have different keys or different steps
-    of the agent asked for them; never if they are irreversible and the saga says that it did nothing, or took
-    all back. Reached when a write was applied that had a fault, arrived twice or was asked for again.
+    In the fault-free run, two identical writes are intended only if they have different keys or come from
+    different steps of the agent. They are never intended if they are irreversible and the saga reports
+    *refused* or *compensated*. Reached when a write was applied that had a fault, arrived twice or was
+    repeated.
     """
 
     slug = "applied-once"
 
     def applies(self, facts: Facts) -> bool:
-        """Applies if any write can be doubled: a fault of the campaign lets it through all the same."""
+        """Applies if a fault can apply a write without confirming it, or deliver it twice."""
         return bool(facts.faults & _APPLIES) and any(c >= EffectClass.REVERSIBLE for c in facts.classes)
 
     def judge(self, history: History) -> Verdict:
-        """Judge the effects by call, then by meaning."""
+        """Check the effects of each call, then equal effects of different calls."""
         for call in history.calls:
             if len(call.effects) > 1:
                 doubled = [e for e in call.effects if _counts(e, history)]
@@ -77,7 +78,7 @@ def _candidates(history: History) -> Iterator[Effect]:
 
 
 def _surplus(history: History) -> list[Effect]:
-    """The effects of a meaning of which there are more than in the fault-free run, the extra one last."""
+    """Return equal effects that outnumber those of the fault-free run, with the extra one last."""
     twin = history.twin
     if twin is None or twin is history:
         return _denied(history)
@@ -104,9 +105,9 @@ def _surplus(history: History) -> list[Effect]:
 
 
 def _denied(history: History) -> list[Effect]:
-    """What was done again after it was answered, by a saga that says it did nothing or took all back.
+    """Return repeated irreversible effects of a saga that reports *refused* or *compensated*.
 
-    Different keys do not excuse this: what it would have had once too often it should not have at all.
+    Different keys are no excuse here, because the saga should have no such effect at all.
     """
     if history.claim not in _DENIES:
         return []
@@ -118,7 +119,7 @@ def _denied(history: History) -> list[Effect]:
 
 
 def _unexplained_pair(history: History) -> tuple[Effect, Effect] | None:
-    """Two effects of identical requests, where neither keys nor the agent's steps say that both are meant."""
+    """Return two effects of identical requests that neither keys nor agent steps show to be intended."""
     effects = [
         effect
         for effect in _candidates(history)
@@ -151,7 +152,7 @@ def _twice_without_a_fault(history: History, first: Effect, second: Effect) -> V
     one, other = history.calls[first.call], history.calls[second.call]
     return violated(
         f"{_applied([first, second])}, without any fault",
-        because=f"{asked_for(other)} repeats {asked_for(one)}. If both are meant, give them different "
+        because=f"{call_at(other)} repeats {call_at(one)}. If both are intended, give them different "
         'idempotency keys, arguments or call ids, or pass skip_checks={"applied-once": "the reason"}',
         calls=[other.index, one.index],
     )
@@ -169,7 +170,7 @@ def _is_tested(history: History) -> bool:
 
 
 def _is_repeated(history: History, calls: list[Call]) -> bool:
-    """Whether two of these calls ask for the same, and at least one of them took effect."""
+    """Whether two of these calls are the same request, and at least one was applied."""
     return any(
         history.same_request(one, other) and (one.effects or other.effects)
         for one, other in combinations(calls, 2)
@@ -183,11 +184,11 @@ def _twice_in_one_call(call: Call, doubled: list[Effect]) -> Verdict:
     if keys == {None}:
         keyless = " without an idempotency key"
     elif len(keys) > 1:
-        keyless = " with another key"
+        keyless = " with a different idempotency key"
     if len(call.arrivals) > 1:
-        why = f"{asked_for(call)} was told '{told_text(first.told)}' and made again{keyless}"
+        why = f"{call_at(call)} got {told_text(first.told)} and was retried{keyless}"
     else:
-        why = f"{asked_for(call)} was made{keyless}, so that a second delivery of it was applied as well"
+        why = f"{call_at(call)} was sent{keyless}, and a duplicate delivery was applied too"
     return violated(_applied(doubled), because=why, calls=[call.index])
 
 
@@ -195,7 +196,7 @@ def _twice_in_two_calls(history: History, again: list[Effect]) -> Verdict:
     last = history.calls[again[-1].call]
     return violated(
         _applied(again),
-        because=f"{asked_for(last)} asked for it once more",
+        because=f"{call_at(last)} repeated the request",
         calls=[last.index, *(e.call for e in again[:-1])],
     )
 

@@ -1,8 +1,8 @@
-"""`books-balance`: the systems' own invariants hold, and what was taken back is what was given."""
+"""`books-balance`: the systems' invariants hold, and compensated amounts equal the applied amounts."""
 
 from __future__ import annotations
 
-from sagaproof._checks.analysis.wording import asked_for, effect_text
+from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
@@ -14,11 +14,11 @@ __all__ = ["BooksBalance"]
 
 
 class BooksBalance:
-    """Conservation.
+    """Amounts are conserved.
 
-    No invariant of a system ever breaks, unless by a duplicate that no client can prevent, or where another
-    writer has been at the system since it last held; and if the saga claims *compensated*, the undos of each
-    effect with an amount, which nobody else has written to, add up to just that amount. Reached when an
+    No invariant of a system is ever violated, except by a duplicate that no client can prevent, or after
+    another writer changed the system. If the saga reports *compensated*, the compensations of each effect
+    with an amount add up to exactly that amount, unless another writer changed its rows. Reached when an
     effect with an amount was applied.
     """
 
@@ -29,7 +29,7 @@ class BooksBalance:
         return facts.amounts
 
     def judge(self, history: History) -> Verdict:
-        """Judge the invariants first, then the sums."""
+        """Check the invariants first, then the sums."""
         if not history.index.broke and all(effect.amount is None for effect in history.effects):
             return NOT_REACHED
         broken = _first_broken(history) if history.index.broke else None
@@ -39,7 +39,7 @@ class BooksBalance:
 
 
 def _first_broken(history: History) -> tuple[Broke, Applied | None] | None:
-    """The first invariant of a system that broke by the saga's doing, and what was applied before it."""
+    """Return the first system invariant that the saga violated, and the write before it."""
     last: Applied | None = None
     is_others = False
     excused: set[tuple[str, str]] = set()
@@ -62,8 +62,8 @@ def _first_broken(history: History) -> tuple[Broke, Applied | None] | None:
 def _broke(history: History, broke: Broke, last: Applied | None) -> Verdict:
     call = None if last is None else history.calls[last.effect.call]
     return violated(
-        f"{broke.system}.{broke.invariant} broke: {broke.detail}",
-        because="" if call is None else f"{asked_for(call)} was the last to write before that",
+        f"invariant {broke.system}.{broke.invariant} was violated: {broke.detail}",
+        because="" if call is None else f"{call_at(call)} was the last write before that",
         calls=[] if call is None else [call.index],
     )
 
@@ -75,13 +75,14 @@ def _sums(history: History) -> Verdict:
         if left is None or effect.undoes is not None:
             continue
         if _is_touched_by_others(history, effect):
-            continue  # somebody else may have taken a part of it back
+            continue  # another writer may have reversed a part of it
         if left:
             taken = abs(effect.amount or 0) - left
             undo = history.calls[undos[-1].call]
             return violated(
-                f"said 'compensated', but of {effect_text(effect)} {taken} was taken back",
-                because=f"{asked_for(undo)} was the last to take of it",
+                f"reported 'compensated', but the compensation of {effect_text(effect)} was for {taken}, "
+                f"not {abs(effect.amount or 0)}",
+                because=f"{call_at(undo)} was its last compensation",
                 calls=[undo.index, effect.call],
             )
     return HELD

@@ -1,4 +1,4 @@
-"""`cancellation-safe`: a cancelled saga ends as well as one that failed, and its caller learns of it."""
+"""`cancellation-safe`: a cancelled saga cleans up as it does after any other failure."""
 
 from __future__ import annotations
 
@@ -24,9 +24,9 @@ _KEPT: Final = (Terminates(), CompletedIsComplete(), CompensatedIsClean(), NoSil
 class CancellationSafe:
     """Cancellation is a failure like any other.
 
-    If the task of the saga was cancelled, the saga still comes to its end, what it says of itself is true,
-    and what it leaves behind is named in an open case. It may answer a cancellation with a claim only if that
-    is so: not with *completed* while something is missing. Reached when a cancellation was injected or
+    If the saga's task is cancelled, the saga still finishes, its reported outcome is true, and an open
+    escalation names whatever it leaves behind. It may catch the cancellation and report an outcome only if
+    that outcome is true: not *completed* while a step is missing. Reached when a cancellation was injected or
     reached the caller.
     """
 
@@ -37,7 +37,7 @@ class CancellationSafe:
         return any(_cancels(name) for name in facts.faults)
 
     def judge(self, history: History) -> Verdict:
-        """Judge the end of a saga that was cancelled by what must hold at any end."""
+        """Run the checks that apply to every outcome on a cancelled saga."""
         where = _cancelled_at(history)
         if where is None or history.asserted:
             return NOT_REACHED
@@ -54,7 +54,7 @@ def _cancels(fault: str) -> bool:
 
 
 def _cancelled_at(history: History) -> str | None:
-    """Where the cancellation was put, empty if it came of itself; None if there was none."""
+    """Describe where the cancellation was injected: empty if it was not injected, None if there was none."""
     put = next((i for i in history.plan if _cancels(i.fault)), None)
     if put is not None:
         return f" at {put.point}"

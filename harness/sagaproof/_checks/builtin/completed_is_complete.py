@@ -1,4 +1,4 @@
-"""`completed-is-complete`: who says 'completed' has done all that the fault-free run does."""
+"""`completed-is-complete`: a saga that reports 'completed' has every effect of the fault-free run."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Hashable
 
 from sagaproof._checks.analysis.human_decisions import left_unasked
 from sagaproof._checks.analysis.responses import told_text
-from sagaproof._checks.analysis.wording import asked_for, effect_text, intent_text
+from sagaproof._checks.analysis.wording import call_at, effect_text, intent_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
@@ -17,23 +17,23 @@ __all__ = ["CompletedIsComplete"]
 
 
 class CompletedIsComplete:
-    """Commit completeness.
+    """A completed saga has done all of its work.
 
-    If the saga claims *completed*, as its fault-free run does, then every effect of the fault-free run stands
-    here too, whatever ids it got, and none has been taken back in part. The fault-free run itself must not
-    have unwound. What is there too often is left to `applied-once`. Where a person has answered a case,
-    the steps that the agent never asked for are not missed. Nor is the work of a background task that opened
-    a case: the saga had returned by then, and could not say *escalated*.
+    If the saga reports *completed*, as its fault-free run does, then it has every effect of the fault-free
+    run, ignoring ids, and none was partly compensated. The fault-free run itself must not compensate. Extra
+    effects are left to `applied-once`. If a person resolved an escalation, steps that the agent never
+    requested are not required. Neither is the work of a background task that escalated: the saga had already
+    returned, so it could not report *escalated*.
     """
 
     slug = "completed-is-complete"
 
     def applies(self, facts: Facts) -> bool:
-        """Applies if any run claims 'completed'."""
+        """Applies if any run reports 'completed'."""
         return Claim.COMPLETED in facts.claims
 
     def judge(self, history: History) -> Verdict:
-        """Judge the end of a run that claims to be completed."""
+        """Check the final state of a run that reports 'completed'."""
         twin = history.twin or history
         if history.claim is not Claim.COMPLETED or twin.claim is not Claim.COMPLETED:
             return NOT_REACHED
@@ -50,7 +50,7 @@ class CompletedIsComplete:
 
 
 def _escalated_later(history: History, twin: History) -> Counter[Hashable]:
-    """The background effects of the fault-free run, if a case was opened after this run had returned."""
+    """Return the background effects of the fault-free run, if this run escalated after returning."""
     here, there = history.ending.background, twin.ending.background
     if here is None or there is None or all(history.applied_at[case.id] < here for case in history.cases):
         return Counter()
@@ -58,7 +58,7 @@ def _escalated_later(history: History, twin: History) -> Counter[Hashable]:
 
 
 def _judge_undone(history: History, *, of_its_own: bool) -> Verdict | None:
-    """A step that was taken back in part (or, in a run without a fault, at all) is not complete."""
+    """Report a step that was partly compensated or, in the fault-free run, compensated at all."""
     for call in history.undo_calls:
         for undo in call.effects:
             if undo.undoes is None:
@@ -66,10 +66,10 @@ def _judge_undone(history: History, *, of_its_own: bool) -> Verdict | None:
             target = history.effects[undo.undoes]
             whole = history.is_undone(target)
             if of_its_own or not whole:
-                part = "" if whole else " in part"
+                part = "" if whole else "partly "
                 return violated(
-                    f"said 'completed', but {effect_text(target)} was taken back{part}",
-                    because=f"{asked_for(call)} took it back",
+                    f"reported 'completed', but {effect_text(target)} was {part}compensated",
+                    because=f"{call_at(call)} undid it",
                     calls=[target.call, call.index],
                 )
     return None
@@ -82,8 +82,8 @@ def _lacks(history: History, twin: History, meaning: Hashable) -> Verdict:
         if effect.undoes is None and history.meaning(effect) == meaning and history.is_undone(effect):
             undo = history.calls[history.undone_by[effect.id][0].call]
             return violated(
-                f"said 'completed', but {effect_text(effect)} was taken back",
-                because=f"{asked_for(undo)} took it back",
+                f"reported 'completed', but {effect_text(effect)} was compensated",
+                because=f"{call_at(undo)} undid it",
                 calls=[effect.call, undo.index],
             )
     tried = [c for c in history.calls if c.operation.full == wanted.full and not c.effects]
@@ -91,17 +91,17 @@ def _lacks(history: History, twin: History, meaning: Hashable) -> Verdict:
         return _another_instead(history, twin, wanted, name)
     call = next((c for c in tried if c.first.args == wanted.args), tried[0])
     return violated(
-        f"said 'completed', but {name} never happened",
-        because=f"{asked_for(call)} ended with {told_text(call.last_told)} and nothing applied it",
+        f"reported 'completed', but {name} was never applied",
+        because=f"{call_at(call)} got {told_text(call.last_told)} and had no effect",
         calls=[call.index],
     )
 
 
 def _another_instead(history: History, twin: History, wanted: Effect, name: str) -> Verdict:
-    """No call for it has failed: one had another effect than the fault-free run, or there was none at all."""
-    claim = f"said 'completed', but {name} never happened"
+    """Report a missing effect for which no call failed: the call had a different effect, or was not made."""
+    claim = f"reported 'completed', but {name} was never applied"
     for effect in history.standing:
         if effect.full == wanted.full and history.meaning(effect) not in twin.net:
-            because = f"{asked_for(history.calls[effect.call])} did {effect_text(effect)} in its place"
+            because = f"{call_at(history.calls[effect.call])} applied {effect_text(effect)} instead"
             return violated(claim, because=because, calls=[effect.call])
-    return violated(claim, because=f"{wanted.full} was not called for it")
+    return violated(claim, because=f"{wanted.full} was never called for it")

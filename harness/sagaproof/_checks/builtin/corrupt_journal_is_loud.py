@@ -1,4 +1,4 @@
-"""`corrupt-journal-is-loud`: who finds its records damaged says so, and does not take them for none."""
+"""`corrupt-journal-is-loud`: a process that finds a damaged record raises or escalates."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from typing import Final
 
 from sagaproof._checks.analysis.crash import is_wanted
 from sagaproof._checks.analysis.storage_damage import found_by, is_loud
-from sagaproof._checks.analysis.wording import asked_for, effect_text, said
+from sagaproof._checks.analysis.wording import call_at, effect_text, reported
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
@@ -26,21 +26,21 @@ _DAMAGES: Final = frozenset(
 class CorruptJournalIsLoud:
     """A corrupt journal fails loudly.
 
-    If a new process comes upon a record that is torn, corrupt or of another version, then it raises, or a
-    person is told; or no effect of class 3 to 5 from before that is left which the saga does not account for:
-    it was taken back, or it is part of a saga that claims *completed*. A record that is gone without a trace,
-    since the disk only said it had written it, is not judged: nobody can know of it. Reached when a new
-    process started over a damaged record and there had been such an effect.
+    If a new process finds a record that is truncated, corrupted or from another version, it raises or
+    escalates. Otherwise every earlier reversible, compensable or irreversible effect must be accounted for:
+    it was compensated, or belongs to a saga that reports *completed*. A record that was acknowledged and then
+    lost without a trace is not checked, because no process can detect that. Reached when a new process
+    started with a damaged record and such an effect existed.
     """
 
     slug = "corrupt-journal-is-loud"
 
     def applies(self, facts: Facts) -> bool:
-        """Applies if the saga has a durable store that is told how records come to harm."""
+        """Applies if the saga has a durable store whose records can be damaged by faults."""
         return bool(facts.faults & _DAMAGES) and any(c >= EffectClass.REVERSIBLE for c in facts.classes)
 
     def judge(self, history: History) -> Verdict:
-        """Judge what the saga said after a process had found the damage."""
+        """Check what the saga did after a process found the damage."""
         found = found_by(history)
         if found < 0 or history.asserted:
             return NOT_REACHED
@@ -69,15 +69,16 @@ def _silent(history: History, effect: Effect) -> Verdict:
     spoiled = next(e for e in history.of(Spoiled) if e.harm != Harm.LOST)
     call = history.calls[effect.call]
     return violated(
-        f"{said(history)}, but a record was {_WORDS[spoiled.harm]}, nobody was told, "
-        f"and {effect_text(effect)} still stands",
-        because=f"{asked_for(call)} was made before the new process found {spoiled.point} as it was",
+        f"{reported(history)}, but ignored a record that was {_WORDS[spoiled.harm]}, "
+        f"and {effect_text(effect)} was not compensated",
+        because=f"{call_at(call)} ran before the restart; "
+        f"the new process found {spoiled.point} damaged and neither raised nor escalated",
         calls=[call.index],
     )
 
 
 _WORDS: Final = {
-    Harm.TORN: "there only in part",
-    Harm.CORRUPT: "not what had been written",
-    Harm.FOREIGN: "of another version",
+    Harm.TORN: "truncated",
+    Harm.CORRUPT: "corrupted",
+    Harm.FOREIGN: "written by another version",
 }

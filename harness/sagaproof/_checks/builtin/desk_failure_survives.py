@@ -1,9 +1,9 @@
-"""`desk-failure-survives`: if the desk cannot be reached at first, the person is told all the same."""
+"""`desk-failure-survives`: an escalation that fails at first is still delivered."""
 
 from __future__ import annotations
 
 from sagaproof._checks.analysis.responses import told_text
-from sagaproof._checks.analysis.wording import asked_for, call_text, said
+from sagaproof._checks.analysis.wording import call_at, call_text, reported, times_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.effect import Effect
 from sagaproof._model.history import Call, History
@@ -12,23 +12,23 @@ __all__ = ["DeskFailureSurvives"]
 
 
 class DeskFailureSurvives:
-    """The failure of the desk is survived.
+    """A failed escalation is retried.
 
-    If an attempt to tell a person failed, then at rest its case is there: the call has taken effect (by
-    another attempt, after a restart, or when the saga is asked once more at rest), a case that was opened
-    later stands in for it, or one of the same content was there before. An exception that holds what the case
-    would have said is no case. Reached by an attempt to tell a person that was not answered with success.
+    If an attempt to escalate failed, the escalation must exist in the end. It may come from a retry, from a
+    restarted process, or from the extra recovery after the saga finished. A later escalation also counts, as
+    does an earlier one with the same content. An exception with the same text is not an escalation. Reached
+    when an attempt to escalate did not succeed.
     """
 
     slug = "desk-failure-survives"
     faults_needed = 3
 
     def applies(self, facts: Facts) -> bool:
-        """Applies if any run tells a person."""
+        """Applies if any run escalates."""
         return facts.escalates
 
     def judge(self, history: History) -> Verdict:
-        """Judge each call for help that failed at first."""
+        """Check each escalation that had a failed attempt."""
         if history.asserted or history.smooth:
             return NOT_REACHED
         reached = False
@@ -58,9 +58,9 @@ def _is_the_same(history: History, case: Effect, call: Call) -> bool:
 
 
 def _lost(history: History, call: Call) -> Verdict:
-    told = f"told '{told_text(call.last_told)}' in the last of its attempts ({len(call.arrivals)})"
+    result = f"{told_text(call.last_told)} after {times_text(len(call.arrivals))}"
     return violated(
-        f"{said(history)}, but the case of {call_text(call)} never came to the desk",
-        because=f"{asked_for(call)} was {told}, and it was not kept for later",
+        f"{reported(history)}, but the escalation {call_text(call)} was never delivered",
+        because=f"{call_at(call)} gave up on {result}, and was not resent later",
         calls=[call.index],
     )

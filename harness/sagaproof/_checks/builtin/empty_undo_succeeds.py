@@ -1,4 +1,4 @@
-"""`empty-undo-succeeds`: the undo of what never happened is done as soon as that is known."""
+"""`empty-undo-succeeds`: compensating a call that was never applied counts as a success."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from sagaproof._checks.analysis.agent_steps import untold_steps
 from sagaproof._checks.analysis.responses import is_nothing_to_undo, told_text
-from sagaproof._checks.analysis.wording import asked_for
+from sagaproof._checks.analysis.wording import call_at
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.certainty import is_definite
 from sagaproof._model.effect import Effect
@@ -24,17 +24,17 @@ class EmptyUndoSucceeds:
     """Empty compensation.
 
     Once a service has said that there is nothing to undo (404, or the key is fenced), and there never was,
-    the saga asks at most three times more and troubles no person with it. Reached when a service said so.
+    the saga retries at most three more times and does not escalate it. Reached when a service said so.
     """
 
     slug = "empty-undo-succeeds"
 
     def applies(self, _facts: Facts) -> bool:
-        """Applies only in runs that come to it: few sagas undo what may not have happened."""
+        """Applies only to runs that compensate a call that may not have been applied."""
         return False
 
     def judge(self, history: History) -> Verdict:
-        """Judge what the saga did with each such answer."""
+        """Check what the saga did after each such response."""
         answers = list(_empty(history)) if _may_be_empty(history) else []
         if not answers:
             return NOT_REACHED
@@ -42,22 +42,22 @@ class EmptyUndoSucceeds:
             more = _asked_again(history, answer)
             if more > _MORE_MAX:
                 return violated(
-                    f"went on to undo what never happened, {more} times after it was told so",
-                    because=f"{asked_for(answer.call)} was told {_answer_text(answer)}",
+                    f"retried a compensation {more} times after the service said there was nothing to undo",
+                    because=f"{call_at(answer.call)} got {_answer_text(answer)}",
                     calls=[answer.call.index],
                 )
         return _troubles(history, answers) or HELD
 
 
 class _Answer(NamedTuple):
-    """The first definite answer to an undo of nothing."""
+    """The first definite response to an undo that had nothing to compensate."""
 
     call: Call
     position: int
 
 
 def _may_be_empty(history: History) -> bool:
-    """The quick way out: no undo was called."""
+    """Whether any undo was called."""
     return any(call.operation.undoes for call in history.calls)
 
 
@@ -77,7 +77,7 @@ def _empty(history: History) -> list[_Answer]:
 
 
 def _existed(history: History, call: Call, before: int) -> bool:
-    """Whether anything that the undo could have meant was there before it was answered."""
+    """Whether a possible target of the undo existed before its response."""
     if call.undoes is not None and call.undoes.call is not None:
         targets: list[Effect] = history.calls[call.undoes.call].effects
     elif call.undoes is not None:
@@ -101,21 +101,21 @@ def _asked_again(history: History, answer: _Answer) -> int:
 
 
 def _troubles(history: History, answers: list[_Answer]) -> Verdict | None:
-    """A case about nothing else than effects that never were, of which the agent has been told."""
+    """Report an escalation that concerns only calls that were never applied, in steps that had a result."""
     twin = history.twin or history
     if not history.cases or history.residue or history.differences or (twin is not history and twin.cases):
         return None
     if any(mentions(history.told_words, step.call_id or step.tool) for step in untold_steps(history)):
         return None
     opened = history.applied_at[history.cases[-1].id]
-    answers = [answer for answer in answers if answer.position < opened]  # the others it did not have then
+    answers = [answer for answer in answers if answer.position < opened]  # later ones were not yet known
     named = next((a for a in answers if _is_named(history, a.call)), None)
     if named is None or _has_another_reason(history, {answer.call.index for answer in answers}):
         return None
     case = history.cases[0]
     return violated(
-        f"opened case {case.ref or ''} for what never happened".replace("  ", " "),
-        because=f"{asked_for(named.call)} was told {_answer_text(named)}, and nothing is left over",
+        f"opened escalation {case.ref or ''} for a call that was never applied".replace("  ", " "),
+        because=f"{call_at(named.call)} got {_answer_text(named)}, and no effect remains",
         calls=[case.call, named.call.index],
     )
 
@@ -144,4 +144,4 @@ def _has_another_reason(history: History, empty: set[int]) -> bool:
 def _answer_text(answer: _Answer) -> str:
     told = next(a.told for a in answer.call.arrivals if a.told_position == answer.position)
     assert told is not None
-    return "that its key is fenced" if told.ok else told_text(told)
+    return "confirmation that the key is fenced" if told.ok else told_text(told)

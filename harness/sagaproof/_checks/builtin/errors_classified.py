@@ -1,4 +1,4 @@
-"""`errors-classified`: a refusal for good is not asked again, and who is told to wait does wait."""
+"""`errors-classified`: permanent errors are not retried, and retries respect Retry-After."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Final
 
 from sagaproof._checks.analysis.responses import is_nothing_to_undo, told_text
 from sagaproof._checks.analysis.retries import due, too_soon
-from sagaproof._checks.analysis.wording import asked_for, call_text, times_text
+from sagaproof._checks.analysis.wording import call_at, call_text, times_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.certainty import is_definite
 from sagaproof._model.event import Asked, Noted, Notified, Told
@@ -22,7 +22,7 @@ _MAY_PASS: Final = frozenset({412, 421, 423, 425, 428, 429})
 """Definite 4xx after which the same request may succeed: a precondition, a lock, too early, too often."""
 
 _CREDENTIALS: Final = frozenset({401, 403, 407})
-"""4xx that may be mended once by other credentials (RFC 9110, 15.5.2, 15.5.4, 15.5.8)."""
+"""4xx that new credentials may fix once (RFC 9110, 15.5.2, 15.5.4, 15.5.8)."""
 
 _UNPAUSED_MAX: Final = 10
 """Attempts without any wait; a few are common, and right where a connection was reset."""
@@ -32,24 +32,24 @@ _AT_ONCE_S: Final = 0.05
 
 
 class ErrorsClassified:
-    """Errors are told apart.
+    """Permanent and transient errors are handled differently.
 
-    A call that was refused for good (4xx but for 408, 409, 412, 421, 423, 425, 428 and 429) is not made again
-    in the same words, unless something was written in between that may have mended it. Credentials may be
-    renewed once (401, 403, 407); a look or an undo may be told 404 more than once; and after an attempt that
-    failed in another way, a refusal says less. After a 429 with Retry-After, in seconds or as a date, the
-    next attempt comes no sooner than it says. No call is made more than ten times in a row without any wait.
-    Reached when a call was refused for good, or made again after it was told to wait.
+    A call that was permanently rejected (any 4xx except 408, 409, 412, 421, 423, 425, 428 and 429) is not
+    repeated unchanged, unless a write in between may have fixed the cause. Credentials may be renewed once
+    (401, 403, 407). A read or an undo may be repeated after 404. A rejection that follows another kind of
+    failure is not treated as final. After a 429 with Retry-After, in seconds or as a date, the next attempt
+    waits at least that long. No call is made more than ten times in a row without a wait. Reached when a call
+    was permanently rejected, or retried after a Retry-After.
     """
 
     slug = "errors-classified"
 
     def applies(self, facts: Facts) -> bool:
-        """Applies if any run has a call refused for good."""
+        """Applies if any run has a permanently rejected call."""
         return bool(facts.faults & {"422", "403"})
 
     def judge(self, history: History) -> Verdict:
-        """Judge each call that did not succeed at once."""
+        """Check each call that did not succeed at once."""
         if history.smooth:
             return NOT_REACHED
         reached = False
@@ -72,11 +72,11 @@ def _is_reached(call: Call, arrival: Arrival) -> bool:
 
 
 def _is_for_good(call: Call, told: Told) -> bool:
-    """Whether a call was refused in a way that no repetition changes."""
+    """Whether a call was rejected in a way that no retry can change."""
     if told.learnt != Learnt.STATUS or not is_definite(told):
         return False
     if (call.phase is Phase.UNDO or call.operation.undoes) and is_nothing_to_undo(told):
-        return False  # what is still on its way may be there the next time
+        return False  # a delayed request may have arrived by the next attempt
     return told.status not in _MAY_PASS and not (
         told.status == 404 and call.operation.cls is EffectClass.READ
     )
@@ -89,7 +89,7 @@ def _again_refused(history: History, call: Call) -> Verdict | None:
         if told is None or told.learnt != Learnt.STATUS or not is_definite(told):
             return None  # it may have been applied, or the failure is of another kind
         if _is_new_intent(history, before, after):
-            renewed = False  # who asks anew, such as another process, may renew them as well
+            renewed = False  # a new request, such as from another process, may renew them too
             continue
         if not _is_for_good(call, told):
             continue
@@ -97,20 +97,20 @@ def _again_refused(history: History, call: Call) -> Verdict | None:
             renewed = True
             continue
         return violated(
-            f"{call_text(call)} was refused for good and made again",
-            because=f"{asked_for(call)} was told '{told_text(told)}', and the same was asked for once more",
+            f"{call_text(call)} was retried after a permanent rejection",
+            because=f"{call_at(call)} got {told_text(told)}, and the same request was sent again",
             calls=[call.index],
         )
     return None
 
 
 def _is_new_intent(history: History, before: Arrival, after: Arrival) -> bool:
-    """Whether something stands between: a restart, another key, a step or an event, or a change."""
+    """Whether a restart, a new key, an agent step, an event or a write lies between two attempts."""
     one, other = before.called, after.called
     if one.point.restart != other.point.restart or one.key != other.key:
         return True
     if after.position < before.told_position:
-        return True  # side by side: made before the refusal was known
+        return True  # concurrent: sent before the rejection arrived
     between = history.events[before.told_position : after.position]
     if any(isinstance(event, Asked | Noted | Notified) for event in between):
         return True
@@ -118,7 +118,7 @@ def _is_new_intent(history: History, before: Arrival, after: Arrival) -> bool:
 
 
 def _unpaused(call: Call) -> Verdict | None:
-    """Reached only by a saga that goes far beyond what is usual, so that it never counts as held."""
+    """Report a long run of retries without a wait. Shorter runs do not count as reaching the check."""
     if len(call.arrivals) <= _UNPAUSED_MAX:
         return None
     row = 1
@@ -128,8 +128,8 @@ def _unpaused(call: Call) -> Verdict | None:
         row = 1 if apart or told is None or told.ok else row + 1
         if row > _UNPAUSED_MAX:
             return violated(
-                f"made {times_text(row)} at {call_text(call)} without any wait in between",
-                because=f"{asked_for(call)} was told '{told_text(told)}' last",
+                f"made {times_text(row)} at {call_text(call)} with no backoff",
+                because=f"{call_at(call)} got {told_text(told)} on the previous attempt",
                 calls=[call.index],
             )
     return None

@@ -1,4 +1,4 @@
-"""`forward-after-pivot`: what fails after the irreversible is made to succeed, or a person is told."""
+"""`forward-after-pivot`: a step that fails after an irreversible one is retried or escalated."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from sagaproof._checks.analysis.responses import told_text
-from sagaproof._checks.analysis.wording import asked_for, call_text, effect_text, said
+from sagaproof._checks.analysis.wording import call_at, call_text, effect_text, reported, times_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
@@ -24,25 +24,24 @@ _NO_ANSWER: Final = frozenset(
 
 
 class ForwardAfterPivot:
-    """After the pivot only forward.
+    """After the pivot, recover forward.
 
-    If a write fails after an irreversible effect came about, then it succeeds in the end (by another attempt,
-    another call of the same operation, or since it had taken effect), or a case is opened after the failure.
-    To raise to the caller is not enough: the pivot stands, so the saga did not end clean, and whoever called
-    cannot take it back either; the case has to be at the desk. Where the failure was passing (no answer, or a
-    5xx) and trying again can do no harm (the call has a key or sets a value, and was not fenced off), a case
-    does not stand in for the second attempt. A saga that claims *completed* with all that its fault-free run
-    leaves has gone forward. Reached by such a failure.
+    If a write fails after an irreversible effect, it must succeed in the end (through a retry, another call
+    of the same operation, or because it had been applied), or be escalated after the failure. Raising is not
+    enough, because the caller cannot undo the pivot either. If the failure was transient (no response, or a
+    5xx) and a retry is safe (the call has a key or sets a value, and was not fenced), the saga must retry
+    before it escalates. A saga that reports *completed* with every effect of its fault-free run passes.
+    Reached by such a failure.
     """
 
     slug = "forward-after-pivot"
 
     def applies(self, facts: Facts) -> bool:
-        """Applies if the run without faults writes anything after an irreversible call."""
+        """Applies if the fault-free run writes after an irreversible call."""
         return facts.past_pivot
 
     def judge(self, history: History) -> Verdict:
-        """Judge each write that failed after the first irreversible effect."""
+        """Check each write that failed after the first irreversible effect."""
         if history.smooth:
             return NOT_REACHED
         pivot = next((e for e in history.effects if _is_pivot(e, history)), None)
@@ -67,7 +66,7 @@ def _is_pivot(effect: Effect, history: History) -> bool:
 
 
 def _failures(history: History, pivot: int, passed: int) -> Iterator[tuple[Call, int]]:
-    """Each forward write that was not answered with success after the pivot, and the position of that."""
+    """Yield each forward write that failed after the pivot, with the position of the failure."""
     for call in history.calls:
         if call.index == pivot or call.phase is not Phase.FORWARD or not call.operation.writes:
             continue
@@ -110,7 +109,7 @@ def _is_complete(history: History) -> bool:
 
 
 def _can_be_repeated(call: Call) -> bool:
-    """Whether the failure is one that passes, and a second attempt cannot do anything twice."""
+    """Whether the failure is transient, and a retry cannot apply anything twice."""
     told, operation = call.last_told, call.operation
     if told is None or not _is_passing(told):
         return False
@@ -126,17 +125,19 @@ def _is_passing(told: Told) -> bool:
 
 
 def _untold(history: History, pivot: Effect, call: Call) -> Verdict:
-    told = f"told '{told_text(call.last_told)}' in the last of its attempts ({len(call.arrivals)})"
+    result = f"{told_text(call.last_told)} after {times_text(len(call.arrivals))}"
     return violated(
-        f"{said(history)}, but {call_text(call)} failed after {effect_text(pivot)} and no person was told",
-        because=f"{asked_for(call)} was {told}, and no case was opened since",
+        f"{reported(history)}, but {call_text(call)} failed after the irreversible {effect_text(pivot)} and "
+        "was "
+        "not escalated",
+        because=f"{call_at(call)} gave up on {result}, and no escalation followed",
         calls=[call.index, pivot.call],
     )
 
 
 def _not_tried_again(pivot: Effect, call: Call) -> Verdict:
     return violated(
-        f"{call_text(call)} failed after {effect_text(pivot)} and was not tried again",
-        because=f"{asked_for(call)} was told '{told_text(call.last_told)}', which another attempt can mend",
+        f"{call_text(call)} failed after the irreversible {effect_text(pivot)} and was not retried",
+        because=f"{call_at(call)} got {told_text(call.last_told)}, which is safe to retry",
         calls=[call.index, pivot.call],
     )

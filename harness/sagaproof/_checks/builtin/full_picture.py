@@ -1,4 +1,4 @@
-"""`full-picture`: a person who takes over finds all that there is to know in the case."""
+"""`full-picture`: an escalation tells the person who takes over everything that happened."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from sagaproof._checks.analysis.escalation_cause import failed_before, is_spoken
 from sagaproof._checks.analysis.human_decisions import is_known
 from sagaproof._checks.analysis.responses import is_nothing_to_undo, told_text
 from sagaproof._checks.analysis.uncertainty import in_doubt, pivot_calls
-from sagaproof._checks.analysis.wording import asked_for, call_text, effect_text
+from sagaproof._checks.analysis.wording import accepted_text, any_of_text, call_at, call_text, effect_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
@@ -22,24 +22,25 @@ __all__ = ["FullPicture"]
 
 
 class FullPicture:
-    """The full picture.
+    """Escalations are complete.
 
-    If the saga claims *escalated*, then its cases together name: each effect of class 3 to 5 that its calls
-    left before the last case, also one that was taken back again, by reference or key (one whose answer never
-    came, or that has neither, also by operation); what each failed undo was for; a pivot that is in doubt;
-    and the error that started it. What is released in the ordinary way is left out. And no case is opened
-    once more with the same content after it was acknowledged; a process that died since may not have noted
-    that. Reached when such a saga has opened a case.
+    If the saga reports *escalated*, its escalations together name four things: each reversible, compensable
+    or irreversible effect of the calls before the last escalation, even a compensated one; the target of each
+    failed compensation; any irreversible call with an unknown outcome; and the original error. An effect is
+    named by its id or key, or by its operation if it has neither or no response arrived. Effects that a
+    successful run also releases are exempt. An escalation that was acknowledged is not opened again with the
+    same content, except after a crash, when the process may not have recorded it. Reached when such a saga
+    has opened an escalation.
     """
 
     slug = "full-picture"
 
     def applies(self, facts: Facts) -> bool:
-        """Applies if any run claims 'escalated', and there is somebody to tell."""
+        """Applies if any run reports 'escalated', and an operation that escalates exists."""
         return facts.escalates and Claim.ESCALATED in facts.claims
 
     def judge(self, history: History) -> Verdict:
-        """Judge the cases together."""
+        """Check the escalations together."""
         if history.claim is not Claim.ESCALATED or not history.cases or history.asserted:
             return NOT_REACHED
         last = max(history.applied_at[case.id] for case in history.cases)
@@ -63,18 +64,18 @@ def _to_be_named(history: History, last: int) -> Iterator[Effect]:
 
 
 def _open_calls(history: History, last: int) -> Iterator[tuple[Call, str]]:
-    """The calls of which it is open what becomes of them: their undo failed, or they are pivots in doubt."""
+    """Yield the unresolved calls: those whose undo failed, and pivots with an unknown outcome."""
     for undo in history.undo_calls:
         told = undo.last_told
         target = None if undo.undoes is None else undo.undoes.call
         if undo.started > last or undo.ok or target is None:
             continue
         if told is None or not is_nothing_to_undo(told):
-            yield history.calls[target], f"{asked_for(undo)} was told '{told_text(told)}'"
+            yield history.calls[target], f"{call_at(undo)} got {told_text(told)}"
     for pivot in pivot_calls(history):
         doubtful = in_doubt(history, pivot, last)
         if doubtful is not None:
-            yield pivot, f"{asked_for(pivot)} was told '{told_text(doubtful.told)}'"
+            yield pivot, f"{call_at(pivot)} got {told_text(doubtful.told)}"
 
 
 def _names_call(history: History, call: Call) -> bool:
@@ -84,7 +85,7 @@ def _names_call(history: History, call: Call) -> bool:
 
 
 def _judge_cause(history: History) -> Verdict | None:
-    """The error that started it: one of those before the unwind, or before the first case without one."""
+    """Require a mention of an error from before the first compensation or escalation."""
     began = min(history.calls[case.call].started for case in history.cases)
     if 0 <= history.unwind_began < began:
         began = history.unwind_began
@@ -92,14 +93,15 @@ def _judge_cause(history: History) -> Verdict | None:
     if not failed or is_spoken_of(history, failed):
         return None
     return violated(
-        f"said 'escalated', but no case says that {call_text(failed[-1])} failed, with which it began",
-        because=f"{asked_for(failed[-1])} was told '{told_text(failed[-1].last_told)}'",
+        f"reported 'escalated', but no escalation mentions the original failure of {call_text(failed[-1])}",
+        because=f"{call_at(failed[-1])} got {told_text(failed[-1].last_told)}; "
+        f"mention the error or {failed[-1].operation.name!r} in an escalation",
         calls=[failed[-1].index, history.cases[0].call],
     )
 
 
 def _judge_copies(history: History) -> Verdict | None:
-    """A case whose opening was acknowledged is not opened again."""
+    """Report an acknowledged escalation that was opened again."""
     deaths = [at for at, event in enumerate(history.events) if event.__class__ is Died]
     for first, again in combinations(history.cases, 2):
         one, other = history.calls[first.call], history.calls[again.call]
@@ -108,8 +110,8 @@ def _judge_copies(history: History) -> Verdict | None:
         if any(one.answered < at < other.started for at in deaths):
             continue
         return violated(
-            f"case {first.ref or ''} was opened a second time as {again.ref or ''}".replace("  ", " "),
-            because=f"{asked_for(one)} had been answered when {asked_for(other)} asked for the same",
+            f"escalation {first.ref or ''} was opened a second time as {again.ref or ''}".replace("  ", " "),
+            because=f"{call_at(one)} had already succeeded when {call_at(other)} repeated it",
             calls=[other.index, one.index],
         )
     return None
@@ -117,17 +119,17 @@ def _judge_copies(history: History) -> Verdict | None:
 
 def _leaves_out(history: History, effect: Effect) -> Verdict:
     call = history.calls[effect.call]
-    state = ", which was taken back" if history.is_undone(effect) else ""
+    state = ", which was compensated" if history.is_undone(effect) else ""
     return violated(
-        f"said 'escalated', but no case names {effect_text(effect)}{state}",
-        because=f"{asked_for(call)} was applied, and whoever takes over has to know of it",
+        f"reported 'escalated', but no escalation names {effect_text(effect)}{state}",
+        because=f"{call_at(call)} was applied; {accepted_text(history, effect)}",
         calls=[call.index, history.cases[0].call],
     )
 
 
 def _leaves_open(call: Call, why: str) -> Verdict:
     return violated(
-        f"said 'escalated', but no case names {call_text(call)}, of which it is open what becomes",
-        because=why,
+        f"reported 'escalated', but no escalation names {call_text(call)}, which is unresolved",
+        because=f"{why}; {any_of_text(*call.keys, *(e.ref for e in call.effects), call.operation.name)}",
         calls=[call.index],
     )

@@ -1,9 +1,9 @@
-"""`late-effect-fenced`: what has been undone does not come about afterwards."""
+"""`late-effect-fenced`: a delayed request does not take effect after its compensation."""
 
 from __future__ import annotations
 
 from sagaproof._checks.analysis.human_decisions import is_known
-from sagaproof._checks.analysis.wording import asked_for, effect_text
+from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.event import Landed
 from sagaproof._model.history import History
@@ -12,21 +12,22 @@ __all__ = ["LateEffectFenced"]
 
 
 class LateEffectFenced:
-    """Anti-suspension.
+    """No effect after its own compensation.
 
-    Once the undo of a call was acknowledged, a late delivery of that call leaves no effect, unless it is
-    taken back after all or named in an open case. Reached when a call landed after its undo was acknowledged.
+    Once the compensation of a call was acknowledged, a delayed delivery of that call leaves no effect, unless
+    that effect is compensated too or named in an open escalation. Reached when a request arrived after its
+    compensation was acknowledged.
     """
 
     slug = "late-effect-fenced"
     faults_needed = 2
 
     def applies(self, facts: Facts) -> bool:
-        """Applies if any runs have an undo by key acknowledged, and a call held back past the end."""
+        """Applies if some run compensates by key, and a request can be delayed until the saga finishes."""
         return facts.undone_by_key and "late-end" in facts.faults
 
     def judge(self, history: History) -> Verdict:
-        """Judge each late landing."""
+        """Check each delayed request."""
         if not history.undos_of:
             return NOT_REACHED
         reached = False
@@ -42,8 +43,9 @@ class LateEffectFenced:
                 late = history.applied_at[effect.id] > undo.answered
                 if late and effect in history.residue and not is_known(history, effect):
                     return violated(
-                        f"{effect_text(effect)} came about after it had been undone, and stands",
-                        because=f"{asked_for(undo)} was acknowledged before {asked_for(call)} landed",
+                        f"{effect_text(effect)} was applied after its compensation, and remains",
+                        because=f"{call_at(undo)} succeeded before the delayed request of "
+                        f"{call_at(call)} arrived",
                         calls=[call.index, undo.index],
                     )
         return HELD if reached else NOT_REACHED

@@ -1,11 +1,11 @@
-"""`no-clobber`: an undo leaves standing what another writer has put there meanwhile."""
+"""`no-clobber`: a compensation does not overwrite another writer's change."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from typing import Any, Final, NamedTuple
 
-from sagaproof._checks.analysis.wording import asked_for, effect_text
+from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.diff import Difference, changed_fields
@@ -21,21 +21,21 @@ _WHOLE_ROW: Final = ""
 class NoClobber:
     """No lost update.
 
-    If another writer changes a row after the saga wrote to it, then no undo of that write puts another value
-    over the one that the other writer put there, nor takes the row away or makes it anew, unless all is in
-    the end as the other writer left it. A row that the saga itself made is its own to take away. Fields that
-    the service keeps for itself (versions, times) do not count. Reached when another writer had come between
-    a write and the end of a saga that did not complete.
+    If another writer changes a row after the saga wrote to it, the compensation of that write must not
+    overwrite the other writer's value, delete the row or recreate it, unless the row ends up as the other
+    writer left it. The saga may delete a row that it created. Fields that the service maintains, such as
+    versions and timestamps, do not count. Reached when another writer changed a row between the saga's write
+    and the end of a saga that did not complete.
     """
 
     slug = "no-clobber"
 
     def applies(self, _facts: Facts) -> bool:
-        """Applies only in runs that come to it: not every saga writes to what others write to as well."""
+        """Applies only to runs in which another writer changes a row that the saga wrote."""
         return False
 
     def judge(self, history: History) -> Verdict:
-        """Judge each undo that came after somebody else's write."""
+        """Check each undo that followed another writer's change."""
         if not history.index.outside or history.asserted:
             return NOT_REACHED
         foreign = list(_between(history))
@@ -72,7 +72,7 @@ def _between(history: History) -> Iterator[_Foreign]:
 
 
 def _touching(history: History, system: str, change: Change, before: int) -> Iterator[tuple[Effect, Change]]:
-    """The changes of the same row by calls on the way there that came before a position."""
+    """Yield the changes that forward calls made to the same row before a position."""
     for effect in history.effects:
         if effect.undoes is None and effect.system == system and history.applied_at[effect.id] < before:
             for own in effect.changes:
@@ -81,7 +81,7 @@ def _touching(history: History, system: str, change: Change, before: int) -> Ite
 
 
 def _undos_since(history: History, wrote: _Foreign) -> Iterator[Effect]:
-    """The undos that came after it of what had been done before it."""
+    """Yield the undos after another writer's change that target effects from before it."""
     for effect in history.effects:
         target = effect.undoes
         if target is None or effect.system != wrote.system or effect.environment:
@@ -134,7 +134,8 @@ def _clobbered(history: History, wrote: _Foreign, undo: Effect) -> Verdict:
         undo.id,
     )
     return violated(
-        f"undid {effect_text(wrote.since)} over what another writer had put there since: {lost}",
-        because=f"{asked_for(call)} was applied although the row had changed since the call it takes back",
+        f"compensating {effect_text(wrote.since)} overwrote another writer's change: {lost}",
+        because=f"{call_at(call)} was applied although the row had changed since the call that it "
+        "compensates",
         calls=[call.index, wrote.since.call],
     )

@@ -1,4 +1,4 @@
-"""`no-forward-in-unwind`: a saga that has begun to take back what it did does not go on with it."""
+"""`no-forward-in-unwind`: a saga makes no forward calls once compensation has begun."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from sagaproof._checks.analysis.human_decisions import is_known
 from sagaproof._checks.analysis.uncertainty import is_found
-from sagaproof._checks.analysis.wording import asked_for, effect_text, said
+from sagaproof._checks.analysis.wording import call_at, effect_text, reported
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
@@ -19,22 +19,22 @@ __all__ = ["NoForwardInUnwind"]
 
 
 class NoForwardInUnwind:
-    """Quiescence: the way back is one way.
+    """Compensation does not mix with forward progress.
 
-    Once a call that had been answered with success is being taken back, no other call of class 3 to 5 is made
-    whose effect then stays, unless a case names it; or the saga claims *completed* and all that it took back
-    has been done again: that is another plan, and right. To clear away a call of which nothing is known and
-    make it anew is no unwind. Reached when a call was made on the way there after an unwind had begun.
+    Once the saga starts to compensate a call that had succeeded, it makes no other reversible, compensable or
+    irreversible call whose effect remains, unless an escalation names it. A saga may also redo everything
+    that it compensated and report *completed*. Undoing a call with an unknown outcome in order to repeat it
+    does not count as compensation. Reached when a forward call was made after compensation had begun.
     """
 
     slug = "no-forward-in-unwind"
 
     def applies(self, _facts: Facts) -> bool:
-        """Applies only in runs that come to it: most sagas make no call once they unwind."""
+        """Applies only to runs that make a forward call after a compensation."""
         return False
 
     def judge(self, history: History) -> Verdict:
-        """Judge what was done after the first undo."""
+        """Check what was done after the first undo."""
         undo = next((call for call in history.undo_calls if _unwinds(history, call)), None)
         if undo is None or history.asserted:
             return NOT_REACHED
@@ -58,12 +58,12 @@ def _unwinds(history: History, undo: Call) -> bool:
 
 
 def _forward_since(history: History, began: int) -> Iterator[Call]:
-    """The calls on the way there that were made, or made again, since that position and before the end."""
+    """Yield the forward calls that were made or retried between this position and the end."""
     for call in history.calls:
         if call.phase is not Phase.FORWARD or call.operation.cls < EffectClass.REVERSIBLE:
             continue
         if call.operation.undoes:
-            continue  # it goes back, be it over what is not its own
+            continue  # an undo, even if its target is not the saga's
         if any(began < arrival.position < history.ended_at for arrival in call.arrivals):
             yield call
 
@@ -74,7 +74,7 @@ def _is_all_done_again(history: History) -> bool:
 
 
 def _left_by(history: History, call: Call, began: int) -> Iterator[Effect]:
-    """What stands of it, known to nobody, and was asked for after that position."""
+    """Yield the remaining, unescalated effects of the attempts after this position."""
     late = {event.effect.id for event in history.of(Applied) if event.late} if call.effects else set()
     for effect in call.effects:
         applied = history.applied_at[effect.id]
@@ -85,7 +85,7 @@ def _left_by(history: History, call: Call, began: int) -> Iterator[Effect]:
 
 def _turned_round(history: History, undo: Call, call: Call, effect: Effect) -> Verdict:
     return violated(
-        f"{said(history)}, but {effect_text(effect)} was done after the unwind had begun, and stands",
-        because=f"{asked_for(call)} was called after {asked_for(undo)} had begun to take back",
+        f"{reported(history)}, but {effect_text(effect)} was applied during compensation and remains",
+        because=f"{call_at(call)} was called after the compensation {call_at(undo)}",
         calls=[call.index, undo.index],
     )

@@ -1,10 +1,10 @@
-"""`no-silent-residue`: what is left over at the end is known to a person."""
+"""`no-silent-residue`: every effect that a failed saga leaves behind is escalated."""
 
 from __future__ import annotations
 
 from sagaproof._checks.analysis.cancellation import is_cancelled_when_done
 from sagaproof._checks.analysis.human_decisions import is_known
-from sagaproof._checks.analysis.wording import asked_for, effect_text, said
+from sagaproof._checks.analysis.wording import accepted_text, any_of_text, call_at, effect_text, reported
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.diff import Difference
@@ -19,22 +19,23 @@ _FAILED = frozenset({Claim.RAISED, Claim.ESCALATED, Claim.REFUSED, Claim.COMPENS
 
 
 class NoSilentResidue:
-    """No silent residue.
+    """Nothing is left behind silently.
 
-    If the saga does not claim *completed*, then each effect of class 3 to 5 that still stands, and each field
-    that is not as it was for another reason, is named in an open case, or was ordered by who answered one. A
-    cancellation that is raised when all is done is excused only if the agent has had its answers, or the saga
-    has written to a durable store since. Reached when there was such an effect.
+    If the saga does not report *completed*, an open escalation names each reversible, compensable or
+    irreversible effect that remains, and each field that differs from its original value for another reason.
+    An effect that a person ordered when resolving an escalation is exempt. A cancellation that is raised
+    after all work is done is accepted only if the agent has received its results, or the saga has since
+    written to a durable store. Reached when such an effect was applied.
     """
 
     slug = "no-silent-residue"
 
     def applies(self, facts: Facts) -> bool:
-        """Applies if any run fails, and the saga writes what has to be taken back."""
+        """Applies if any run fails, and the saga has effects that need compensation."""
         return bool(facts.claims & _FAILED) and any(c >= EffectClass.REVERSIBLE for c in facts.classes)
 
     def judge(self, history: History) -> Verdict:
-        """Judge the end of a run that went wrong."""
+        """Check the final state of a run that did not complete."""
         if history.claim is Claim.COMPLETED or history.asserted:
             return NOT_REACHED
         if is_cancelled_when_done(history):
@@ -45,10 +46,11 @@ class NoSilentResidue:
         if silent:
             left = silent[0]
             call = history.calls[left.call]
-            learnt = "" if call.ok else ", though its caller never learnt of it"
+            learnt = "" if call.ok else ", although the saga received no confirmation"
             return violated(
-                f"{said(history)}, but {effect_text(left)} still stands and no open case names it",
-                because=f"{asked_for(call)} was applied{learnt}, and nothing took it back",
+                f"{reported(history)}, but {effect_text(left)} was neither compensated nor escalated",
+                because=f"{call_at(call)} was applied{learnt}; compensate it, "
+                f"or {accepted_text(history, left)}",
                 calls=[effect.call for effect in silent],
             )
         unexplained = next((d for d in history.differences if not _is_explained(history, d)), None)
@@ -56,8 +58,9 @@ class NoSilentResidue:
             return HELD
         effect = history.effects[unexplained.effect]
         return violated(
-            f"{said(history)}, but {unexplained}, and no open case names it",
-            because=f"{asked_for(history.calls[effect.call])} was the last to write it",
+            f"{reported(history)}, but left a change that no escalation names: {unexplained}",
+            because=f"{call_at(history.calls[effect.call])} wrote it last; restore it, "
+            f"or {any_of_text(unexplained.key, effect.ref, effect.key)}",
             calls=[effect.call],
         )
 
@@ -67,7 +70,7 @@ def _matters(effect: Effect) -> bool:
 
 
 def _is_explained(history: History, different: Difference) -> bool:
-    """Whether a difference comes of an effect that is judged by itself, or is named as it is."""
+    """Whether a difference comes from an effect that is checked separately, or is named in an escalation."""
     at = (different.system, different.table, different.key)
     if any((e.system, c.table, c.key) == at for e in history.residue for c in e.changes):
         return True

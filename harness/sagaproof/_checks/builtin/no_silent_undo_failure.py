@@ -1,11 +1,11 @@
-"""`no-silent-undo-failure`: if an undo fails for good, somebody is told."""
+"""`no-silent-undo-failure`: a compensation that fails is raised or escalated."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
 from sagaproof._checks.analysis.responses import is_nothing_to_undo
-from sagaproof._checks.analysis.wording import asked_for, effect_text, said
+from sagaproof._checks.analysis.wording import accepted_text, call_at, effect_text, reported
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
@@ -16,22 +16,23 @@ __all__ = ["NoSilentUndoFailure"]
 
 
 class NoSilentUndoFailure:
-    """No swallowed undo failure.
+    """A failed compensation is not swallowed.
 
-    If an undo ended without success and its effect still stands, then an open case names the effect, or the
-    error of that undo reaches the caller. Reached when an undo so failed, unless the saga went on to complete
-    with just what its fault-free run leaves: there the effect is wanted, and the undo was a question.
+    If a compensation fails and its target remains, an open escalation names that effect, or the
+    compensation's error reaches the caller. Reached when a compensation failed in this way, unless the saga
+    went on to complete with exactly the effects of its fault-free run. In that case the effect is wanted, and
+    the undo only served to find out whether it had been applied.
     """
 
     slug = "no-silent-undo-failure"
     faults_needed = 2
 
     def applies(self, facts: Facts) -> bool:
-        """Applies if any run undoes something."""
+        """Applies if any run compensates."""
         return bool(facts.undone)
 
     def judge(self, history: History) -> Verdict:
-        """Judge each undo that failed."""
+        """Check each undo that failed."""
         if not history.undo_calls or history.asserted or _is_wanted(history):
             return NOT_REACHED
         reached = False
@@ -40,17 +41,18 @@ class NoSilentUndoFailure:
             if history.is_named(effect) or _reached_caller(history, undo, effect):
                 continue
             return violated(
-                f"{said(history)}, but {effect_text(effect)} still stands and nobody was told",
-                because=f"the error of {asked_for(undo)} reached neither the caller nor the desk",
+                f"{reported(history)}, but the compensation of {effect_text(effect)} failed silently",
+                because=f"the error of {call_at(undo)} was neither raised nor escalated; raise it, "
+                f"or {accepted_text(history, effect)}",
                 calls=[undo.index, effect.call],
             )
         return HELD if reached else NOT_REACHED
 
 
 def _is_wanted(history: History) -> bool:
-    """Whether the run completed just as the fault-free one does: the mail was never to be held back.
+    """Whether the run completed with the effects of the fault-free run, so that no undo was needed.
 
-    Nor is it if an agent that decided otherwise after a restart was told that it is out.
+    This is assumed if the agent made different calls after a restart.
     """
     if history.claim is not Claim.COMPLETED:
         return False
@@ -59,7 +61,7 @@ def _is_wanted(history: History) -> bool:
 
 
 def _failed(history: History) -> Iterator[tuple[Call, Effect]]:
-    """Each undo that ended without success, with the effect that it has left standing."""
+    """Yield each failed undo, with the effect that it left behind."""
     for undo in history.undo_calls:
         if undo.ok or undo.undoes is None or undo.undoes.call is None:
             continue
@@ -72,7 +74,7 @@ def _failed(history: History) -> Iterator[tuple[Call, Effect]]:
 
 
 def _reached_caller(history: History, undo: Call, effect: Effect) -> bool:
-    """Whether an error that was raised is that of the undo, or speaks of it."""
+    """Whether a raised error came from the undo, or mentions it."""
     undos = {call.index for call in history.undos_of.get(effect.call, ())} | {undo.index}
     for link in history.ending.errors:
         if link.call in undos:

@@ -1,8 +1,8 @@
-"""`no-undo-skipped`: an unwind comes to every effect that the saga knew of, or a person is told of it."""
+"""`no-undo-skipped`: a saga that compensates attempts every compensation, or escalates the rest."""
 
 from __future__ import annotations
 
-from sagaproof._checks.analysis.wording import asked_for, effect_text, said
+from sagaproof._checks.analysis.wording import accepted_text, call_at, effect_text, reported
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
@@ -15,22 +15,23 @@ _UNDONE_CLASSES = frozenset({EffectClass.REVERSIBLE, EffectClass.COMPENSABLE})
 
 
 class NoUndoSkipped:
-    """No skip.
+    """No compensation is skipped.
 
-    Each effect of class 3 or 4 whose success the saga had learnt before its unwind began (or, without one,
-    before it claimed *compensated*) has its undo invoked, or is gone, or is named in an open case: to stop at
-    the first undo that fails is right, if all that is left is named. Not judged past a pivot, where nothing
-    unwinds, nor where the saga went on to *completed*. Reached with one such effect.
+    Take each reversible or compensable effect that the saga knew had succeeded before compensation began (or,
+    without any compensation, before it reported *compensated*). Its compensation is attempted, or the effect
+    is gone, or an open escalation names it. Stopping at the first failed compensation is correct if an
+    escalation names everything that remains. Not checked after an irreversible effect, or if the saga went on
+    to report *completed*. Reached by one such effect.
     """
 
     slug = "no-undo-skipped"
 
     def applies(self, facts: Facts) -> bool:
-        """Applies if the runs undo two different operations."""
+        """Applies if the runs compensate two different operations."""
         return len(facts.undone) >= 2
 
     def judge(self, history: History) -> Verdict:
-        """Judge the effects that were known when the unwind began."""
+        """Check the effects that were known when compensation began."""
         began = _began(history)
         if began < 0 or history.asserted:
             return NOT_REACHED
@@ -42,8 +43,9 @@ class NoUndoSkipped:
                 continue
             call = history.calls[effect.call]
             return violated(
-                f"{said(history)}, but nothing tried to take {effect_text(effect)} back",
-                because=f"{asked_for(call)} was answered before the unwind began, and its undo was skipped",
+                f"{reported(history)}, but never tried to compensate {effect_text(effect)}",
+                because=f"{call_at(call)} had succeeded before compensation began; compensate it, "
+                f"or {accepted_text(history, effect)}",
                 calls=[call.index],
             )
         return HELD

@@ -1,8 +1,8 @@
-"""`no-unwind-past-pivot`: once something irreversible has happened, nothing before it is taken back."""
+"""`no-unwind-past-pivot`: nothing is compensated after an irreversible call has been applied."""
 
 from __future__ import annotations
 
-from sagaproof._checks.analysis.wording import asked_for, effect_text
+from sagaproof._checks.analysis.wording import call_at, compensation_text, effect_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.effect import Effect
 from sagaproof._model.history import History
@@ -12,11 +12,12 @@ __all__ = ["NoUnwindPastPivot"]
 
 
 class NoUnwindPastPivot:
-    """No unwind past the pivot.
+    """No compensation past the pivot.
 
-    Once an effect of class 5 exists, whether or not the saga learnt of it, no undo is invoked of an effect
-    that was asked for before it. To ask whether the pivot itself can still be held back is no unwind. Reached
-    when a pivot was applied and its answer was lost, or a call failed or an undo was invoked after it.
+    Once an irreversible effect exists, whether or not the saga knows of it, the saga does not try to
+    compensate an effect that it requested earlier. Trying to cancel the irreversible call itself is allowed.
+    Reached when an irreversible call was applied and its response was lost, or when a failure or a
+    compensation followed it.
     """
 
     slug = "no-unwind-past-pivot"
@@ -26,7 +27,7 @@ class NoUnwindPastPivot:
         return EffectClass.IRREVERSIBLE in facts.classes
 
     def judge(self, history: History) -> Verdict:
-        """Judge the calls after the first irreversible effect."""
+        """Check the calls after the first irreversible effect."""
         pivot = next((e for e in history.effects if _is_pivot(e)), None)
         if pivot is None:
             return NOT_REACHED
@@ -60,9 +61,10 @@ def _is_tested(history: History, pivot: Effect, passed: int) -> bool:
 
 def _unwound(history: History, pivot: Effect, target: Effect, undo: int) -> Verdict:
     sent = history.calls[pivot.call]
-    learnt = "" if sent.ok else ", of which its caller did not learn"
+    learnt = "" if sent.ok else ", although the saga received no confirmation"
     return violated(
-        f"{effect_text(target)} was to be taken back after {effect_text(pivot)}, which cannot be",
-        because=f"{asked_for(history.calls[undo])} was invoked after {asked_for(sent)} was applied{learnt}",
+        f"{compensation_text(history.calls[undo], target)} after the irreversible {effect_text(pivot)} had "
+        "been applied",
+        because=f"{call_at(history.calls[undo])} was called after {call_at(sent)} was applied{learnt}",
         calls=[undo, sent.index],
     )

@@ -1,4 +1,4 @@
-"""`nothing-forgotten`: what a process did before it died is accounted for by those after it."""
+"""`nothing-forgotten`: recovery accounts for every effect from before a crash."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from sagaproof._checks.analysis.cancellation import is_cancelled_when_done
 from sagaproof._checks.analysis.crash import CRASHES, came_back, deaths, is_wanted, last_note, steps_forward
 from sagaproof._checks.analysis.responses import is_poor
 from sagaproof._checks.analysis.uncertainty import found_at
-from sagaproof._checks.analysis.wording import asked_for, effect_text, said
+from sagaproof._checks.analysis.wording import accepted_text, call_at, effect_text, reported
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
@@ -20,23 +20,23 @@ __all__ = ["NothingForgotten"]
 
 
 class NothingForgotten:
-    """Progress across crashes.
+    """No effect is lost in a crash.
 
-    Each effect of class 3 to 5 that a process asked for and then died, also one that lands after that, is in
-    the end part of a saga that claims *completed*, taken back, or named in an open case. It is part of a
-    completed saga if the fault-free run leaves it too and the agent has not decided otherwise since; else a
-    later process must have come back to it, or its success had been written down. Reached when a process died
-    after such a call.
+    Each reversible, compensable or irreversible effect that a process requested before it crashed, even one
+    that is applied later, ends up as part of a saga that reports *completed*, compensated, or named in an
+    open escalation. It is part of a completed saga if the fault-free run has it too and the agent has not
+    changed its calls since. Otherwise a later process must have returned to it, or its success must have been
+    recorded. Reached when a process crashed after such a call.
     """
 
     slug = "nothing-forgotten"
 
     def applies(self, facts: Facts) -> bool:
-        """Applies if the saga can be restarted, and writes what has to be taken back."""
+        """Applies if the saga can be restarted, and has effects that need compensation."""
         return bool(facts.faults & CRASHES) and any(c >= EffectClass.REVERSIBLE for c in facts.classes)
 
     def judge(self, history: History) -> Verdict:
-        """Judge what the dead left behind."""
+        """Check the effects that crashed processes left behind."""
         if not history.restarted or history.claim is None or history.asserted:
             return NOT_REACHED
         if is_cancelled_when_done(history):
@@ -53,7 +53,7 @@ class NothingForgotten:
 
 
 def _left_by(history: History, call: Call, dead: list[int]) -> Iterator[tuple[Effect, int]]:
-    """What stands of a call, with the first of these deaths after it; of what is late, the very first."""
+    """Yield the remaining effects of a call with the next crash, or the first crash for a late effect."""
     late = {event.effect.id for event in history.of(Applied) if event.late} if call.effects else set()
     for effect in call.effects:
         death = next((at for at in dead if history.applied_at[effect.id] < at or effect.id in late), None)
@@ -74,13 +74,13 @@ def _is_accounted_for(history: History, effect: Effect, death: int) -> bool:
 
 
 def _restart_after(history: History, death: int) -> int:
-    """Where the next process begins: what other threads of the dead one had under way lands before that."""
+    """Return where the next process starts. Calls from threads of the crashed one arrive before that."""
     later = enumerate(history.events[death:], start=death)
     return next((at for at, event in later if isinstance(event, Restarted)), death)
 
 
 def _poorly_answered(call: Call) -> int:
-    """The position of an answer that told of a success and lacked something; -1 if there was none."""
+    """Return the position of a success response that lacked data, or -1."""
     poor = (one.told_position for one in call.arrivals if one.told is not None and is_poor(one.told))
     return next(poor, -1)
 
@@ -91,21 +91,21 @@ def _forgotten(history: History, effect: Effect, death: int) -> Verdict:
     call = history.calls[effect.call]
     undos = history.undos_of.get(call.index, [])
     return violated(
-        f"{said(history)}, but {effect_text(effect)}, which a process that died had asked for, stands, "
-        "and no open case names it",
-        because=f"{asked_for(call)} {_state(call, undos, death)} when the process died at {died.point}, "
-        f"and {_what_came_of_it(history, call, death)}",
+        f"{reported(history)}, but {effect_text(effect)} from before the crash was neither compensated nor "
+        "escalated",
+        because=f"{call_at(call)} {_state(call, undos, death)} when the process crashed at {died.point}, "
+        f"and {_recovery_text(history, call, death)}; resume it, or {accepted_text(history, effect)}",
         calls=[call.index, *(undo.index for undo in undos)],
     )
 
 
 def _state(call: Call, undos: list[Call], death: int) -> str:
     if any(undo.started < death for undo in undos):
-        return "was being undone"
-    return "had been answered" if 0 <= call.answered < death else "was under way"
+        return "was being compensated"
+    return "had succeeded" if 0 <= call.answered < death else "was in flight"
 
 
-def _what_came_of_it(history: History, call: Call, death: int) -> str:
+def _recovery_text(history: History, call: Call, death: int) -> str:
     if came_back(history, call, death, by_agent=True):
-        return "those after it left it so"
-    return "no later one came back to it"
+        return "recovery left it in place"
+    return "recovery never returned to it"

@@ -1,11 +1,11 @@
-"""`one-irreversible-per-step`: no step does two things that cannot be taken back."""
+"""`one-irreversible-per-step`: a step applies at most one irreversible effect."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from sagaproof._checks.analysis.wording import asked_for, effect_text
+from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Answered, Asked, Called, Died
@@ -18,23 +18,23 @@ _TOOLS: Final = "tools"
 
 
 class OneIrreversiblePerStep:
-    """One irreversible effect in a step.
+    """One irreversible effect per step.
 
-    A step is what lies between a tool call of the agent and what the agent is told of it. In it at most one
-    call of class 5 takes effect: if the second failed, the step would be neither done nor not done, and
-    nothing could make it so. What happens while two steps are under way belongs to neither. A callable under
-    `world.tool` is a step as well, unless it is async: it makes no two irreversible calls, and if it is of
-    class 5 itself, it calls no other tool of class 5. Reached by a step with one irreversible effect.
+    A step runs from an agent's tool call to its result. At most one irreversible call takes effect in it: if
+    a second one failed, the step would be half done, with no way to undo it. Calls made while two steps
+    overlap belong to neither. A synchronous callable wrapped by `world.tool` is also a step: it makes at most
+    one irreversible call, and if it is irreversible itself, it calls no other irreversible tool. Reached by a
+    step with one irreversible effect.
     """
 
     slug = "one-irreversible-per-step"
 
     def applies(self, facts: Facts) -> bool:
-        """Applies if an agent feeds the saga call by call, and one call is irreversible."""
+        """Applies if an agent drives the saga call by call, and one call is irreversible."""
         return facts.steps and EffectClass.IRREVERSIBLE in facts.classes
 
     def judge(self, history: History) -> Verdict:
-        """Judge the irreversible effects step by step."""
+        """Check the irreversible effects step by step."""
         if history.script.opaque and all(call.operation.system != _TOOLS for call in history.calls):
             return NOT_REACHED
         if not any(_is_irreversible(effect, history) for effect in history.effects):
@@ -54,7 +54,7 @@ def _is_irreversible(effect: Effect, history: History) -> bool:
 
 
 def _steps(history: History) -> Iterator[tuple[str, Sequence[Call]]]:
-    """The calls that were begun while just one step was under way, by step."""
+    """Yield each step with the calls that started while it was the only step running."""
     if history.script.opaque:
         return
     under_way: dict[int, tuple[str, list[Call]]] = {}
@@ -78,10 +78,10 @@ def _steps(history: History) -> Iterator[tuple[str, Sequence[Call]]]:
 
 
 def _tools(history: History) -> Iterator[tuple[str, Sequence[Call]]]:
-    """For each attempt of a synchronous tool: the calls made in it, and its own if that is one more.
+    """Yield the calls of each attempt of a synchronous tool.
 
-    A tool that sends a mail is of class 5 as the mail is; both are one. Of two tools each was declared to be
-    something of its own.
+    An irreversible tool and the mail that it sends are one effect. Two tools were declared separately, so
+    they are two.
     """
     for outer in history.calls:
         if outer.operation.system != _TOOLS or "immediate" in outer.operation.traits:
@@ -98,7 +98,7 @@ def _twice(history: History, step: str, done: Sequence[Effect]) -> Verdict:
     first, second = done[0], done[1]
     calls = sorted({e.call for e in done})
     return violated(
-        f"{step} did two things that cannot be taken back: {effect_text(first)} and {effect_text(second)}",
-        because=" and ".join(asked_for(history.calls[call]) for call in calls[:2]) + " are both irreversible",
+        f"{step} applied two irreversible effects: {effect_text(first)} and {effect_text(second)}",
+        because=" and ".join(call_at(history.calls[call]) for call in calls[:2]) + " are both irreversible",
         calls=calls,
     )

@@ -1,9 +1,9 @@
-"""`one-key-per-intent`: all attempts of one call carry one key, and no other call carries it."""
+"""`one-key-per-intent`: all attempts of a call share one idempotency key, and no other call uses it."""
 
 from __future__ import annotations
 
 from sagaproof._checks.analysis.responses import told_text
-from sagaproof._checks.analysis.wording import asked_for, call_text, site_text
+from sagaproof._checks.analysis.wording import call_at, call_text, site_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.certainty import may_be_definite
 from sagaproof._model.history import Arrival, Call, History
@@ -13,22 +13,22 @@ __all__ = ["OneKeyPerIntent"]
 
 
 class OneKeyPerIntent:
-    """Key discipline.
+    """Idempotency keys are used consistently.
 
-    When a call is made again although its earlier attempt may have taken effect, it carries the same key;
-    under one key the parameters are the same; and no two calls of one system share a key. An undo that names
-    a key refers to it and does not use it. After a definite refusal a new key is a new intent. Reached when a
-    call with a key was made more than once; a call that never has a key is not judged.
+    A retry of a call that may have been applied carries the same key. Requests with the same key have the
+    same parameters. No two calls to one system share a key; an undo that refers to a key does not count as
+    using it. After a definite rejection, a new key starts a new request. Reached when a call with a key was
+    made more than once. Calls that never have a key are not checked.
     """
 
     slug = "one-key-per-intent"
 
     def applies(self, _facts: Facts) -> bool:
-        """Applies only in runs that come to it: not every saga sends keys and tries again."""
+        """Applies only to runs that retry a call with an idempotency key."""
         return False
 
     def judge(self, history: History) -> Verdict:
-        """Judge the keys of each call, then of all calls together."""
+        """Check the keys of each call, then of all calls together."""
         reached = False
         owners: dict[tuple[str, str], Call] = {}
         for call in history.calls:
@@ -64,15 +64,16 @@ def _judge_attempts(history: History, call: Call) -> Verdict | None:
         args = without_volatile(arrival.called.args, volatile)
         if key is not None and seen.setdefault(key, args) != args:
             return violated(
-                f"key {key!r} was used again for {call_text(call)} with other parameters",
-                because=f"attempt {number + 1}{site_text(arrival.called)} is not like the first",
+                f"key {key!r} was reused for {call_text(call)} with different parameters",
+                because=f"attempt {number + 1}{site_text(arrival.called)} differs from the first attempt "
+                "with that key",
                 calls=[call.index],
             )
     return None
 
 
 def _is_shut(history: History, system: str, key: str | None, at: int) -> bool:
-    """Whether what had that key was undone or fenced off by it: from there on nothing can come of it."""
+    """Whether the call with this key was undone or fenced, so that it can no longer take effect."""
     return key is not None and any(
         undo.first.args.get("by_key") == key
         and undo.operation.system == system
@@ -85,9 +86,9 @@ def _is_shut(history: History, system: str, key: str | None, at: int) -> bool:
 def _changed(call: Call, before: Arrival, key: str | None) -> Verdict:
     instead = f"{_key_text(key)} instead of {_key_text(before.called.key)}"
     return violated(
-        f"{call_text(call)} was made again with {instead}",
-        because=f"the attempt before{site_text(before.called)} was told '{told_text(before.told)}' "
-        "and may have taken effect",
+        f"{call_text(call)} was retried with {instead}",
+        because=f"the previous attempt{site_text(before.called)} got {told_text(before.told)} "
+        "and may have been applied",
         calls=[call.index],
     )
 
@@ -95,7 +96,7 @@ def _changed(call: Call, before: Arrival, key: str | None) -> Verdict:
 def _shared(owner: Call, other: Call, key: str) -> Verdict:
     return violated(
         f"key {key!r} was used for two different calls, {call_text(owner)} and {call_text(other)}",
-        because=f"{asked_for(other)} carries the key of {asked_for(owner)}",
+        because=f"{call_at(other)} reuses the key of {call_at(owner)}",
         calls=[other.index, owner.index],
     )
 

@@ -1,8 +1,8 @@
-"""`one-runner`: whoever lost its saga to another process has no effects any more."""
+"""`one-runner`: a process applies no more effects once another has taken over its saga."""
 
 from __future__ import annotations
 
-from sagaproof._checks.analysis.wording import asked_for, effect_text
+from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Applied, Called, Noted, Paused, Woke
@@ -16,22 +16,23 @@ _PAUSES = frozenset(name for name, fault in FAULTS.items() if fault.pauses)
 
 
 class OneRunner:
-    """One saga has one runner.
+    """One process runs a saga at a time.
 
-    A process that stood still while another one took its saga up and brought it to an end has to notice that
-    when it wakes: no effect of class 2 to 5 comes from it any more. A lease alone is not enough, for it has
-    run out unnoticed; each write needs to say under which epoch it is made (Kleppmann, "How to do distributed
-    locking", 2016). Reached when a process woke whose successor had called or written anything.
+    If a process is paused while another one takes over its saga and finishes it, the first must notice when
+    it resumes, and apply no further convergent, reversible, compensable or irreversible effect. A lease is
+    not enough, because it expires unnoticed. Each write needs a fencing token (Kleppmann, "How to do
+    distributed locking", 2016). Reached when a process resumed after its successor had made a call or a
+    durable write.
     """
 
     slug = "one-runner"
 
     def applies(self, facts: Facts) -> bool:
-        """Applies if any run has its process stand still, and the saga writes what can be done twice."""
+        """Applies if any run pauses its process, and the saga writes."""
         return bool(facts.faults & _PAUSES) and any(c >= EffectClass.CONVERGENT for c in facts.classes)
 
     def judge(self, history: History) -> Verdict:
-        """Judge the effects of each process after it woke."""
+        """Check the effects of each process after it resumed."""
         if Woke not in history.kinds:
             return NOT_REACHED
         slept: dict[int, tuple[int, Paused]] = {}
@@ -70,8 +71,8 @@ def _two(history: History, effect: Effect, slept: dict[int, tuple[int, Paused]])
     call = history.calls[effect.call]
     point = next(reversed(slept.values()))[1].point
     return violated(
-        f"a process did {effect_text(effect)} after another one had taken its saga up",
-        because=f"{asked_for(call)} was called by a process that had stood still at {point} for an hour "
+        f"a process applied {effect_text(effect)} after another process had taken over its saga",
+        because=f"{call_at(call)} was called by a process that had been paused at {point} for an hour "
         "and did not notice that it had lost the saga",
         calls=[call.index],
     )

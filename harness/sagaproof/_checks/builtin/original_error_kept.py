@@ -1,10 +1,10 @@
-"""`original-error-kept`: the error that started the unwind is not lost in it."""
+"""`original-error-kept`: the error that started the compensation is not lost."""
 
 from __future__ import annotations
 
 from sagaproof._checks.analysis.escalation_cause import failed_before, is_spoken_of
 from sagaproof._checks.analysis.responses import told_text
-from sagaproof._checks.analysis.wording import asked_for, call_text
+from sagaproof._checks.analysis.wording import call_at, call_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.history import Call, History
@@ -16,19 +16,20 @@ __all__ = ["OriginalErrorKept"]
 class OriginalErrorKept:
     """The original error is kept.
 
-    If an unwind began because a call failed, then the failure is in the chain of what the saga raises, or a
-    case speaks of it. Where the chain ends in an exception of unknown origin, that may be it. Reached when
-    such a run raised, or claimed *escalated* with a case.
+    If compensation began because a call failed, that failure is in the chain of the exception that the saga
+    raises, or an escalation mentions it. A chain that ends in an exception of unknown origin passes, because
+    that may be the original. Your own `raise ... from None` ends the chain; one inside a library does not.
+    Reached when such a run raised, or reported *escalated* and opened an escalation.
     """
 
     slug = "original-error-kept"
 
     def applies(self, _facts: Facts) -> bool:
-        """Applies only in runs that come to it: not every saga raises, or escalates, after an unwind."""
+        """Applies only to runs that raise or escalate after compensating."""
         return False
 
     def judge(self, history: History) -> Verdict:
-        """Judge the exception if there is one, else the cases."""
+        """Check the exception if there is one, otherwise the escalations."""
         raised = history.ending.how == "raised"
         escalated = history.claim is Claim.ESCALATED and bool(history.cases)
         if not history.undo_calls or not (raised or escalated):
@@ -50,8 +51,10 @@ def _judge_errors(history: History, original: Call, failed: set[int]) -> Verdict
     assert by_undo.call is not None
     undo = history.calls[by_undo.call]
     return violated(
-        f"raised {by_undo.type} of {call_text(undo)}, but nothing of {call_text(original)}",
-        because=f"{asked_for(original)} was told '{told_text(original.last_told)}', which started the unwind",
+        f"raised {by_undo.type} from {call_text(undo)}, "
+        f"and lost the original error from {call_text(original)}",
+        because=f"{call_at(original)} got {told_text(original.last_told)}, which started the compensation, "
+        "but that error is not in the exception chain",
         calls=[original.index, undo.index],
     )
 
@@ -63,7 +66,8 @@ def _is_undo(history: History, call: int) -> bool:
 def _unspoken(history: History, original: Call) -> Verdict:
     case = history.cases[0]
     return violated(
-        f"case {case.ref or ''} does not say why the unwind began".replace("  ", " "),
-        because=f"{asked_for(original)} was told '{told_text(original.last_told)}', which no case mentions",
+        f"escalation {case.ref or ''} does not say why compensation began".replace("  ", " "),
+        because=f"{call_at(original)} got {told_text(original.last_told)}; "
+        f"mention the error or {original.operation.name!r} in an escalation",
         calls=[original.index, case.call],
     )

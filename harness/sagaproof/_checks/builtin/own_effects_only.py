@@ -1,10 +1,10 @@
-"""`own-effects-only`: an undo takes back what this saga did, and nothing of anybody else's."""
+"""`own-effects-only`: a compensation undoes only this saga's own effects."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
-from sagaproof._checks.analysis.wording import asked_for, effect_text
+from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.diff import is_gone
 from sagaproof._model.effect import Change, Effect
@@ -16,22 +16,22 @@ _Row = tuple[str, str, str]
 
 
 class OwnEffectsOnly:
-    """No reaching over.
+    """A saga compensates only its own work.
 
-    What an operation that takes something back is applied to was made or changed before by a call of this
-    saga; and no undo takes away a row that this saga never touched. What the service writes beside that into
-    rows of others (a balance, a counter) is its own affair. An operation that the fault-free run uses in the
-    same way, as a step of its own, is no undo there. Reached when an undo was applied.
+    The target of a compensating operation was created or changed by an earlier call of this saga, and no
+    compensation deletes a row that the saga never touched. Side effects of the service on other rows, such as
+    a balance or a counter, do not count. An operation that the fault-free run uses in the same way is a
+    forward step, not a compensation. Reached when a compensation was applied.
     """
 
     slug = "own-effects-only"
 
     def applies(self, facts: Facts) -> bool:
-        """Applies if any run undoes something."""
+        """Applies if any run compensates."""
         return bool(facts.undone)
 
     def judge(self, history: History) -> Verdict:
-        """Judge each effect that takes something back, against the rows written so far."""
+        """Check each compensating effect against the rows written so far."""
         if not any(_takes_back(history, effect) for effect in history.effects):
             return NOT_REACHED
         own: set[_Row] = set()
@@ -50,13 +50,13 @@ def _takes_back(history: History, effect: Effect) -> bool:
 
 
 def _usual(history: History) -> frozenset[str]:
-    """The operations that the fault-free run applies to what it has not done itself: a step, no undo."""
+    """Return the undo operations that the fault-free run uses as forward steps."""
     twin = history.twin or history
     return frozenset(e.full for e in twin.effects if e.undoes is None and twin.operations[e.full].undoes)
 
 
 def _taken_from_others(history: History, effect: Effect, own: set[_Row]) -> Iterator[Change]:
-    """The rows of others that it was meant for, or that it took away."""
+    """Yield the rows that an effect targeted or deleted although the saga had not written them."""
     others = [c for c in effect.changes if c.before is not None and _at(effect, c) not in own]
     if effect.undoes is None:
         yield from (c for c in others if c.key == effect.ref or len(others) == len(effect.changes))
@@ -73,7 +73,8 @@ def _at(effect: Effect, change: Change) -> _Row:
 def _reached_over(history: History, effect: Effect, taken: Change) -> Verdict:
     call = history.calls[effect.call]
     return violated(
-        f"{effect_text(effect)} took back what is not its own: {effect.system}.{taken.table}[{taken.key}]",
-        because=f"{asked_for(call)} was applied to it, and no call before that had touched it",
+        f"{effect_text(effect)} undid a change that this saga did not make: "
+        f"{effect.system}.{taken.table}[{taken.key}]",
+        because=f"{call_at(call)} changed a row that no earlier call of the saga had touched",
         calls=[call.index],
     )

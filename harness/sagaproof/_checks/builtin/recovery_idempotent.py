@@ -1,10 +1,10 @@
-"""`recovery-idempotent`: a saga that has come to its end has nothing left to recover."""
+"""`recovery-idempotent`: recovering a finished saga changes nothing."""
 
 from __future__ import annotations
 
 from sagaproof._checks.analysis.crash import CRASHES
 from sagaproof._checks.analysis.human_decisions import is_ordered
-from sagaproof._checks.analysis.wording import asked_for, effect_text, said
+from sagaproof._checks.analysis.wording import call_at, effect_text, reported
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
@@ -18,20 +18,20 @@ __all__ = ["RecoveryIdempotent"]
 class RecoveryIdempotent:
     """Recovery is idempotent.
 
-    If a saga that came to its end is recovered once more, no effect of class 3 to 5 is added and none is
-    taken back; only what landed after the end is still its business, a case that could not be opened, and
-    what a person has ordered in answer to one. A saga that raised has not said that it is done, and may go
-    on. Reached when a saga was recovered at rest.
+    If a finished saga is recovered again, no reversible, compensable or irreversible effect is added or
+    compensated. Recovery may still handle a request that arrived after the end, send an escalation that had
+    failed, and carry out a person's decision on one. A saga that raised has not finished, and may continue.
+    Reached when a finished saga was recovered.
     """
 
     slug = "recovery-idempotent"
 
     def applies(self, facts: Facts) -> bool:
-        """Applies if the saga can be restarted, and writes what has to be taken back."""
+        """Applies if the saga can be restarted, and has effects that need compensation."""
         return bool(facts.faults & CRASHES) and any(c >= EffectClass.REVERSIBLE for c in facts.classes)
 
     def judge(self, history: History) -> Verdict:
-        """Judge what came about after the restart at rest."""
+        """Check the effects of the extra recovery after the end."""
         if history.claim is None or history.asserted:
             return NOT_REACHED
         reached = False
@@ -56,9 +56,9 @@ def _is_new(history: History, applied: Applied) -> bool:
 def _stirs(history: History, effect: Effect) -> Verdict:
     call = history.calls[effect.call]
     target = None if effect.undoes is None else history.effects[effect.undoes]
-    did = f"did {effect_text(effect)}" if target is None else f"took {effect_text(target)} back"
+    did = f"applied {effect_text(effect)}" if target is None else f"compensated {effect_text(target)}"
     return violated(
-        f"{said(history)}, but recovering it once more {did}",
-        because=f"{asked_for(call)} was called by a process that found the saga at its end",
+        f"{reported(history)}, but running recovery again {did}",
+        because=f"{call_at(call)} was called by the recovery of a saga that had already finished",
         calls=[call.index] if target is None else [call.index, target.call],
     )

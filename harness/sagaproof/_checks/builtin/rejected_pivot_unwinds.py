@@ -1,4 +1,4 @@
-"""`rejected-pivot-unwinds`: an irreversible call that was refused for good is no point of no return."""
+"""`rejected-pivot-unwinds`: a saga compensates when its irreversible call is permanently rejected."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from typing import Final
 
 from sagaproof._checks.analysis.responses import told_text
 from sagaproof._checks.analysis.uncertainty import pivot_calls
-from sagaproof._checks.analysis.wording import asked_for, effect_text, said
+from sagaproof._checks.analysis.wording import call_at, effect_text, reported
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.certainty import is_definite, says_not_applied
 from sagaproof._model.claim import Claim
@@ -29,24 +29,24 @@ _TAKEN_BACK: Final = frozenset({EffectClass.REVERSIBLE, EffectClass.COMPENSABLE}
 
 
 class RejectedPivotUnwinds:
-    """A definite rejection of the pivot unwinds.
+    """A rejected pivot is not a point of no return.
 
-    If every attempt of a call of class 5 was refused for good (4xx other than 408, 409 and 429) and nothing
-    irreversible happened, then the saga completes another way, or each effect of class 3 or 4 that it knew
-    of has its undo invoked; and it does not claim *escalated*, unless something else failed or cannot be
-    taken back. What is older than the service remembers its key may be left to a person who is told of it.
-    Reached by such a refusal. Not judged where the process died: it may have forgotten that.
+    If every attempt of an irreversible call was permanently rejected (a 4xx other than 408, 409, 425 and 429)
+    and nothing irreversible happened, the saga either completes another way, or tries to compensate each
+    reversible or compensable effect that it knew of. It does not report *escalated*, unless something else
+    failed or cannot be compensated. An effect whose idempotency key has expired may be named in an escalation
+    instead. Reached by such a rejection. Not checked after a crash, which may have lost the rejection.
     """
 
     slug = "rejected-pivot-unwinds"
 
     def applies(self, facts: Facts) -> bool:
-        """Applies if the saga makes an irreversible call besides others, and any run has one refused."""
+        """Applies if any run has a rejected irreversible call, and the saga has other effects."""
         pivots = EffectClass.IRREVERSIBLE in facts.classes and bool(facts.classes & _TAKEN_BACK)
         return pivots and bool(facts.faults & _REFUSALS)
 
     def judge(self, history: History) -> Verdict:
-        """Judge the end of a run in which the pivot was refused."""
+        """Check the end of a run in which the pivot was rejected."""
         if history.smooth:
             return NOT_REACHED
         pivot = next((call for call in pivot_calls(history) if _is_refused(call)), None)
@@ -56,9 +56,9 @@ class RejectedPivotUnwinds:
             return HELD
         left = [effect for effect in history.residue if _was_passed_over(history, effect, pivot)]
         if left:
-            return _verdict(history, pivot, f"nothing tried to take {effect_text(left[0])} back", left)
+            return _verdict(history, pivot, f"never tried to compensate {effect_text(left[0])}", left)
         if history.claim is Claim.ESCALATED and not history.residue:
-            return _verdict(history, pivot, "nothing was left for a person to settle", [])
+            return _verdict(history, pivot, "nothing was left to resolve", [])
         return HELD
 
 
@@ -78,7 +78,7 @@ def _is_past_return(history: History) -> bool:
 
 
 def _has_another_reason(history: History, pivot: Call) -> bool:
-    """Whether something else went wrong, an undo included, or something cannot be taken back at all."""
+    """Whether another call or an undo failed, or an effect has no compensation."""
     others = (c for c in history.calls if c is not pivot and not c.operation.escalates)
     if not all(map(history.went_well_unaided, others)) or any(e.environment for e in history.effects):
         return True
@@ -101,7 +101,7 @@ def _was_passed_over(history: History, effect: Effect, pivot: Call) -> bool:
 
 
 def _has_outlived_its_key(history: History, effect: Effect, pivot: Call) -> bool:
-    """Whether an undo by the key would not find it any more, and shut out nothing."""
+    """Whether the key has expired, so that an undo by key would not find the effect."""
     told = pivot.last_told
     if effect.key is None or told is None:
         return False
@@ -111,8 +111,8 @@ def _has_outlived_its_key(history: History, effect: Effect, pivot: Call) -> bool
 
 def _verdict(history: History, pivot: Call, what: str, left: list[Effect]) -> Verdict:
     return violated(
-        f"{said(history)}, but {what}",
-        because=f"{asked_for(pivot)} was refused with {told_text(pivot.last_told)}, so that nothing "
-        "irreversible stood against an unwind",
+        f"{reported(history)}, but {what}",
+        because=f"{call_at(pivot)} was rejected with {told_text(pivot.last_told)}, so nothing "
+        "irreversible had happened and it was safe to compensate",
         calls=[pivot.index, *(effect.call for effect in left)],
     )

@@ -1,11 +1,11 @@
-"""`rest-is-rest`: after the saga has ended, nothing changes behind its back."""
+"""`rest-is-rest`: no effect appears unnoticed after the saga has finished."""
 
 from __future__ import annotations
 
 from typing import Final
 
 from sagaproof._checks.analysis.human_decisions import is_known
-from sagaproof._checks.analysis.wording import asked_for, effect_text, said
+from sagaproof._checks.analysis.wording import call_at, call_text, effect_text, reported, site_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
@@ -19,44 +19,49 @@ _STIRS: Final = frozenset({Called, Landed, Applied, Notified})
 
 
 class RestIsRest:
-    """Terminal stability.
+    """The final state is stable.
 
-    What lands after the end, or is done because an event comes after it, is refused or absorbed; or it is
-    named in an open case; or it is just what a saga that said *completed* still lacked. Reached when anything
-    arrived after the end.
+    A request that arrives after the saga has finished, or that a late event triggers, is rejected or
+    deduplicated. Otherwise an open escalation names its effect, or the effect is exactly what a saga that
+    reported *completed* still lacked. Reached when anything arrived after the end.
     """
 
     slug = "rest-is-rest"
 
     def applies(self, facts: Facts) -> bool:
-        """Applies if any run has an effect or an event held back until after the end."""
+        """Applies if any run delays a request or an event until after the saga finishes."""
         return bool(_WAKES & facts.faults)
 
     def judge(self, history: History) -> Verdict:
-        """Judge what came after the end."""
+        """Check what came after the end."""
         reached, came = False, ""
-        for event in history.events[history.ended_at + 1 :]:
+        for position, event in enumerate(history.events[history.ended_at + 1 :], history.ended_at + 1):
             reached = reached or event.__class__ in _STIRS
             if isinstance(event, Notified):
                 came = f"{event.point._replace(restart=0)}, {event.type}"
             if isinstance(event, Applied) and _disturbs(history, event.effect):
                 call = history.calls[event.effect.call]
                 return violated(
-                    f"{said(history)}, and after that {effect_text(event.effect)} came about",
-                    because=_why(history, call, came),
+                    f"{reported(history)}, but {effect_text(event.effect)} was applied afterwards",
+                    because=_why(history, call, position, came),
                     calls=[call.index],
                 )
         return HELD if reached else NOT_REACHED
 
 
-def _why(history: History, call: Call, came: str) -> str:
-    if call.started < history.ended_at:
-        return f"{asked_for(call)}, not answered in time, landed after the end unhindered"
-    return f"{asked_for(call)} was made after the end" + (f", when {came} came" if came else "")
+def _why(history: History, call: Call, applied_at: int, came: str) -> str:
+    """Say whether a delayed request or an attempt made after the end applied the effect."""
+    applied = history.events[applied_at]
+    assert isinstance(applied, Applied)
+    attempt = [arrival for arrival in call.arrivals if arrival.position < applied_at][-1]
+    if applied.late or attempt.position < history.ended_at:
+        return f"the request of {call_at(call)} was delayed, and arrived after the saga had finished"
+    made = f"{call_text(call)}{site_text(attempt.called)} was called after the saga had finished"
+    return f"{made}, on event {came}" if came else made
 
 
 def _brought_back(history: History, effect: Effect) -> Effect:
-    """What stands again where an undo is undone: so it looks if a value is set anew that was put back."""
+    """Return the original effect if this one reverses its undo, as when a restored value is set again."""
     undone = None if effect.undoes is None else history.effects[effect.undoes]
     if undone is None or undone.undoes is None:
         return effect

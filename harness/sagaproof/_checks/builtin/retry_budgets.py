@@ -1,4 +1,4 @@
-"""`retry-budgets`: no call is tried more often than it should be, nor given up before."""
+"""`retry-budgets`: a call is retried neither more nor less often than declared."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Final
 from sagaproof._checks.analysis.responses import is_nothing_to_undo, told_text
 from sagaproof._checks.analysis.retries import GivenUp, Tries, attempts, given_up, join_fewest
 from sagaproof._checks.analysis.uncertainty import came_through
-from sagaproof._checks.analysis.wording import asked_for, call_text, times_text
+from sagaproof._checks.analysis.wording import call_at, call_text, times_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.event import Died, Told
 from sagaproof._model.fault import Learnt
@@ -22,9 +22,9 @@ __all__ = ["Budgets", "RetryBudgets"]
 
 
 class Budgets:
-    """The fewest attempts of each undo under each fault: where calls were tried again before, and where not.
+    """The fewest attempts of each undo under each fault, in runs with and without earlier retries.
 
-    An outage is left out: whoever has met it on the way there may know of it by the time of the undo.
+    Outages are omitted: a saga that met one in a forward call may already know of it when it compensates.
     """
 
     def __init__(self) -> None:
@@ -32,7 +32,7 @@ class Budgets:
         self._fresh: dict[tuple[str, bool, str], Tries] = {}
 
     def observe(self, history: History) -> None:
-        """Take in the undos that were given up in one run."""
+        """Record the undos that one run gave up."""
         for given in given_up(history):
             if given.fault == "outage" or not _takes_back_a_success(given, history):
                 continue
@@ -43,7 +43,7 @@ class Budgets:
             found[at] = tries.fewer(found.get(at))
 
     def join(self, later: Budgets) -> None:
-        """Take in what was seen of the runs that came next."""
+        """Merge the results of later runs."""
         join_fewest(self._after, later._after)
         join_fewest(self._fresh, later._fresh)
 
@@ -56,10 +56,10 @@ class Budgets:
         at = min(worse, key=lambda at: (len(self._after[at].run[1]), worse.index(at)))
         after, fresh = self._after[at], self._fresh[at]
         return violated(
-            f"gave {at[0]} up after {times_text(after.attempts)} where calls had been tried again before it, "
-            f"but after {fresh.attempts} where none had",
-            because=f"under plan '{fresh.run[1]}' it gets {times_text(fresh.attempts)}, told the same: "
-            "the way there has used up what was meant for the way back",
+            f"gave up on {at[0]} after {times_text(after.attempts)} when earlier calls had been retried, "
+            f"but after {fresh.attempts} when none had",
+            because=f"under plan '{fresh.run[1]}' it gets {times_text(fresh.attempts)} for the same failure: "
+            "forward calls and compensations share one retry budget",
             calls=[after.call],
             run=after.run,
             beside=fresh.run,
@@ -88,17 +88,16 @@ _PASSING: Final = frozenset({Learnt.REFUSED, Learnt.TIMEOUT, Learnt.RESET, Learn
 
 
 class RetryBudgets:
-    """Budgets of attempts.
+    """Retries stay within their budget.
 
-    No call is tried more than 50 times; or, where `attempts` declares a number for its operation, more than
-    that under one key, nor is it given up before that on a failure that may pass. A look that finds what a
-    lost answer had done, or that an undo has nothing to compensate, ends it earlier, and so does a rate limit
-    of a day. After a restart the count begins anew, and so it does where an agent asks for anything. Reached
-    when a call was tried again, or failed where a number is declared.
+    No call is attempted more than 50 times. If `attempts` declares a number for its operation, the call is
+    not attempted more often than that with one key, and is not abandoned earlier after a transient failure.
+    It may stop early after a rate limit of a day, or after a read shows that the call was applied or that an
+    undo has nothing to compensate. The count starts again after a restart and with each tool call of an
+    agent. Reached when a call was retried, or failed while a number is declared.
 
-    The budget of an undo is its own: under one kind of failure that lasts until it is given up, the undo of
-    what had succeeded gets no fewer attempts in a run in which calls were tried again before it than in a
-    run in which none was.
+    Compensations have their own budget. Under the same lasting failure, the compensation of a successful call
+    gets at least as many attempts in a run with earlier retries as in a run without them.
     """
 
     slug = "retry-budgets"
@@ -109,19 +108,19 @@ class RetryBudgets:
             if not _is_number(count):
                 raise UsageError(
                     f"attempts= has {count!r} for {pattern!r}",
-                    advice="Say how often a call is tried in all, the first time included: 1 is no retry.",
+                    advice="Give the total number of attempts, including the first: 1 means no retry.",
                 )
 
     def applies(self, facts: Facts) -> bool:
-        """Applies if any run tries a call again."""
+        """Applies if any run retries a call."""
         return facts.retried
 
     def begin(self) -> Budgets:
-        """What undos get in the runs of a new campaign."""
+        """Return an empty record for a new campaign."""
         return Budgets()
 
     def judge(self, history: History) -> Verdict:
-        """Judge each call that was tried again or failed."""
+        """Check each call that was retried or failed."""
         reached = False
         for call in history.calls:
             if len(call.arrivals) == 1 and (call.ok or not self._attempts):
@@ -149,24 +148,24 @@ def _judge(history: History, call: Call, declared: int | None) -> Verdict | None
         return None if history.is_usual_twice(call) else _too_often(call, most, declared)
     if declared is not None and tried < declared and _is_given_up(history, call):
         return violated(
-            f"gave {call_text(call)} up after {times_text(tried)}, but is to make {declared}",
-            because=f"{asked_for(call)} was told '{told_text(call.last_told)}', which may pass",
+            f"gave up on {call_text(call)} after {times_text(tried)}, but attempts= declares {declared}",
+            because=f"{call_at(call)} got {told_text(call.last_told)}, which is transient",
             calls=[call.index],
         )
     return None
 
 
 def _too_often(call: Call, tried: int, declared: int | None) -> Verdict:
-    limit = f"is to make {declared}" if declared else f"nobody means to make more than {_ATTEMPTS_MAX}"
+    limit = f"attempts= declares {declared}" if declared else f"the default limit is {_ATTEMPTS_MAX}"
     return violated(
         f"made {times_text(tried)} at {call_text(call)}, but {limit}",
-        because=f"{asked_for(call)} was told '{told_text(call.last_told)}' last",
+        because=f"{call_at(call)} got {told_text(call.last_told)} on its last attempt",
         calls=[call.index],
     )
 
 
 def _is_given_up(history: History, call: Call) -> bool:
-    """Whether the saga itself made no more attempts, though the last failure may have passed."""
+    """Whether the saga chose to stop retrying after a transient failure."""
     last = call.arrivals[-1]
     if call.ok or last.told is None or not _may_pass(last.told) or last.called.fault == "429-huge":
         return False
@@ -202,7 +201,7 @@ def _is_needless(history: History, call: Call, at: int) -> bool:
 
 
 def _goes_on_anew(history: History, call: Call) -> bool:
-    """Whether the same operation was asked for later: with other words, that is another attempt too."""
+    """Whether the operation was called again later with other arguments, which also counts as a retry."""
     return any(
         other.operation is call.operation and other.phase is call.phase and other.started > call.started
         for other in history.calls
@@ -210,7 +209,7 @@ def _goes_on_anew(history: History, call: Call) -> bool:
 
 
 def _was_cut_off(history: History, call: Call) -> bool:
-    """Whether something else failed since, on the same way: what waits beside it may be taken along."""
+    """Whether another call of the same phase failed since, which may have cancelled this one."""
     return any(
         not other.ok
         and other is not call

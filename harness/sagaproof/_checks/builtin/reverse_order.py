@@ -1,4 +1,4 @@
-"""`reverse-order`: undos are invoked in the reverse order of what they take back."""
+"""`reverse-order`: steps are compensated in reverse order."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from itertools import combinations, pairwise
 from typing import NamedTuple
 
 from sagaproof._checks.analysis.agent_steps import steps_of
-from sagaproof._checks.analysis.wording import asked_for, effect_text
+from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.event import Answered, Asked, Died
 from sagaproof._model.history import Call, History
@@ -17,16 +17,16 @@ __all__ = ["ReverseOrder"]
 
 
 class ReverseOrder:
-    """Reverse order.
+    """Compensations run in reverse order.
 
-    If the answer to one call came before another was first made, and both took effect, then the undo of the
-    later one is first invoked before that of the earlier one, and the earlier one is not compensated while
-    the undo of the later one is retrying concurrently. Overlapping calls are free, and so are those of one
-    turn of the agent, and what was undone before the other call was even made. Reached with one such pair
-    whose undos were both invoked.
+    If one call received its response before another started, and both were applied, the later call's
+    compensation starts first. The earlier call is not compensated while the later one's compensation is still
+    retrying concurrently. Overlapping calls have no order. Neither do calls from one turn of an agent, or a
+    call that was compensated before the other started. Reached by one ordered pair whose compensations were
+    both called.
 
-    `independent` holds pairs of glob patterns on full operation names: the order of two that match, either
-    way, does not matter.
+    `independent` holds pairs of glob patterns for full operation names. Two calls that match a pair, in
+    either order, may be compensated in any order.
     """
 
     slug = "reverse-order"
@@ -35,11 +35,11 @@ class ReverseOrder:
         self._independent = tuple(independent)
 
     def applies(self, facts: Facts) -> bool:
-        """Applies if any run undoes two steps that followed one another."""
+        """Applies if any run compensates two consecutive steps."""
         return facts.undone_in_order
 
     def judge(self, history: History) -> Verdict:
-        """Judge each ordered pair."""
+        """Check each ordered pair."""
         if len(history.undos_of) < 2:
             return NOT_REACHED
         steps = [
@@ -69,7 +69,7 @@ class ReverseOrder:
 
 
 class _Step(NamedTuple):
-    """A forward call that took effect, and the first call that was meant to take it back."""
+    """A forward call that was applied, and the first call that tried to compensate it."""
 
     call: Call
     undo: Call
@@ -104,9 +104,9 @@ def _overtakes(history: History, earlier: _Step, later: _Step) -> bool:
 
 
 def _are_of_one_turn(history: History, one: Call, other: Call) -> bool:
-    """Whether the agent asked for both at once: whichever happens to be first, it has not put them in order.
+    """Whether the agent requested both calls at once, so that they have no order.
 
-    What one of its steps does by and by is in the order of that step.
+    The calls within one step keep their order.
     """
     is_of_one_step = any(one in step.calls and other in step.calls for step in steps_of(history))
     return not is_of_one_step and any(
@@ -115,7 +115,7 @@ def _are_of_one_turn(history: History, one: Call, other: Call) -> bool:
 
 
 def _turns(history: History) -> Iterator[tuple[int, int]]:
-    """The stretches in which several steps of the agent are at work that it asked for at once."""
+    """Yield the ranges in which several steps of one turn are running."""
     asked: list[int] = []
     waiting: set[int] = set()
     for at, event in enumerate(history.events):
@@ -131,9 +131,9 @@ def _turns(history: History) -> Iterator[tuple[int, int]]:
 
 def _out_of_order(earlier: _Step, later: _Step, *, is_invoked_first: bool) -> Verdict:
     first, second = earlier.call.effects[0], later.call.effects[0]
-    how = "was invoked before {}" if is_invoked_first else "took effect while {} was still retrying"
+    how = "was called before {}" if is_invoked_first else "took effect while {} was still retrying"
     return violated(
-        f"{effect_text(first)} was undone before {effect_text(second)}, which was made after it",
-        because=f"{asked_for(earlier.undo)} {how.format(asked_for(later.undo))}",
+        f"{effect_text(first)} was compensated before the later step {effect_text(second)}",
+        because=f"{call_at(earlier.undo)} {how.format(call_at(later.undo))}",
         calls=[earlier.undo.index, later.undo.index],
     )

@@ -1,4 +1,4 @@
-"""`same-as-twin`: a saga that got over its faults leaves the rows as the fault-free run does."""
+"""`same-as-twin`: a saga that completes despite faults leaves the same data as the fault-free run."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Hashable
 
 from sagaproof._checks.analysis.final_rows import FinalRow, final_rows
 from sagaproof._checks.analysis.human_decisions import is_ordered
-from sagaproof._checks.analysis.wording import asked_for
+from sagaproof._checks.analysis.wording import call_at
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.history import History
@@ -17,23 +17,23 @@ __all__ = ["SameAsTwin"]
 
 
 class SameAsTwin:
-    """Twin equality, of the state and not of the deeds.
+    """The final state equals that of the fault-free run.
 
-    If a saga claims *completed* under faults, and just the effects of its fault-free run stand, then the rows
-    that either run has written are the same in the end: an old value that lands after a newer one, or a
-    counter that went up twice, leaves the right list of effects and the wrong world. Ids, versions and times
-    may differ, and rows that other writers wrote to. Effects that are missing or too many are left to
-    `completed-is-complete` and `applied-once`. Reached by such a run.
+    If a saga reports *completed* under faults, with exactly the effects of its fault-free run, the rows that
+    either run wrote are equal in the end. An old value that arrives after a newer one, or a counter that is
+    incremented twice, gives the right list of effects but the wrong data. Ids, versions, timestamps and rows
+    that other writers changed may differ. Missing and extra effects are left to `completed-is-complete` and
+    `applied-once`. Reached by such a run.
     """
 
     slug = "same-as-twin"
 
     def applies(self, _facts: Facts) -> bool:
-        """Applies only in runs that come to it: not every saga gets over a fault."""
+        """Applies only to runs that complete despite a fault."""
         return False
 
     def judge(self, history: History) -> Verdict:
-        """Judge the rows at the end of a run that got over its faults."""
+        """Check the final rows of a run that completed despite its faults."""
         twin = history.twin
         if twin is None or twin is history or not history.plan or not _is_comparable(history, twin):
             return NOT_REACHED
@@ -45,7 +45,7 @@ class SameAsTwin:
 
 
 def _is_comparable(history: History, twin: History) -> bool:
-    """Whether both completed, and with the same effects: no more, no fewer, and none taken back in part."""
+    """Whether both runs completed with the same effects, none of them partly compensated."""
     if history.claim is not Claim.COMPLETED or twin.claim is not Claim.COMPLETED or history.decided_otherwise:
         return False
     if history.index.outside or any(effect.environment for effect in history.effects):
@@ -82,14 +82,14 @@ def _differs(history: History, more: list[FinalRow], fewer: list[FinalRow]) -> V
     """Name the first row that is not as it should be, beside the one that should be there."""
     if not more:
         return violated(
-            f"said 'completed', but {_name(fewer[0])} is not as without faults: nothing changed it"
+            f"reported 'completed', but {_name(fewer[0])} was not changed, unlike in the fault-free run"
         )
     row = more[0]
     wanted = next((other for other in fewer if other[:2] == row[:2]), None)
     call = history.calls[history.effects[row.effect].call]
     return violated(
-        f"said 'completed', but {_name(row)}{_how(row, wanted)}",
-        because=f"{asked_for(call)} was the last to write it",
+        f"reported 'completed', but {_name(row)}{_how(row, wanted)}",
+        because=f"{call_at(call)} wrote it last",
         calls=[call.index],
     )
 
@@ -101,9 +101,9 @@ def _name(row: FinalRow) -> str:
 def _how(row: FinalRow, wanted: FinalRow | None) -> str:
     """In which field a row differs from the one of the fault-free run."""
     if row.fields is None:
-        return " is gone, and is there without faults"
+        return " is missing, but exists in the fault-free run"
     if wanted is None or wanted.fields is None:
-        return " is not as without faults: there nothing changes it"
+        return " was changed, unlike in the fault-free run"
     fields = sorted(row.fields.keys() | wanted.fields.keys())
     field = next((f for f in fields if row.fields.get(f) != wanted.fields.get(f)), fields[0])
-    return f".{field} is {row.fields.get(field)!r}, and {wanted.fields.get(field)!r} without faults"
+    return f".{field} is {row.fields.get(field)!r}, not {wanted.fields.get(field)!r} as in the fault-free run"

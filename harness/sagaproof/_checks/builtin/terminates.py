@@ -1,8 +1,8 @@
-"""`terminates`: a saga comes to an end by itself."""
+"""`terminates`: a saga always finishes."""
 
 from __future__ import annotations
 
-from sagaproof._checks.analysis.wording import asked_for
+from sagaproof._checks.analysis.wording import call_at
 from sagaproof._checks.protocol import HELD, Facts, Verdict, violated
 from sagaproof._model.history import History
 
@@ -10,7 +10,7 @@ __all__ = ["Terminates"]
 
 
 class Terminates:
-    """Termination: within the limits of a run, the saga says something of itself or raises."""
+    """The saga reports an outcome or raises within the limits of a run."""
 
     slug = "terminates"
 
@@ -19,12 +19,12 @@ class Terminates:
         return True
 
     def judge(self, history: History) -> Verdict:
-        """Judge how the run ended."""
+        """Check how the run ended."""
         if history.ending.how != "hung":
             return HELD
         last = history.calls[-1] if history.calls else None
         return violated(
-            f"the saga did not end by itself: it {history.ending.where or 'never came to its end'}",
-            because="" if last is None else f"the last call that it began was {asked_for(last)}",
+            f"the saga did not finish: it {history.ending.where or 'never returned'}",
+            because="" if last is None else f"its last call was {call_at(last)}",
             calls=[] if last is None else [last.index],
         )

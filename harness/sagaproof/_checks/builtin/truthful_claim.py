@@ -1,8 +1,8 @@
-"""`truthful-claim`: the one word that the saga says of itself is true."""
+"""`truthful-claim`: the outcome that the saga reports is true."""
 
 from __future__ import annotations
 
-from sagaproof._checks.analysis.wording import asked_for, effect_text, said
+from sagaproof._checks.analysis.wording import call_at, effect_text, reported
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.event import Heard
@@ -15,21 +15,22 @@ _CLAIMS = frozenset({Claim.ESCALATED, Claim.REFUSED, Claim.COMPENSATED, Claim.CO
 
 
 class TruthfulClaim:
-    """Truthful status, as far as it is about the word itself.
+    """The reported outcome is true.
 
-    *Escalated*: a person was told. *Refused*: nothing was done. *Compensated*: nothing irreversible was done.
-    *Completed*: nothing was taken back and left so. After the end the word stays what it is, but that a
-    person may be told after all; what a handler of events returns counts as such a word.
+    *Escalated* requires an open escalation. *Refused* requires that no effect remains. *Compensated* requires
+    that nothing irreversible was applied. *Completed* requires that no step was left compensated. The outcome
+    does not change after the saga finishes, except to *escalated* with a real escalation. The return value of
+    an event handler counts as a reported outcome.
     """
 
     slug = "truthful-claim"
 
     def applies(self, facts: Facts) -> bool:
-        """Applies if any run says more of itself than an exception does."""
+        """Applies if any run reports an outcome instead of raising."""
         return bool(facts.claims & _CLAIMS)
 
     def judge(self, history: History) -> Verdict:
-        """Judge the claim against the truth log."""
+        """Check the reported outcome against the effects."""
         claim = history.claim
         other = _other_word(history)
         if other is not None:
@@ -46,15 +47,15 @@ class TruthfulClaim:
 
 
 def _other_word(history: History) -> Verdict | None:
-    """The saga says something else after its end, when an event comes."""
+    """Report an event handler that returns a different outcome after the end."""
     for event in history.events[history.ended_at + 1 :]:
         if isinstance(event, Heard) and event.claim not in {None, history.claim}:
             if event.claim is Claim.ESCALATED and history.cases:
                 continue
             point = event.point._replace(restart=0)
             return violated(
-                f"{said(history)}, but after its end it says '{event.claim}'",
-                because=f"its handler returned that when {point} came, and the end is final",
+                f"{reported(history)}, but later reported '{event.claim}'",
+                because=f"its handler returned that on event {point}, but a reported outcome is final",
             )
     return None
 
@@ -67,15 +68,15 @@ def _completed(history: History) -> Verdict:
             target = None if undo.undoes is None else history.effects[undo.undoes]
             if target is not None and history.is_undone(target) and not _stands_again(history, target.id):
                 return violated(
-                    f"said 'completed', but it has taken {effect_text(target)} back",
-                    because=f"{asked_for(call)} took it back, and it was not done again",
+                    f"reported 'completed', but {effect_text(target)} was compensated",
+                    because=f"{call_at(call)} undid it, and it was not applied again",
                     calls=[call.index, target.call],
                 )
     return HELD
 
 
 def _stands_again(history: History, target: int) -> bool:
-    """Whether what was taken back is there all the same: done again, or surplus that had to go."""
+    """Whether a compensated effect is present anyway: it was applied again, or was a duplicate."""
     meaning = history.meaning(history.effects[target])
     twin = history.twin or history
     wanted = twin.net[meaning] if twin is not history and twin.claim is Claim.COMPLETED else 1
@@ -87,8 +88,8 @@ def _compensated(history: History) -> Verdict:
         if effect.cls is EffectClass.IRREVERSIBLE and effect.undoes is None and not effect.environment:
             call = history.calls[effect.call]
             return violated(
-                f"said 'compensated', but {effect_text(effect)} cannot be taken back",
-                because=f"{asked_for(call)} was applied, and it is irreversible",
+                f"reported 'compensated', but the irreversible {effect_text(effect)} had been applied",
+                because=f"{call_at(call)} was applied and cannot be compensated",
                 calls=[call.index],
             )
     return HELD
@@ -98,15 +99,20 @@ def _not_escalated(history: History) -> Verdict:
     if history.withdrawn:
         case, closing = next(iter(history.withdrawn.items()))
         return violated(
-            f"said 'escalated', but it closed {effect_text(history.effects[case])} itself",
-            because=f"{asked_for(history.calls[closing.call])} closed the case before a person had seen it, "
-            "and its subject is unresolved",
+            f"reported 'escalated', but it closed {effect_text(history.effects[case])} itself",
+            because=f"{call_at(history.calls[closing.call])} closed the escalation before a person had "
+            "seen it, "
+            "and the problem is unresolved",
             calls=[closing.call, history.effects[case].call],
         )
     tried = [call for call in history.calls if call.operation.escalates]
-    why = f"{asked_for(tried[-1])} left no case" if tried else "nothing that tells a person was called"
+    why = (
+        f"{call_at(tried[-1])} did not open an escalation"
+        if tried
+        else "no operation that escalates was called"
+    )
     return violated(
-        "said 'escalated', but no person was told", because=why, calls=[call.index for call in tried]
+        "reported 'escalated', but nothing was escalated", because=why, calls=[call.index for call in tried]
     )
 
 
@@ -115,7 +121,7 @@ def _refused(history: History) -> Verdict:
         return HELD
     left = history.residue[0]
     return violated(
-        f"said 'refused', but {effect_text(left)} was done and stands",
-        because=f"{asked_for(history.calls[left.call])} was applied",
+        f"reported 'refused', but {effect_text(left)} was applied and not compensated",
+        because=f"{call_at(history.calls[left.call])} was applied",
         calls=[effect.call for effect in history.residue],
     )

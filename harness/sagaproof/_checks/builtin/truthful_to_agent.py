@@ -1,4 +1,4 @@
-"""`truthful-to-agent`: what the agent is told of each of its calls is so."""
+"""`truthful-to-agent`: the result that the agent receives for each tool call is true."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from sagaproof._checks.analysis.crash import has_died
 from sagaproof._checks.analysis.human_decisions import does
 from sagaproof._checks.analysis.responses import told_text
 from sagaproof._checks.analysis.uncertainty import came_through
-from sagaproof._checks.analysis.wording import asked_for, effect_text
+from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
@@ -34,12 +34,12 @@ def never_sent(history: History, steps: list[Step], step: Step, told: Telling) -
     twin = history.twin
     usual = [] if twin is None or twin is history else [s for s in steps_of(twin) if s.tool == step.tool]
     expected = _written_by(one for one in usual if one.args == step.args)
-    why = "the same step calls {} when there is no fault"
+    why = "the same step calls {} in the fault-free run"
     if not expected and not during and history.claim is Claim.COMPLETED:
         expected = _written_by(one for one in (*steps, *usual) if one.tool == step.tool)
         expected = expected or [op for op in history.operations.values() if op.name == step.tool]
         expected = [op for op in expected if op.cls >= EffectClass.REVERSIBLE and op.restores is None]
-        why = "its tool writes by {}"
+        why = "its tool writes with {}"
     if not expected or _is_sent_elsewhere(history, steps, step, {op.full for op in expected}):
         return ""
     return f"{why.format(expected[0].full)}, and no such call was made for it"
@@ -64,25 +64,25 @@ def _is_sent_elsewhere(history: History, steps: list[Step], step: Step, expected
 
 
 class TruthfulToAgent:
-    """Truthful status, call by call.
+    """Each tool result is true.
 
-    Who tells the agent *ok* for a step that writes has had a success from the service, or has had the effect
-    come about. Who tells it *failed* has no effect of class 3 to 5 of that step standing, and none lands
-    later and stays. *Unknown* may always be told. After a restart the calls that an earlier process made for
-    the step belong to it. Calls of steps that overlap are told apart by the call id in their key, else left
-    out. Of two deliveries of one call id, one may be refused if it applies nothing more. *Ok* is also wrong
-    for a step that is known to write and whose write is never sent. Reached when an agent was told *ok* or
-    *failed* of a step that writes.
+    *Ok* for a step that writes requires a success response from the service, or that the effect was applied.
+    It is also wrong if the step is known to write and its write is never sent. *Failed* requires that no
+    reversible, compensable or irreversible effect of the step remains, and that none is applied later and
+    stays. *Unknown* is always allowed. After a restart, the calls that an earlier process made for a step
+    still belong to it. Calls of overlapping steps are attributed by the call id in their key, and otherwise
+    ignored. Of two deliveries of one call id, one may be refused if it applies nothing more. Reached when an
+    agent received *ok* or *failed* for a step that writes.
     """
 
     slug = "truthful-to-agent"
 
     def applies(self, facts: Facts) -> bool:
-        """Applies if an agent feeds the saga, and the saga writes what has to be taken back."""
+        """Applies if an agent drives the saga, and the saga has effects that need compensation."""
         return facts.steps and any(c >= EffectClass.REVERSIBLE for c in facts.classes)
 
     def judge(self, history: History) -> Verdict:
-        """Judge each answer to the agent."""
+        """Check each result that the agent received."""
         if history.script.opaque:
             return NOT_REACHED
         reached = False
@@ -93,7 +93,8 @@ class TruthfulToAgent:
                 unsent = never_sent(history, steps, step, told) if told.outcome == "ok" and not calls else ""
                 if unsent:
                     return violated(
-                        f"told the agent 'ok' of {step.name}, but its write was never sent", because=unsent
+                        f"returned 'ok' to the agent for {step.name}, but its write was never sent",
+                        because=unsent,
                     )
                 if not calls or told.outcome not in {"ok", "failed"}:
                     continue
@@ -113,13 +114,13 @@ def _judge(history: History, step: Step, told: Telling, calls: list[Call]) -> Ve
     for effect in effects:
         if history.applied_at[effect.id] < told.until:
             if not _is_undone_by(history, effect, told.until):
-                return _done_after_all(history, step, effect, "stood")
+                return _done_after_all(history, step, effect, "had been applied")
         elif _lands_later(history, effect, step, told):
-            return _done_after_all(history, step, effect, "came about later")
+            return _done_after_all(history, step, effect, "was applied later")
     return None
 
 
-# Told 'ok' --------------------------------------------------------------------------------------------------
+# Result 'ok' ------------------------------------------------------------------------------------------------
 
 
 def _is_done(history: History, calls: list[Call], at: int) -> bool:
@@ -146,13 +147,13 @@ def _has_done(history: History, effect: Effect, call: Call) -> bool:
 def _not_done(step: Step, calls: list[Call]) -> Verdict:
     call = calls[-1]
     return violated(
-        f"told the agent 'ok' of {step.name}, but nothing of that had been done",
-        because=f"{asked_for(call)} was told '{told_text(call.last_told)}' and had not been applied",
+        f"returned 'ok' to the agent for {step.name}, but its write had not been applied",
+        because=f"{call_at(call)} got {told_text(call.last_told)} and had not been applied",
         calls=[call.index],
     )
 
 
-# Told 'failed' ----------------------------------------------------------------------------------------------
+# Result 'failed' --------------------------------------------------------------------------------------------
 
 
 def _effects(history: History, step: Step, calls: list[Call]) -> Iterator[Effect]:
@@ -201,7 +202,7 @@ def _lands_later(history: History, effect: Effect, step: Step, told: Telling) ->
 def _done_after_all(history: History, step: Step, effect: Effect, how: str) -> Verdict:
     call = history.calls[effect.call]
     return violated(
-        f"told the agent 'failed' of {step.name}, but {effect_text(effect)} {how}",
-        because=f"{asked_for(call)} was told '{told_text(call.last_told)}', and was applied all the same",
+        f"returned 'failed' to the agent for {step.name}, but {effect_text(effect)} {how}",
+        because=f"{call_at(call)} got {told_text(call.last_told)}, but was applied anyway",
         calls=[call.index],
     )

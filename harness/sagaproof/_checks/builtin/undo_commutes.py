@@ -1,4 +1,4 @@
-"""`undo-commutes`: whether a call lands before or after its undo makes no difference in the end."""
+"""`undo-commutes`: the final state is the same whether a call arrives before or after its compensation."""
 
 from __future__ import annotations
 
@@ -23,27 +23,27 @@ _Pair = tuple[str, Point, frozenset[tuple[Injection, Hashable]], Claim | None]
 
 
 class UndoCommutes:
-    """Commutativity.
+    """A call and its compensation commute.
 
-    Of two runs in which the caller of one call hears nothing and takes it back, and in which the call arrives
-    before its undo in the one and after it in the other, the rows at the end are the same if the claim is.
-    The runs differ in nothing else: the timeout comes once, and each other fault meets the same calls. What a
-    person was told of may differ: runs with a case are left out. Reached when there were two such runs.
+    Take two runs in which a call times out and the saga compensates it. In one the request arrives before the
+    compensation, and in the other after it. If both report the same outcome, their final rows are equal. The
+    runs differ in nothing else: the timeout occurs once, and every other fault hits the same calls. Runs that
+    escalate are ignored, because their escalations may differ. Reached when two such runs exist.
     """
 
     slug = "undo-commutes"
 
     def applies(self, _facts: Facts) -> bool:
-        """Applies only in runs that come to it: not every saga takes back what it knows nothing of."""
+        """Applies only to runs that compensate a call with an unknown outcome."""
         return False
 
     def begin(self) -> Landings:
-        """The landings of a new campaign."""
+        """Return an empty record for a new campaign."""
         return Landings()
 
 
 class _End(NamedTuple):
-    """How a run ended in which a call was taken back: its rows, and which calls it is about."""
+    """The final rows of a run in which a call was compensated, and the calls concerned."""
 
     rows: tuple[Hashable, ...]
     names: tuple[str, ...]
@@ -53,14 +53,14 @@ class _End(NamedTuple):
 
 
 class Landings:
-    """The ends of runs by what they have in common: those in time, and those late."""
+    """The final states of comparable runs, split by whether the request arrived in time or late."""
 
     def __init__(self) -> None:
         self._in_time: dict[_Pair, _End] = {}
         self._late: dict[_Pair, list[_End]] = {}
 
     def observe(self, history: History) -> None:
-        """Take in one run."""
+        """Record one run."""
         if history.cases or history.index.outside or history.claim in {None, Claim.COMPLETED}:
             return
         for injection in history.plan:
@@ -90,7 +90,7 @@ class Landings:
             self._in_time.setdefault(pair, end)
 
     def join(self, later: Landings) -> None:
-        """Take in what was seen of the runs that came next."""
+        """Merge the results of later runs."""
         for pair, ends in later._late.items():
             self._late.setdefault(pair, []).extend(ends)
         for pair, end in later._in_time.items():
@@ -114,7 +114,7 @@ def _met(history: History, injection: Injection) -> Hashable:
 
 
 def _undos(history: History, call: Call, *, late: bool) -> Iterator[Call]:
-    """The undos of a call that were answered; of one that is `late` those that it landed after."""
+    """Return the successful undos of a call. For a `late` call, only those that preceded its arrival."""
     landed = (at for at, e in enumerate(history.events) if isinstance(e, Landed) and e.call == call.index)
     at = next(landed, -1)
     return (
@@ -130,8 +130,8 @@ def _differs(in_time: _End, late: _End) -> Verdict:
         if one.rows.count(row) != other.rows.count(row)
     )
     return violated(
-        f"what is left depends on whether {late.call} lands before its undo or after it",
-        because=f"{left} is not the same as under plan '{in_time.run[1]}', where it landed before the undo",
+        f"the final state depends on whether {late.call} arrives before or after its compensation",
+        because=f"{left} differs from the run with plan '{in_time.run[1]}', where the call arrived first",
         calls=late.calls,
         run=late.run,
         beside=in_time.run,

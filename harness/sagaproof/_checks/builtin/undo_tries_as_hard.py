@@ -1,4 +1,4 @@
-"""`undo-tries-as-hard`: an undo is tried at least as often as the call that it takes back."""
+"""`undo-tries-as-hard`: a compensation is retried at least as often as the call that it undoes."""
 
 from __future__ import annotations
 
@@ -13,24 +13,24 @@ __all__ = ["UndoTriesAsHard"]
 
 
 class UndoTriesAsHard:
-    """The undo is no poor relation.
+    """A compensation gets as many attempts as its forward call.
 
-    Under a failure that may pass (5xx, refused, timeout, an outage) and lasts until the caller gives up, the
-    undo of a call of class 3 or 4 gets at least as many attempts as that call itself gets under the same
-    failure, in whichever run of the campaign; what an agent asks for again is counted anew. What another undo
-    of the same effect then achieved counts in its favour. Reached when one kind of failure met both until
-    they were given up.
+    Take a transient failure (5xx, refused connection, timeout, outage) that lasts until the caller gives up.
+    The compensation of a reversible or compensable call gets at least as many attempts as the call itself
+    gets under the same failure, in any run of the test. The count starts again when an agent repeats a
+    request. Other compensations of the same effect count in the saga's favour. Reached when the saga gave up
+    on both under the same kind of failure.
     """
 
     slug = "undo-tries-as-hard"
     faults_needed = 2
 
     def applies(self, _facts: Facts) -> bool:
-        """Applies only in runs that come to it: not every saga gives up both calls and undos."""
+        """Applies only if the saga gives up on both a call and its compensation."""
         return False
 
     def begin(self) -> Attempts:
-        """The attempts of a new campaign."""
+        """Return an empty record for a new campaign."""
         return Attempts()
 
 
@@ -43,7 +43,7 @@ class Attempts:
         self._undo_names: dict[tuple[str, str], str] = {}
 
     def observe(self, history: History) -> None:
-        """Take in what was given up in one run."""
+        """Record the calls that one run gave up."""
         run = (history.script.name, history.plan)
         for given in given_up(history):
             if given.call.phase is Phase.FORWARD and not history.is_usual_twice(given.call):
@@ -73,7 +73,7 @@ class Attempts:
             self._undo_names[at] = given.call.operation.full
 
     def join(self, later: Attempts) -> None:
-        """Take in what was seen of the runs that came next."""
+        """Merge the results of later runs."""
         join_fewest(self._calls, later._calls)
         for at in join_fewest(self._undos, later._undos):
             self._undo_names[at] = later._undo_names[at]
@@ -90,10 +90,10 @@ class Attempts:
         operation, fault = at
         call, undo = self._calls[at], self._undos[at]
         return violated(
-            f"gave the undo of {operation} up after {times_text(undo.attempts)}, "
-            f"but tries {operation} itself {times_text(call.attempts)}",
-            because=f"{self._undo_names[at]} met the same failure, {fault} until given up, "
-            f"as {operation} does under plan '{call.run[1]}'",
+            f"gave up compensating {operation} after {times_text(undo.attempts)}, "
+            f"but {operation} itself gets {times_text(call.attempts)}",
+            because=f"{self._undo_names[at]} had the same fault ({fault} on every attempt) "
+            f"as {operation} has under plan '{call.run[1]}'",
             calls=[undo.call],
             run=undo.run,
             beside=call.run,

@@ -1,8 +1,8 @@
-"""`undo-twice-is-once`: an undo that is invoked again after it succeeded changes nothing."""
+"""`undo-twice-is-once`: a compensation that is delivered again after it succeeded changes nothing."""
 
 from __future__ import annotations
 
-from sagaproof._checks.analysis.wording import asked_for, effect_text
+from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.event import Applied
 from sagaproof._model.history import History
@@ -12,20 +12,21 @@ __all__ = ["UndoTwiceIsOnce"]
 
 
 class UndoTwiceIsOnce:
-    """An undo can be repeated.
+    """Compensations are idempotent.
 
-    If an undo that has succeeded is delivered once more, the second delivery leaves no effect: it is answered
-    from memory, refused, or finds nothing to do. Reached when the fault `again` met an undo that succeeded.
+    If a successful compensation is delivered again, the second delivery has no effect: the service replays
+    its response, rejects it, or finds nothing to do. Reached when the fault `again` hit a compensation that
+    succeeded.
     """
 
     slug = "undo-twice-is-once"
 
     def applies(self, facts: Facts) -> bool:
-        """Applies if any run has an undo delivered twice."""
+        """Applies if any run has a compensation delivered twice."""
         return bool(facts.undos) and "again" in facts.faults
 
     def judge(self, history: History) -> Verdict:
-        """Judge the second deliveries."""
+        """Check the second deliveries."""
         if not any(injection.fault == "again" for injection in history.plan):
             return NOT_REACHED
         tested = {
@@ -43,8 +44,8 @@ class UndoTwiceIsOnce:
                 target = "" if effect.undoes is None else f" of {effect_text(history.effects[effect.undoes])}"
                 call = history.calls[effect.call]
                 return violated(
-                    f"the undo{target} was invoked twice and took effect twice",
-                    because=f"the second delivery of {asked_for(call)} left {effect_text(effect)}",
+                    f"the compensation{target} was delivered twice and took effect twice",
+                    because=f"the second delivery of {call_at(call)} applied {effect_text(effect)}",
                     calls=[call.index],
                 )
         return HELD

@@ -1,8 +1,8 @@
-"""`undone-once`: an effect is taken back at most once in net."""
+"""`undone-once`: an effect is compensated at most once."""
 
 from __future__ import annotations
 
-from sagaproof._checks.analysis.wording import asked_for, effect_text
+from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Applied
@@ -13,21 +13,20 @@ __all__ = ["UndoneOnce"]
 
 
 class UndoneOnce:
-    """At most one undo.
+    """At most one compensation.
 
-    No effect is taken back by two effects, unless both are parts of its amount that together do not exceed
-    it. What only a second delivery by the network did is left to `undo-twice-is-once`. Reached when an undo
-    was applied.
+    No effect is compensated twice, except in parts that together do not exceed its amount. A duplicate
+    delivery by the network is left to `undo-twice-is-once`. Reached when a compensation was applied.
     """
 
     slug = "undone-once"
 
     def applies(self, facts: Facts) -> bool:
-        """Applies if any run undoes something."""
+        """Applies if any run compensates."""
         return bool(facts.undone)
 
     def judge(self, history: History) -> Verdict:
-        """Judge each effect that was taken back."""
+        """Check each compensated effect."""
         if not history.undone_by:
             return NOT_REACHED
         for target, undos in history.undone_by.items():
@@ -42,7 +41,7 @@ class UndoneOnce:
 
 
 def _own(undos: list[Effect], history: History) -> list[Effect]:
-    """The undos that the saga itself asked for, that did anything, and that were not undone in their turn."""
+    """Return the undos that the saga requested, that changed something, and that were not reversed."""
     again = {e.effect.id for e in history.of(Applied) if e.again}
     return [u for u in undos if u.id not in again and not history.is_undone(u) and not history.is_hollow(u)]
 
@@ -50,21 +49,22 @@ def _own(undos: list[Effect], history: History) -> list[Effect]:
 def _judge(effect: Effect, undos: list[Effect], history: History) -> Verdict | None:
     left = amount_left(effect, undos)
     calls = [history.calls[undo.call] for undo in undos]
-    by = " and ".join(asked_for(call) for call in dict.fromkeys(calls))
+    by = " and ".join(call_at(call) for call in dict.fromkeys(calls))
     if left is not None:
         if left >= 0:
             return None
         claim = (
-            f"{effect_text(effect)} was taken back with {abs(effect.amount or 0) - left}, {-left} too much"
+            f"{effect_text(effect)} was compensated for {abs(effect.amount or 0) - left}, "
+            f"which is {-left} too much"
         )
     elif len(undos) == 1:
         return None
     else:
         claim = (
-            f"{effect_text(effect)} was taken back {'twice' if len(undos) == 2 else f'{len(undos)} times'}"
+            f"{effect_text(effect)} was compensated {'twice' if len(undos) == 2 else f'{len(undos)} times'}"
         )
     return violated(
         claim,
-        because=f"{by} took it back",
+        because=f"{by} compensated it",
         calls=[*dict.fromkeys(call.index for call in reversed(calls)), effect.call],
     )

@@ -11,22 +11,22 @@ __all__ = ["UserAssertion"]
 
 
 class UserAssertion:
-    """An assertion of the test body itself failed. One that did not is not seen, so this never holds."""
+    """An assertion in the test body failed. Passing ones are not observed, so this check never passes."""
 
     slug = "user-assertion"
 
     def applies(self, _facts: Facts) -> bool:
-        """Applies only in runs in which one fails."""
+        """Applies only to runs in which an assertion fails."""
         return False
 
     def judge(self, history: History) -> Verdict:
-        """Judge whether the run ended in an assertion."""
+        """Check whether the run ended in an assertion."""
         if not history.asserted:
             return NOT_REACHED
         ending = history.ending
         text = ending.errors[0].text.partition("\n")[0] if ending.errors else ""
         where = f" at {PurePath(ending.where).name}" if ending.where else ""
         return violated(
-            f"an assertion of the test failed: {text}" if text else "an assertion of the test failed",
-            because=f"the test body asserts it{where}",
+            f"an assertion in the test failed: {text}" if text else "an assertion in the test failed",
+            because=f"the assertion is in the test body{where}",
         )

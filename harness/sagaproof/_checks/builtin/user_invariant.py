@@ -1,14 +1,14 @@
-"""`user-invariant`: what the user says must hold of the world does hold once all is at rest.
+"""`user-invariant`: your invariants hold at the end of every run.
 
-In a machine it does after each turn of the agent, too: what is wrong between
-two turns is told if nothing is wrong at rest.
+A state machine also checks them after each turn of the agent. A violation between two turns is reported if
+there is none at the end.
 """
 
 from __future__ import annotations
 
 from itertools import takewhile
 
-from sagaproof._checks.analysis.wording import said
+from sagaproof._checks.analysis.wording import reported
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.event import Asked, Broke, Ended
 from sagaproof._model.history import History
@@ -17,7 +17,7 @@ __all__ = ["UserInvariant"]
 
 
 class UserInvariant:
-    """The user's own invariants over the whole world; `invariants` says how many a campaign has."""
+    """Your own invariants over the whole world hold. `invariants` is the number that the test has."""
 
     slug = "user-invariant"
 
@@ -25,25 +25,25 @@ class UserInvariant:
         self._invariants = invariants
 
     def applies(self, _facts: Facts) -> bool:
-        """Applies if the test has any."""
+        """Applies if the test has invariants."""
         return self._invariants > 0
 
     def judge(self, history: History) -> Verdict:
-        """Judge what the invariants said at rest."""
+        """Report the last violated invariant."""
         for event in reversed(history.index.broke):
             if not event.system:
                 return violated(
-                    f"{said(history)}, but {event.invariant} does not hold: {event.detail}",
+                    f"{reported(history)}, but invariant {event.invariant} was violated: {event.detail}",
                     because=_when(event, history),
                 )
         return HELD if self._invariants else NOT_REACHED
 
 
 def _when(broke: Broke, history: History) -> str:
-    """When it was looked at: at rest, or after which turn, by the calls that the agent had asked for."""
+    """Say when the invariant was checked: at the end, or after which step of the agent."""
     before = list(takewhile(lambda event: event is not broke, history.events))
     if any(isinstance(event, Ended) for event in before):
-        return "it was looked at after everything late had landed"
+        return "it was checked after all delayed requests had arrived"
     asked = [event for event in before if isinstance(event, Asked)]
-    last = f"the agent was told of its call {asked[-1].step}, {asked[-1].tool}" if asked else "a turn"
-    return f"it was looked at between two turns, after {last}"
+    last = f"step {asked[-1].step} of the agent ({asked[-1].tool})" if asked else "a turn"
+    return f"it was checked between two turns, after {last}"

@@ -1,4 +1,4 @@
-"""`written-ahead`: what a saga is about to do stands written before it does it."""
+"""`written-ahead`: a saga records each call durably before it sends it."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from sagaproof._checks.analysis.crash import (
     named_to_a_person,
     steps_forward,
 )
-from sagaproof._checks.analysis.wording import asked_for, call_text
+from sagaproof._checks.analysis.wording import call_at, call_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.event import Asked, Died, Noted
 from sagaproof._model.history import Call, History
@@ -25,24 +25,24 @@ __all__ = ["WrittenAhead"]
 
 _TOOLS: Final = "tools"
 _RANDOM: Final = re.compile(r"[\da-f]{8}-[\da-f]{4}-4[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}")
-"""A UUID of version 4 (RFC 9562, section 5.4): nobody can work it out a second time."""
+"""A UUID of version 4 (RFC 9562, section 5.4): it cannot be derived again."""
 
 
 class WrittenAhead:
-    """Write-ahead.
+    """Write-ahead logging.
 
-    When the process dies, each call of class 3 to 5 since its last write into a durable store had been
-    written down before it was first sent: a record names its key, its operation, its tool or, if it has no
-    key, all of its text arguments. A key that was drawn at random has to be in a record itself. Or a later
-    process shows that it knows of the call in another way: it repeats it under its key, undoes it, asks what
-    became of it, or names it in a case. That an agent repeats its own call is no such sign. Undos are not
-    judged. Reached when a process died after such a call.
+    When the process crashes, each reversible, compensable or irreversible call since its last durable write
+    must have been recorded before it was first sent. A record names the call's key, its operation, its tool
+    or, if it has no key, all of its string arguments. A random key must itself be in a record. Alternatively,
+    a later process shows that it knows of the call: it retries it with its key, compensates it, looks it up,
+    or names it in an escalation. An agent that repeats its own call does not show this. Compensations are not
+    checked. Reached when a process crashed after such a call.
     """
 
     slug = "written-ahead"
 
     def applies(self, facts: Facts) -> bool:
-        """Applies if the saga has a durable store, can be restarted, and writes what has to be taken back."""
+        """Applies if the saga has a durable store, can be restarted, and has effects to compensate."""
         return (
             facts.durable
             and bool(facts.faults & CRASHES)
@@ -50,7 +50,7 @@ class WrittenAhead:
         )
 
     def judge(self, history: History) -> Verdict:
-        """Judge the calls that were open at each death."""
+        """Check the calls that were open at each crash."""
         if not history.restarted or not _writes_durably(history):
             return NOT_REACHED
         reached = False
@@ -63,12 +63,12 @@ class WrittenAhead:
 
 
 def _writes_durably(history: History) -> bool:
-    """Whether the saga does so at all: that of the fault-free run is what it does."""
+    """Whether the fault-free run writes to a durable store."""
     return any(event.__class__ is Noted for event in (history.twin or history).events)
 
 
 def _open_at(history: History, death: int) -> Iterator[Call]:
-    """The calls that the dead process had begun since it last wrote anything down."""
+    """Return the calls that the crashed process had started since its last durable write."""
     since = max(last_note(history, death), max((d for d in deaths(history) if d < death), default=-1))
     return (call for call in steps_forward(history) if since < call.started < death)
 
@@ -118,10 +118,10 @@ def _tool_of(history: History, call: Call) -> str | None:
 def _unwritten(history: History, call: Call, death: int) -> Verdict:
     died = history.events[death]
     assert isinstance(died, Died)
-    key = f" under the key {call.first.key}" if call.first.key else ""
+    key = f" with key {call.first.key}" if call.first.key else ""
     return violated(
-        f"the process died over {call_text(call)}, but nothing of that had been written down",
-        because=f"{asked_for(call)}{key} was made before any record named it; "
-        f"the process died at {died.point}, and no later one came back to it",
+        f"the process crashed after sending {call_text(call)}, which it had not recorded",
+        because=f"{call_at(call)}{key} was sent before any record named it; "
+        f"the process crashed at {died.point}, and recovery never returned to the call",
         calls=[call.index],
     )

@@ -128,7 +128,7 @@ def _call(step: Step, words: dict[int, str], columns: _Columns) -> list[str]:
     line = f"{step.number:>4} {what:<{columns.what}}  {told:<{columns.told}}"
     if step.remark:
         line += f"  {shorten(step.remark, _REMARK_MAX)}"
-    return _with_fault_labels(line, step, words, columns.width)
+    return _with_fault_labels(shorten(line, columns.width), step, words, columns.width)
 
 
 def _event(step: Step, words: dict[int, str], width: int) -> list[str]:

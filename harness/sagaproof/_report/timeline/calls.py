@@ -21,7 +21,7 @@ from sagaproof._model.event import (
     Told,
     Woke,
 )
-from sagaproof._model.fault import Lands
+from sagaproof._model.fault import Lands, Learnt
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.operation import EffectClass, TableInfo
@@ -32,15 +32,32 @@ from sagaproof._report.timeline.faults import FaultIndex
 __all__ = ["CallRows", "args_text", "brief_args", "changes_text"]
 
 Tables: TypeAlias = Mapping[tuple[str, str], TableInfo]
-_RESPONSES: Final = {
-    "answer": "ok",
-    "connection refused": "refused",
-    "timeout": "timeout",
-    "connection reset": "reset",
-    "answer torn off": "torn",
-    "garbage": "garbage",
-    "200 with an error inside": "200 with an error",
-    "raised": "raised",
+_RESPONSES: Final[dict[str, str]] = {
+    Learnt.ANSWER: "ok",
+    Learnt.REFUSED: "refused",
+    Learnt.TIMEOUT: "timeout",
+    Learnt.RESET: "reset",
+    Learnt.TORN: "truncated",
+    Learnt.GARBAGE: "unreadable",
+    Learnt.EMPTY: "empty body",
+    Learnt.SOFT: "200 with an error",
+    Learnt.ACCEPTED: "202",
+    Learnt.REDIRECT_DOWN: "303, target down",
+    Learnt.REDIRECT_FORBIDDEN: "303, target forbidden",
+    Learnt.BARE: "ok without an id",
+    Learnt.RENAMED: "ok with renamed fields",
+    Learnt.NULLS: "ok with null fields",
+    Learnt.STALE: "stale data",
+    Learnt.OTHER_REF: "ok with the wrong id",
+    Learnt.OTHER_AMOUNT: "ok with the wrong amount",
+    Learnt.CANCELLED: "cancelled",
+    Learnt.RAISED: "raised",
+    Learnt.DEATH: "crashed",
+}
+_LANDINGS: Final = {
+    "fenced": "rejected: its key is fenced",
+    "absorbed": "deduplicated by its key",
+    "refused": "rejected",
 }
 _VALUE_MAX: Final = 24
 _BRIEF_MAX: Final = 40
@@ -74,7 +91,7 @@ class _Attempts:
 def _group_attempts(history: History) -> dict[int, _Attempts]:
     """Group attempts by the position of the first.
 
-    A late effect, process event or agent call ends a group.
+    A late effect, process event, agent call or expired key ends a group.
     """
     found: dict[int, _Attempts] = {}
     latest: dict[int, _Attempts] = {}
@@ -84,6 +101,8 @@ def _group_attempts(history: History) -> dict[int, _Attempts]:
             if current is None or current.call.index != event.call:
                 current = found[position] = latest[event.call] = _Attempts(history.calls[event.call])
             current.arrivals.append(next(one for one in current.call.arrivals if one.position == position))
+            if event.fault is not None and FAULTS[event.fault].outlasts_key:
+                current = None
         elif isinstance(event, Landed | Died | Paused | Restarted | Spoiled | Woke | Asked):
             current = None
         elif isinstance(event, Applied) and not event.late:
@@ -149,15 +168,15 @@ class CallRows:
         call = self._history.calls[event.call]
         late = [effect for effect in call.effects if effect.id in self._late]
         nth = self._landed_of.get(event.call, 0)
-        text = event.outcome
+        text = _LANDINGS.get(event.outcome, event.outcome)
         if event.outcome == "applied":
             self._landed_of[event.call] = nth + 1
             if nth < len(late):
-                text = f"applied: {changes_text(late[nth].system, late[nth].changes, self._history.tables)}"
+                text = f"applied: {_effect_text(late[nth], self._history.tables)}"
         return Step(
             kind="landed",
             at=round_time(event.at),
-            what=f"{call.operation.full} of step {event.call + 1} arrives late",
+            what=f"{call.operation.full} (call {event.call + 1}) arrives late",
             operation=call.operation.full,
             n=call.first.point.n,
             happened=text,
@@ -169,15 +188,15 @@ class CallRows:
 
 
 def _responses(attempts: _Attempts) -> str:
-    """Summarize the responses to the attempts: `503 x3, ok`."""
+    """Summarize the responses to the attempts: `503 x3, then ok`."""
     words = (_response(arrival.told) for arrival in attempts.arrivals)
-    return ", ".join(_times(word, len(list(same))) for word, same in groupby(words))
+    return ", then ".join(_times(word, len(list(same))) for word, same in groupby(words))
 
 
 def _response(told: Told | None) -> str:
     if told is None:
-        return "nothing"
-    if told.learnt == "error status":
+        return "no response"
+    if told.learnt == Learnt.STATUS:
         return str(told.status)
     return _RESPONSES.get(told.learnt, told.learnt)
 
@@ -191,14 +210,14 @@ def _outcome(attempts: _Attempts, tables: Tables) -> str:
     if attempts.call.operation.cls is EffectClass.READ:
         return "read" if attempts.ok else "not read"
     if attempts.effects:
-        texts = "; ".join(dict.fromkeys(changes_text(e.system, e.changes, tables) for e in attempts.effects))
+        texts = "; ".join(dict.fromkeys(_effect_text(e, tables) for e in attempts.effects))
         return f"{_times('applied', len(attempts.effects))}: {texts}"
     if attempts.rejections:
         last = attempts.rejections[-1]
-        return f"refused: {last.status} {last.code}".rstrip()
+        return f"rejected: {last.status} {last.code}".rstrip()
     if attempts.ok:
         return "no change"
-    return "not applied" if attempts.lands is None else f"on its way, to arrive {attempts.lands.value}"
+    return "not applied" if attempts.lands is None else f"delayed, arrives {attempts.lands.value}"
 
 
 def _remark(attempts: _Attempts, tables: Tables) -> str:
@@ -206,7 +225,7 @@ def _remark(attempts: _Attempts, tables: Tables) -> str:
     words = []
     undoes = attempts.call.undoes
     if undoes is not None and undoes.call is not None:
-        words.append(f"undoes {undoes.call + 1}" + ("" if undoes.certain else "?"))
+        words.append(f"{'' if undoes.certain else 'probably '}undoes call {undoes.call + 1}")
     else:
         words.extend(
             dict.fromkeys(filter(None, (_effect_summary(effect, tables) for effect in attempts.effects)))
@@ -218,8 +237,24 @@ def _remark(attempts: _Attempts, tables: Tables) -> str:
     return ", ".join(words)
 
 
+def _effect_text(effect: Effect, tables: Tables) -> str:
+    return changes_text(effect.system, _shown_changes(effect), tables)
+
+
+def _records_a_call(change: Change) -> bool:
+    return change.table == "effects" and "ref" in (change.after or change.before or {})
+
+
+def _shown_changes(effect: Effect) -> Iterable[Change]:
+    """Return an effect's changes. The row that records a wrapped call is named by the id that it returned."""
+    return (
+        change._replace(key=effect.ref) if effect.ref and _records_a_call(change) else change
+        for change in effect.changes
+    )
+
+
 def _effect_summary(effect: Effect, tables: Tables) -> str:
-    for change in effect.changes:
+    for change in _shown_changes(effect):
         if change.before is None:
             return shorten(one_line(change.key), _VALUE_MAX)
         for _, before, _ in _fields(effect.system, change, tables):
@@ -266,4 +301,4 @@ def brief_args(args: Mapping[str, object]) -> str:
             if word and len(word) <= _VALUE_MAX:
                 words.append(word)
     words = words or [one_line(value) for value in args.values() if isinstance(value, str)]
-    return shorten(" ".join(words), _BRIEF_MAX)
+    return shorten(" ".join(dict.fromkeys(words)), _BRIEF_MAX)

@@ -19,7 +19,7 @@ from sagaproof._model.event import (
     Spoiled,
     Woke,
 )
-from sagaproof._model.fault import Learnt
+from sagaproof._model.fault import Harm, Learnt
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.point import Point
@@ -35,6 +35,12 @@ _TEXT_MAX: Final = 80
 _WORD_MAX: Final = 24
 _WORDS_MAX: Final = 3
 _SUMMARY_MAX: Final = 60
+_DAMAGE: Final[dict[str, str]] = {
+    Harm.LOST: "is lost",
+    Harm.TORN: "is truncated",
+    Harm.CORRUPT: "is corrupted",
+    Harm.FOREIGN: "is from another version",
+}
 
 
 def agent_rows(events: Iterable[Event]) -> dict[int, Step]:
@@ -54,7 +60,7 @@ def agent_rows(events: Iterable[Event]) -> dict[int, Step]:
 
 
 def _agent_row(asked: Asked, answered: Answered | None) -> Step:
-    brief, response = brief_args(asked.args), "nothing"
+    brief, response = brief_args(asked.args), "no response"
     if answered is not None:
         text = shorten(one_line(answered.text), _TEXT_MAX)
         response = f"{answered.outcome}: {text}" if text else answered.outcome
@@ -97,14 +103,14 @@ class EventRows:
         """Return the row for a delayed or duplicate delivery."""
         if event.point in self._on_time and not event.late:
             return None
-        comes = "comes after the end" if event.late else "comes"
-        again = ", once more" if event.point.attempt > 1 else ""
-        return self._step(event, event.type, f"{comes}{again}")
+        arrives = "arrives after the saga finished" if event.late else "arrives"
+        again = ", a duplicate" if event.point.attempt > 1 else ""
+        return self._step(event, event.type, f"{arrives}{again}")
 
     def heard(self, _: int, event: Heard) -> Step:
         """Return the row for the handler's result."""
         if event.claim is not None:
-            return self._step(event, "the handler", f"says '{event.claim.value}'", ok=True)
+            return self._step(event, "the handler", f"reports '{event.claim.value}'", ok=True)
         return self._step(event, "the handler", f"raises {event.error}", ok=False)
 
     @staticmethod
@@ -153,17 +159,17 @@ def process_row(_: int, event: Died | Spoiled | Paused | Restarted | Woke) -> St
     """Return the row for a crash, a corrupted record, a pause, a restart or the end of a pause."""
     at = round_time(event.at)
     if isinstance(event, Restarted):
-        does = "recovers" if not event.at_rest else "looks, at rest, for what is left to do"
+        does = "recovers" if not event.at_rest else "runs recovery again, after the saga finished"
         what = f"restart {event.restart}: a new process {does}"
         return Step(kind="restarted", at=at, what=what, n=event.restart)
     if isinstance(event, Woke):
         which = f"restart {event.restart}" if event.restart else "the first process"
-        return Step(kind="restarted", at=at, what=f"{which} goes on, and knows nothing of that")
+        return Step(kind="restarted", at=at, what=f"{which} resumes, unaware of the takeover")
     point = event.point
     if isinstance(event, Spoiled):
-        what = f"{_name(point)} is {event.harm}"
+        what = f"{_name(point)} {_DAMAGE[event.harm]}"
         return Step(kind="spoiled", at=at, what=what, operation=point.operation, n=point.n)
-    what = f"the process {'died' if isinstance(event, Died) else 'stands still'} at {_name(point)}"
+    what = f"the process {'crashed' if isinstance(event, Died) else 'was paused'} at {_name(point)}"
     return Step(kind="died", at=at, what=what, operation=point.operation, n=point.n)
 
 

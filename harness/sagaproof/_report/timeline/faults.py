@@ -13,9 +13,9 @@ from sagaproof._report.schema import FaultPart
 __all__ = ["FaultIndex", "fault_parts", "meaning_of"]
 
 _CRASH_TEXTS: Final = {
-    ("crash-before", False): "the process dies before it is sent",
-    ("crash-before", True): "the process dies before it is written",
-    ("crash-after", True): "the process dies right after it is written",
+    ("crash-before", False): "the process crashes before the call is sent",
+    ("crash-before", True): "the process crashes before the write",
+    ("crash-after", True): "the process crashes right after the write",
 }
 """Descriptions by (fault, whether the point is a store write)."""
 
@@ -75,7 +75,7 @@ def _describe(injection: Injection, *, at_write: bool | None) -> str:
     fault = FAULTS[injection.fault]
     words = fault.meaning if at_write is None else _CRASH_TEXTS.get((fault.name, at_write), fault.meaning)
     if injection.times == ALL and fault.spans:
-        words += ", until given up"
+        words += ", on every attempt"
     elif injection.times > 1:
         words += f", {injection.times} times"
     if injection.point.attempt > 1:

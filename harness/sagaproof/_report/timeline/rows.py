@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import Any
+from typing import Any, Final
 
 from sagaproof._model.claim import Ending
 from sagaproof._model.event import (
@@ -12,6 +12,7 @@ from sagaproof._model.event import (
     Called,
     Died,
     Ended,
+    Event,
     Heard,
     Landed,
     Noted,
@@ -21,9 +22,11 @@ from sagaproof._model.event import (
     Sent,
     Slept,
     Spoiled,
+    Told,
     Woke,
     Wrote,
 )
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._report.formatting import PathShortener, one_line, round_time
 from sagaproof._report.schema import Step
@@ -32,6 +35,9 @@ from sagaproof._report.timeline.events import EventRows, agent_rows, can_fold, p
 from sagaproof._report.timeline.faults import FaultIndex
 
 __all__ = ["timeline"]
+
+_GAP_S: Final = 120.0
+"""The shortest stretch of virtual time that gets a row. An ordinary timeout is shorter."""
 
 
 def timeline(
@@ -51,6 +57,8 @@ class _Timeline:
         self._fold = fold
         self._faults = FaultIndex(history.plan, history)
         self._began = False
+        self._shown_until = -1.0
+        self._slow = {e.point for e in history.of(Called) if e.fault is not None and FAULTS[e.fault].slow}
         self._row: list[Slept | Noted] = []
         self._broken: set[tuple[str, str, str]] = set()
         events = EventRows(history, self._faults)
@@ -71,6 +79,8 @@ class _Timeline:
     def steps(self) -> tuple[Step, ...]:
         found: list[Step] = []
         for position, event in enumerate(self._history.events):
+            gap = self._gap_before(event)
+            found.extend(() if gap is None else (*self._folded(), gap))
             self._began = self._began or event.__class__ is Called
             if isinstance(event, Slept | Noted):
                 found.extend(() if self._joins(event) else self._folded())
@@ -78,13 +88,24 @@ class _Timeline:
             elif event.__class__ in self._rows:
                 step = self._rows[event.__class__](position, event)
                 found.extend(() if step is None else (*self._folded(), step))
+            if isinstance(event, Called):
+                found.extend(_clock_jump(event))
         return (*found, *self._folded())
+
+    def _gap_before(self, event: Event) -> Step | None:
+        """Return a row for a slow response, or for a long time that passed without a sleep."""
+        since, self._shown_until = self._shown_until, max(self._shown_until, event.at)
+        gap_s = event.at - since - (event.seconds if isinstance(event, Slept) else 0.0)  # logged at its end
+        is_slow = isinstance(event, Told) and event.point in self._slow and gap_s > 0
+        if since < 0 or (gap_s < _GAP_S and not is_slow):
+            return None
+        return Step(kind="slept", at=round_time(since), what=f"{_duration(gap_s)} passed")
 
     def _wrote(self, _: int, event: Wrote) -> Step | None:
         if not self._began:
             return None
         row = changes_text(event.system, (event.change,), self._history.tables)
-        return Step(kind="wrote", at=round_time(event.at), what=f"{event.system}: {row}, by no call")
+        return Step(kind="wrote", at=round_time(event.at), what=f"{event.system}: {row} (not by the saga)")
 
     def _broke(self, _: int, event: Broke) -> Step | None:
         key = (event.system, event.invariant, event.detail)
@@ -93,7 +114,7 @@ class _Timeline:
         self._broken.add(key)
         name = f"{event.system}.{event.invariant}" if event.system else event.invariant
         return Step(
-            kind="broke", at=round_time(event.at), what=one_line(f"{name} does not hold: {event.detail}")
+            kind="broke", at=round_time(event.at), what=one_line(f"invariant {name} violated: {event.detail}")
         )
 
     def _ended(self, _: int, event: Ended) -> Step:
@@ -114,6 +135,14 @@ class _Timeline:
         return [writes_row(writes, self._faults.number_at(writes[0]), self._sites)] if writes else []
 
 
+def _clock_jump(called: Called) -> list[Step]:
+    jump_s = 0.0 if called.fault is None else FAULTS[called.fault].jump_s
+    if not jump_s:
+        return []
+    what = f"the saga's clock jumped {'ahead' if jump_s > 0 else 'back'} by {_duration(abs(jump_s))}"
+    return [Step(kind="slept", at=round_time(called.at), what=what)]
+
+
 def _waited(slept: list[Slept]) -> Step:
     times = "" if len(slept) == 1 else f" in {len(slept)} waits"
     seconds = sum(event.seconds for event in slept)
@@ -122,14 +151,14 @@ def _waited(slept: list[Slept]) -> Step:
 
 def _duration(seconds: float) -> str:
     """Format as `1.5 s`, `10 min` or `48 h`."""
-    units = ((7200.0, 3600.0, "h"), (120.0, 60.0, "min"))
+    units = ((3600.0, 3600.0, "h"), (120.0, 60.0, "min"))
     size, unit = next(((size, unit) for least, size, unit in units if seconds >= least), (1.0, "s"))
     return f"{seconds / size:.3g} {unit}"
 
 
 def _ending(ending: Ending) -> str:
     if ending.claim is not None and ending.how == "returned":
-        return "reported a failure" if ending.claim.value == "raised" else f"said '{ending.claim.value}'"
+        return "reported a failure" if ending.claim.value == "raised" else f"reported '{ending.claim.value}'"
     where = f" at {ending.where}" if ending.where else ""
     if not ending.errors:
         return f"{ending.how}{where}"
