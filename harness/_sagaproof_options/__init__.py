@@ -264,7 +264,13 @@ SESSION_OPTIONS: Final = (
     Option(
         "stable", bool, "", "Omit times, versions and absolute paths from reports.", (PYTEST, RUN, REPLAY)
     ),
-    Option("junit", Path, "FILE", "Write JUnit XML, with a test case for each check.", (PYTEST, RUN, REPORT)),
+    Option(
+        "junit",
+        Path,
+        "FILE",
+        "Write JUnit XML, with a test case for each problem and check.",
+        (PYTEST, RUN, REPORT),
+    ),
     Option("markdown", Path, "FILE", "Write a Markdown summary for a pull request.", (PYTEST, RUN, REPORT)),
     Option(
         "fail_under", float, "PCT", "Fail if less than PCT percent of the coverable cells are covered.", _GATE
@@ -277,8 +283,8 @@ SESSION_OPTIONS: Final = (
         _GATE,
         (),
     ),
-    Option("baseline", Path, "FILE", "Accept the known findings in FILE until they expire.", _GATE),
-    Option("write_baseline", Path, "FILE", "Write the findings to FILE as a baseline.", (PYTEST, RUN)),
+    Option("baseline", Path, "FILE", "Accept the known problems in FILE until they expire.", _GATE),
+    Option("write_baseline", Path, "FILE", "Write the problems to FILE as a baseline.", (PYTEST, RUN)),
     # Other modes of the plugin.
     Option("keep", Path, "FILE", "Append a test to FILE for each finding of an AgentMachine.", (PYTEST,)),
     Option("scan", bool, "", "List the tests that make several external writes.", (PYTEST,)),

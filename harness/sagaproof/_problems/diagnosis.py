@@ -319,7 +319,9 @@ class _Diagnosis:
             forgotten = (Mistake.FORGOTTEN_AFTER_CRASH,) if history.restarted else ()
             return self._cause(Mistake.MISSING_ESCALATION, call, *_NOTHING_REPORTED, *forgotten)
         if self._crashed_after(call):
-            likewise = () if call.ok else (Mistake.UNKNOWN_OUTCOME,)
+            likewise = [] if call.ok else [Mistake.UNKNOWN_OUTCOME]
+            if not all(undo.ok for undo in history.undo_calls):
+                likewise.append(Mistake.SILENT_COMPENSATION_FAILURE)
             return self._cause(Mistake.FORGOTTEN_AFTER_CRASH, call, Mistake.MISSING_COMPENSATION, *likewise)
         return None
 

@@ -1,4 +1,4 @@
-"""Apply a baseline: a list of known findings, each accepted with a reason until an expiry date."""
+"""Apply a baseline: known problems and findings, each accepted with a reason until an expiry date."""
 
 from __future__ import annotations
 
@@ -9,8 +9,10 @@ from fnmatch import fnmatchcase
 from typing import Any, NamedTuple
 
 from sagaproof._model.plan import Plan
+from sagaproof._problems.mistakes import Mistake
 from sagaproof._report.findings import exit_code, finding_key
-from sagaproof._report.schema import FindingPart, GatePart, Report, ScenarioPart
+from sagaproof._report.problems import problems_of, reason_of_findings
+from sagaproof._report.schema import FindingPart, GatePart, ProblemPart, Report, ScenarioPart
 from sagaproof._search.levels import is_at_least
 from sagaproof.errors import PlanError
 
@@ -20,10 +22,11 @@ _NAMING = ("scenario", "plan", "where", "claim")
 
 
 class Known(NamedTuple):
-    """A baseline entry. An omitted field matches every finding.
+    """A baseline entry for a `problem`, or else for the findings of a `check`. An omitted field matches all.
 
     `scenario` is a name or a glob, `where` the point classes joined by " + ", `expires` the last valid day.
     `level` is where it was found, by default strict. A lower level cannot show that it is fixed.
+    `operations` limits a problem to its known locations.
     """
 
     check: str
@@ -34,6 +37,8 @@ class Known(NamedTuple):
     where: str | None = None
     claim: str | None = None
     level: str | None = None
+    problem: str | None = None
+    operations: tuple[str, ...] | None = None
 
     def covers(self, name: str) -> bool:
         """Return whether the entry applies to a scenario.
@@ -52,9 +57,22 @@ class Known(NamedTuple):
             and (self.plan is None or _canonical(self.plan) == finding.plan)
         )
 
+    def accepts(self, problem: ProblemPart, name: str) -> bool:
+        """Return whether the entry matches a problem of the scenario `name`, at all its locations."""
+        is_elsewhere = self.operations is not None and any(
+            one.operation not in self.operations for one in problem.locations
+        )
+        return self.problem == problem.id and self.covers(name) and not is_elsewhere
+
+    def is_found_in(self, scenario: ScenarioPart) -> bool:
+        """Return whether a scenario has the problem, even at other locations, or a matching finding."""
+        if self.problem is None:
+            return any(self.fits(finding, scenario.name) for finding in scenario.findings)
+        return self.covers(scenario.name) and any(one.id == self.problem for one in problems_of(scenario))
+
     def __str__(self) -> str:
         named = (f"{key} {value!r}" for key, value in self._asdict().items() if value and key in _NAMING)
-        return ", ".join((self.check, *named))
+        return ", ".join((self.problem or self.check, *named))
 
 
 def _classes(where: str) -> list[str]:
@@ -69,7 +87,7 @@ def _canonical(plan: str) -> str:
 
 
 def apply_baseline(report: Report, baseline: Iterable[Known], today: date) -> Report:
-    """Mark the findings that the baseline lists as known, so that they do not fail the run.
+    """Mark the problems and findings that the baseline lists as known, so that they do not fail the run.
 
     An expired entry that still matches fails the `baseline` gate. An entry that matches nothing although its
     scenarios ran to completion is reported without failing.
@@ -87,14 +105,27 @@ def still_needed(baseline: Iterable[Known], report: Report, today: date) -> list
 
 def _is_obsolete(known: Known, scenarios: tuple[ScenarioPart, ...], today: date) -> bool:
     about = [scenario for scenario in scenarios if known.covers(scenario.name)]
-    if any(known.fits(finding, part.name) for part in about for finding in part.findings):
+    if any(map(known.is_found_in, about)):
         return known.expires < today
     return bool(about) and all(_is_exhaustive(part, known) for part in about)
 
 
 def _mark_known(scenario: ScenarioPart, known: list[Known], today: date) -> ScenarioPart:
+    """Mark a finding whose problems are all accepted, and a problem whose findings all are."""
     valid = [one for one in known if one.expires >= today]
-    findings = tuple(_with_reason(finding, scenario.name, valid) for finding in scenario.findings)
+    reasons = [
+        (problem, next((one.reason for one in valid if one.accepts(problem, scenario.name)), None))
+        for problem in problems_of(scenario)
+    ]
+    findings = tuple(
+        _with_reason(finding, scenario.name, valid, [why for one, why in reasons if key in one.findings])
+        for finding, key in zip(scenario.findings, map(finding_key, scenario.findings), strict=True)
+    )
+    problems = tuple(
+        problem.model_copy(update={"known": reason or reason_of_findings(problem, findings)})
+        for problem, reason in reasons[: len(scenario.problems)]
+    )
+    scenario = scenario.model_copy(update={"problems": problems})
     known_keys = {finding_key(finding) for finding in findings if finding.known is not None}
     if not known_keys:
         return scenario
@@ -106,9 +137,13 @@ def _mark_known(scenario: ScenarioPart, known: list[Known], today: date) -> Scen
     return marked.model_copy(update={"exit_code": exit_code(marked)})
 
 
-def _with_reason(finding: FindingPart, name: str, known: list[Known]) -> FindingPart:
-    entry = next((one for one in known if one.fits(finding, name)), None)
-    return finding if entry is None else finding.model_copy(update={"known": entry.reason})
+def _with_reason(
+    finding: FindingPart, name: str, known: list[Known], of_problems: list[str | None]
+) -> FindingPart:
+    reason = next((one.reason for one in known if one.fits(finding, name)), None)
+    if reason is None and all(of_problems):
+        reason = of_problems[0]
+    return finding if reason is None else finding.model_copy(update={"known": reason})
 
 
 def _baseline_gates(
@@ -116,9 +151,9 @@ def _baseline_gates(
 ) -> Iterator[GatePart]:
     for one in known:
         about = [scenario for scenario in scenarios if one.covers(scenario.name)]
-        found = any(one.fits(finding, part.name) for part in about for finding in part.findings)
+        found = any(map(one.is_found_in, about))
         if found and one.expires < today:
-            text = f"baseline: {one} expired on {one.expires} and is still found. Mend it, or look at it anew"
+            text = f"baseline: {one} expired on {one.expires} and is still found. Fix it, or extend the date"
             yield GatePart(gate="baseline", passed=False, text=text)
         if not found and about and all(_is_exhaustive(part, one) for part in about):
             text = f"baseline: {one} is no longer found. {_stale_entry_advice(one, about)}"
@@ -126,15 +161,20 @@ def _baseline_gates(
 
 
 def _stale_entry_advice(known: Known, about: list[ScenarioPart]) -> str:
-    """Advise on an entry that matches nothing. Its check or plan may only be misspelt."""
+    """Advise on an entry that matches nothing. Its id, check or plan may only be misspelt."""
     try:
         Plan.parse(known.plan or "")
     except PlanError as error:
         return f"Its plan cannot be read: {error}"
     checks = {row.check for scenario in about for row in scenario.checks}
-    if checks and known.check not in checks and (near := get_close_matches(known.check, checks, n=1)):
-        return f"There is no such check here. Did you mean {near[0]!r}?"
-    return "Take the entry out"
+    kind, name, names = (
+        ("check", known.check, checks)
+        if known.problem is None
+        else ("problem", known.problem, {*Mistake, *checks})
+    )
+    if names and name not in names and (near := get_close_matches(name, names, n=1)):
+        return f"There is no such {kind} here. Did you mean {str(near[0])!r}?"
+    return "Remove the entry"
 
 
 def _is_exhaustive(scenario: ScenarioPart, known: Known) -> bool:

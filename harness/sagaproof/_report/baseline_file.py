@@ -14,15 +14,15 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from sagaproof._input import parse_toml, read_text, reason, toml_tokens
 from sagaproof._report.baseline import Known
 from sagaproof._report.files import write_atomically
-from sagaproof._report.findings import new_findings
 from sagaproof._report.formatting import one_line
+from sagaproof._report.problems import new_problems
 from sagaproof._report.schema import Report
 from sagaproof.errors import UsageError, suggest
 
 __all__ = ["read_known", "write_known"]
 
 _HEAD: Final = """\
-# Findings that are known and let pass: each with a reason, and the last day on which it holds.
+# Known problems that do not fail the tests. Each needs a reason, and is accepted until it expires.
 """
 _HEADER: Final = re.compile(r"""[ \t]*\[\[\s*["']?known["']?\s*\]\]""")
 
@@ -30,7 +30,9 @@ _HEADER: Final = re.compile(r"""[ \t]*\[\[\s*["']?known["']?\s*\]\]""")
 class _Entry(BaseModel):
     model_config = ConfigDict(frozen=True, extra="forbid", str_strip_whitespace=True)
 
-    check: str = Field(min_length=1)
+    check: str = ""
+    problem: str | None = Field(None, min_length=1)
+    operations: tuple[str, ...] | None = None
     reason: str = Field(min_length=1)
     expires: date
     scenario: str | None = None
@@ -55,7 +57,7 @@ def _read(path: Path) -> tuple[str, list[Known]]:
         ) from error
     except (OSError, ValueError) as error:
         raise UsageError(
-            f"baseline {path} cannot be read: {reason(error)}", advice="Mend its syntax."
+            f"baseline {path} cannot be read: {reason(error)}", advice="Fix its syntax."
         ) from error
     unknown = [key for key in table if key != "known"]
     if unknown:
@@ -73,6 +75,16 @@ def _entry(values: object, where: str) -> Known:
         entry = _Entry.model_validate(values)
     except ValidationError as error:
         raise _usage_error(error, where) from error
+    if bool(entry.check) == (entry.problem is not None):
+        raise UsageError(
+            "an entry needs either problem or check",
+            where=where,
+            advice='Give the id in brackets after the title of a problem: problem = "duplicate-write".',
+        )
+    kind, others = ("check", ("operations",)) if entry.check else ("problem", ("plan", "where", "claim"))
+    for key in others:
+        if getattr(entry, key) is not None:
+            raise UsageError(f"{key} does not apply to a {kind}", where=where, advice=f"Remove {key}.")
     return Known(**entry.model_dump())
 
 
@@ -84,20 +96,20 @@ def _usage_error(error: ValidationError, where: str) -> UsageError:
             f"there is no key {key!r}", where=where, advice=suggest(key, sorted(_Entry.model_fields))
         )
     if key == "reason":
-        return UsageError("there is no reason", where=where, advice="Say why it is let pass.")
+        return UsageError("there is no reason", where=where, advice="Say why it is accepted.")
     if key == "expires":
-        advice = "Give the last day on which it is let pass: expires = 2030-12-31."
-        return UsageError("there is no day on which it expires", where=where, advice=advice)
-    return UsageError(f"{key} = {first['input']!r} will not do", where=where, advice=f"{first['msg']}.")
+        advice = "Give the last day on which it is accepted: expires = 2030-12-31."
+        return UsageError("there is no expiry date", where=where, advice=advice)
+    return UsageError(f"{key} = {first['input']!r} is invalid", where=where, advice=f"{first['msg']}.")
 
 
 def write_known(
     path: Path, report: Report, before: Sequence[Known], expires: date, source: Path | None = None
 ) -> int:
-    """Write the entries `before`, plus one for each new finding. Return the number of new entries.
+    """Write the entries `before`, plus one for each new problem. Return the number of new entries.
 
     Entries from the file `source` keep their text and comments. A new entry is invalid until someone adds a
-    reason; a comment above it describes the finding and its plan.
+    reason; a comment above it describes the problem and its plan.
     """
     old, entries = ("", []) if source is None else _read(source)
     text, written = _pruned(old.replace("\r\n", "\n"), entries, before)
@@ -136,14 +148,17 @@ def _pruned(text: str, entries: list[Known], keep: Sequence[Known]) -> tuple[str
 def _new(report: Report, expires: date) -> Iterator[tuple[Known, str]]:
     for scenario in report.scenarios:
         level = None if scenario.level == "strict" else scenario.level
-        for one in new_findings(scenario):
-            where = " + ".join(one.where)
-            about = one_line(f"{one.plan or 'no fault'}: {one.says}")
-            yield Known(one.check, "", expires, scenario.name, None, where, one.claim or "", level), about
+        for one in new_problems(scenario):
+            operations = tuple(sorted({location.operation for location in one.locations}))
+            entry = Known(
+                "", "", expires, scenario.name, level=level, problem=one.id, operations=operations or None
+            )
+            yield entry, one_line(f"{one.plan or 'no fault'}: {one.example.says}")
 
 
 def _text(known: Known) -> str:
-    values: dict[str, Any] = {"scenario": known.scenario, **known._asdict()}
+    values: dict[str, Any] = dict.fromkeys(("scenario", "problem", "operations")) | known._asdict()
+    values["check"] = known.check or None
     lines = ["[[known]]"]
     for name, value in values.items():
         if value is not None:

@@ -1,4 +1,4 @@
-"""Compare two reports by their grid cells and findings, and render the difference as text."""
+"""Compare two reports by their problems, findings and grid cells, and render the difference as text."""
 
 from __future__ import annotations
 
@@ -9,7 +9,8 @@ from pydantic import ConfigDict, Field
 
 from sagaproof._report.build.cells import COVERED
 from sagaproof._report.findings import finding_key
-from sagaproof._report.schema import GridCellPart, Part, Report, ScenarioPart
+from sagaproof._report.schema import GridCellPart, Part, ProblemPart, Report, ScenarioPart
+from sagaproof._search.levels import is_at_least
 
 __all__ = ["Diff", "diff_lines", "difference"]
 
@@ -46,17 +47,32 @@ class FindingChange(Part):
     known: bool = False
 
 
+class ProblemChange(Part):
+    """A problem that only one report has at `operations`. `known` is true if the baseline lists it."""
+
+    scenario: str
+    id: str
+    title: str
+    severity: str
+    operations: tuple[str, ...]
+    plan: str
+    replay: str
+    known: bool = False
+
+
 class Diff(Part):
     """The changes from an older report to a newer one.
 
     A cell is newly violated even if it did not exist before. It is newly uncovered if its step still exists,
-    and gone otherwise. A finding counts as fixed only if it was searched for again. `apart` lists differences
-    in shards and settings.
+    and gone otherwise. A problem or finding counts as fixed only if it was searched for again. A problem is
+    also new if it has spread to other operations. `apart` lists differences in shards and settings.
     """
 
     model_config = ConfigDict(frozen=True, extra="forbid", populate_by_name=True)
 
     schema_: Literal["sagaproof-diff/1"] = Field(default=DIFF_SCHEMA, alias="schema")
+    new_problems: tuple[ProblemChange, ...] = ()
+    fixed_problems: tuple[ProblemChange, ...] = ()
     newly_violated: tuple[CellChange, ...] = ()
     no_longer_violated: tuple[CellChange, ...] = ()
     newly_covered: tuple[CellChange, ...] = ()
@@ -70,8 +86,8 @@ class Diff(Part):
 
     @property
     def exit_code(self) -> int:
-        """1 if a cell is newly violated or uncovered, or a new finding is not in the baseline; else 0."""
-        found = any(not finding.known for finding in self.new_findings)
+        """1 if a cell is newly violated or uncovered, or a new problem or finding is not in the baseline."""
+        found = not all(one.known for some in (self.new_problems, self.new_findings) for one in some)
         return int(bool(self.newly_violated or self.newly_uncovered or found))
 
 
@@ -99,7 +115,19 @@ def difference(old: Report, new: Report) -> Diff:
     def changes(places: Iterable[_CellKey]) -> tuple[CellChange, ...]:
         return tuple(_change(place, *pairs[place]) for place in places)
 
+    comparable = [
+        name for name in was if name in now and _has_problems(was[name]) and _has_problems(now[name])
+    ]
     return Diff(
+        new_problems=tuple(
+            change
+            for name, part in now.items()
+            if name in comparable or name not in was
+            for change in _new_problems(was.get(name), part)
+        ),
+        fixed_problems=tuple(
+            change for name in comparable for change in _fixed_problems(was[name], now[name], uncovered)
+        ),
         newly_violated=changes(at for at, (before, after) in bad.items() if after and not before),
         no_longer_violated=changes(
             at for at, (before, after) in bad.items() if before and not after and seen[at][1]
@@ -143,6 +171,43 @@ def _change(place: _CellKey, before: GridCellPart | None, after: GridCellPart | 
     )
 
 
+def _has_problems(scenario: ScenarioPart) -> bool:
+    """Return whether the findings are grouped into problems. Those of release 0.1.0 are not."""
+    return bool(scenario.problems) or not scenario.findings
+
+
+def _new_problems(old: ScenarioPart | None, new: ScenarioPart) -> Iterator[ProblemChange]:
+    before = {} if old is None else {problem.id: _operations(problem) for problem in old.problems}
+    for problem in new.problems:
+        added = tuple(name for name in _operations(problem) if name not in before.get(problem.id, ()))
+        if added or problem.id not in before:
+            yield _problem_change(new.name, problem, added)
+
+
+def _fixed_problems(
+    old: ScenarioPart, new: ScenarioPart, uncovered: Container[_CellKey]
+) -> Iterator[ProblemChange]:
+    remaining = {problem.id for problem in new.problems}
+    for problem in old.problems if is_at_least(new.level, old.level) else ():
+        example = FindingChange(scenario=old.name, **problem.example.model_dump(include=_SHARED))
+        if problem.id not in remaining and _is_fixed(example, {new.name: new}, uncovered):
+            yield _problem_change(old.name, problem, _operations(problem))
+
+
+def _operations(problem: ProblemPart) -> tuple[str, ...]:
+    return tuple(dict.fromkeys(location.operation for location in problem.locations))
+
+
+def _problem_change(name: str, problem: ProblemPart, operations: tuple[str, ...]) -> ProblemChange:
+    return ProblemChange(
+        scenario=name,
+        operations=operations,
+        replay=problem.example.replay,
+        known=problem.known is not None,
+        **problem.model_dump(include={"id", "title", "severity", "plan"}),
+    )
+
+
 def _findings(was: Mapping[str, ScenarioPart], now: Mapping[str, ScenarioPart]) -> tuple[FindingChange, ...]:
     """Return the findings that are in `now` but not in `was`."""
     return tuple(
@@ -182,7 +247,9 @@ def _setup_differences(old: ScenarioPart, new: ScenarioPart) -> Iterator[str]:
 
 
 def diff_lines(diff: Diff) -> Iterator[str]:
-    """Render a diff, regressions first."""
+    """Render a diff: the problems, then the other regressions, then the improvements."""
+    yield from _problem_lines("new problems", diff.new_problems)
+    yield from _problem_lines("fixed problems", diff.fixed_problems)
     yield from _finding_lines("new findings", diff.new_findings)
     yield from _cell_lines("newly violated", diff.newly_violated)
     yield from _cell_lines("newly uncovered", diff.newly_uncovered)
@@ -193,12 +260,14 @@ def diff_lines(diff: Diff) -> Iterator[str]:
     for word, names in (("new", diff.new_scenarios), ("gone", diff.gone_scenarios)):
         if names:
             yield f"{word} scenarios: {', '.join(names)}"
-    yield from (f"not made alike: {text}" for text in diff.apart)
+    yield from (f"different settings: {text}" for text in diff.apart)
     yield _headline(diff)
 
 
 def _headline(diff: Diff) -> str:
     counts = (
+        (len(diff.new_problems), "new problems"),
+        (len(diff.fixed_problems), "problems fixed"),
         (len(diff.new_findings), "new findings"),
         (len(diff.newly_violated), "cells newly violated"),
         (len(diff.newly_uncovered), "newly uncovered"),
@@ -208,6 +277,16 @@ def _headline(diff: Diff) -> str:
     )
     told = [f"{count} {word}" for count, word in counts if count]
     return ", ".join(told) if told else "no difference"
+
+
+def _problem_lines(title: str, found: tuple[ProblemChange, ...]) -> Iterator[str]:
+    if found:
+        yield f"{title}: {len(found)}"
+    for one in found:
+        yield f"  {one.scenario}  {one.severity}: {one.title} [{one.id}]{'  (known)' if one.known else ''}"
+        if one.operations:
+            yield f"    at {', '.join(one.operations)}"
+        yield f"    {one.replay}"
 
 
 def _finding_lines(title: str, found: tuple[FindingChange, ...]) -> Iterator[str]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from math import inf
 
 from sagaproof._model.plan import Plan
 from sagaproof._problems.advice import OPERATIONS
@@ -10,8 +11,9 @@ from sagaproof._problems.mistakes import SEVERITIES, harm_order, severity_of, ti
 from sagaproof._report.findings import finding_key, is_new
 from sagaproof._report.schema import FindingPart, OccurrencePart, ProblemPart, ScenarioPart
 from sagaproof._search.collector import example_order
+from sagaproof.errors import PlanError
 
-__all__ = ["findings_of", "group", "new_problems", "overlay_problems", "problems_of"]
+__all__ = ["findings_of", "group", "new_problems", "overlay_problems", "problems_of", "reason_of_findings"]
 
 _NAMES_MAX = 3
 
@@ -27,7 +29,10 @@ def group(occurrences: Iterable[OccurrencePart]) -> tuple[ProblemPart, ...]:
 
 def _example_order(one: OccurrencePart) -> tuple[object, ...]:
     example = one.example
-    size = example_order(Plan.parse(example.plan), example.check)
+    try:
+        size = example_order(Plan.parse(example.plan), example.check)
+    except PlanError:  # such as a fault that only another version knows
+        size = (inf,)
     return (
         SEVERITIES.index(one.severity),
         size,
@@ -124,7 +129,17 @@ def problems_of(scenario: ScenarioPart) -> tuple[ProblemPart, ...]:
         for finding in scenario.findings
         if finding_key(finding) not in covered
     )
-    return (*scenario.problems, *group(undiagnosed))
+    by_check = (
+        one.model_copy(update={"known": reason_of_findings(one, scenario.findings)})
+        for one in group(undiagnosed)
+    )
+    return (*scenario.problems, *by_check)
+
+
+def reason_of_findings(problem: ProblemPart, findings: Iterable[FindingPart]) -> str | None:
+    """Return the baseline's reason if it accepts every finding of a problem."""
+    reasons = [finding.known for finding in findings if finding_key(finding) in problem.findings]
+    return reasons[0] if reasons and all(reasons) else None
 
 
 def findings_of(problem: ProblemPart, scenario: ScenarioPart) -> tuple[FindingPart, ...]:

@@ -257,7 +257,7 @@ def test_an_entry_that_is_no_longer_found_is_told_and_fails_nothing(scenario_of:
 
     (gate,) = found.gates
     assert (gate.passed, found.exit_code) == (True, 0)
-    assert "rest-is-rest, scenario 'shop' is no longer found. Take the entry out" in gate.text
+    assert "rest-is-rest, scenario 'shop' is no longer found. Remove the entry" in gate.text
 
 
 def test_an_entry_whose_check_is_misspelt_is_told_which_one_was_meant(scenario_of: Make) -> None:
@@ -267,9 +267,9 @@ def test_an_entry_whose_check_is_misspelt_is_told_which_one_was_meant(scenario_o
     entries = [known(), known(check="rest-is-rset"), known(check="x")]
     right, wrong, other = apply_baseline(report, entries, TODAY).gates
 
-    assert right.text.endswith("is no longer found. Take the entry out")
+    assert right.text.endswith("is no longer found. Remove the entry")
     assert wrong.text.endswith("There is no such check here. Did you mean 'rest-is-rest'?")
-    assert other.text.endswith("is no longer found. Take the entry out")
+    assert other.text.endswith("is no longer found. Remove the entry")
 
 
 def test_an_entry_of_what_was_not_run_to_its_end_is_not_told(scenario_of: Make) -> None:
@@ -304,7 +304,7 @@ def test_what_is_written_is_read_back_once_it_has_reasons(
     old = known(check="no-clobber", scenario="desk")
 
     assert write_known(file, report, [old], date(2030, 9, 13)) == 1
-    with pytest.raises(UsageError, match=r"there is no reason \(entry 2 in .*Say why it is let pass"):
+    with pytest.raises(UsageError, match=r"there is no reason \(entry 2 in .*Say why it is accepted"):
         read_known(file)
     file.write_text(
         file.read_text(encoding="utf-8").replace('reason = ""', 'reason = "later"'), encoding="utf-8"
@@ -373,7 +373,7 @@ def test_what_is_written_anew_has_no_entry_that_is_past(scenario_of: Make, findi
         ("[[known]]\nexpires = 2030-01-01\nreason = 'r'\n", "check"),
         ("[[known]]\ncheck = 'c'\nexpires = 2030-01-01\n", "there is no reason (entry 1 in"),
         ("[[known]]\ncheck = 'c'\nexpires = 2030-01-01\nreason = ' '\n", "there is no reason"),
-        ("[[known]]\ncheck = 'c'\nreason = 'r'\n", "there is no day on which it expires (entry 1 in"),
+        ("[[known]]\ncheck = 'c'\nreason = 'r'\n", "there is no expiry date (entry 1 in"),
         ("[[known]]\ncheck = 'c'\nreason = 'r'\nexpires = 2030-01-01\nplam = 'x'\n", "Did you mean 'plan'?"),
     ],
 )

@@ -11,7 +11,8 @@ from typing import Any
 import pytest
 
 from sagaproof._report.files import append_summary
-from sagaproof._report.schema import CellsPart, GatePart, Report, TallyPart
+from sagaproof._report.findings import finding_key
+from sagaproof._report.schema import CellsPart, GatePart, LocationPart, ProblemPart, Report, TallyPart
 from sagaproof._report.text.markdown import BYTES_MAX, as_markdown
 
 TALLY = TallyPart(
@@ -40,38 +41,43 @@ def scenario(scenario_of: Make) -> Make:
 def test_it_says_what_was_covered_of_what(scenario: Make) -> None:
     text = as_markdown(Report(scenarios=(scenario(),)))
 
-    assert "| `shop` | clean | 0 | 7 of 8 | k&lt;=1 not complete: 12 = 9 run + 2 pruned + 1 skipped |" in text
-
-
-def test_each_finding_has_its_claim_its_because_and_its_replay_line(scenario: Make, finding_of: Make) -> None:
-    text = as_markdown(Report(scenarios=(scenario(findings=(finding_of(),)),)))
-
-    assert "**rest-is-rest**  said it" in text
-    assert "because of that" in text
-    assert "```sh\nsagaproof replay shop a.b.1=503\n```" in text
-
-
-def test_the_step_in_most_failing_plans_is_to_be_hardened_first(scenario: Make, finding_of: Make) -> None:
-    both = ("a.b/forward/first/before-pivot", "c.d/undo/first/before-pivot")
-    found = (
-        finding_of(),
-        finding_of("no-clobber"),
-        finding_of(plan="a.b.1=422"),
-        finding_of(plan="x", where=both),
+    assert (
+        "| `shop` | strict | clean | 0 | 7 of 8 | k&lt;=1 not complete: 12 = 9 run + 2 pruned + 1 skipped |"
+        in text
     )
 
-    text = as_markdown(Report(scenarios=(scenario(findings=found),)))
 
-    assert "1. `a.b`: in 3 of 3 smallest failing plans\n2. `c.d`: in 1 of 3 smallest failing plans" in text
+def test_a_problem_has_its_places_its_fix_and_its_replay_line(scenario: Make, finding_of: Make) -> None:
+    found = finding_of()
+    place = LocationPart(operation="a.b", file="shop.py", line=7, source="post('/b')")
+    problem = ProblemPart(
+        id="duplicate-write",
+        title="a.b can be applied twice",
+        severity="critical",
+        locations=(place,),
+        plan=found.plan,
+        fix="Send a key.",
+        findings=(finding_key(found),),
+        example=found,
+    )
+    milder = scenario("first", findings=(finding_of("no-clobber"),))
+
+    text = as_markdown(Report(scenarios=(milder, scenario(findings=(found,), problems=(problem,)))))
+
+    assert (
+        "### Critical: a.b can be applied twice\n\n`duplicate-write` in `shop`: said it\n\n"
+        "- `shop.py:7` `post('/b')`\n\n**Fix:** Send a key.\n\n```sh\nsagaproof replay shop a.b.1=503\n```"
+    ) in text
+    assert text.index("### Critical") < text.index("### Medium")
 
 
-def test_known_findings_are_counted_and_not_told(scenario: Make, finding_of: Make) -> None:
-    found = (finding_of(known="see OPS-7"), finding_of(says="new one", plan="a.b.1=422"))
+def test_known_problems_are_counted_and_not_shown(scenario: Make, finding_of: Make) -> None:
+    found = (finding_of(known="see OPS-7"), finding_of("no-clobber", says="new one"))
 
     text = as_markdown(Report(scenarios=(scenario(findings=found),)))
 
     assert "| 2 (1 known) |" in text
-    assert "1 finding in 9 runs" in text
+    assert "1 problem in 9 runs" in text
     assert "new one" in text
     assert "said it" not in text
 
@@ -88,16 +94,16 @@ def test_gates_and_what_is_missing_stand_above_the_findings(scenario: Make, find
     assert told == sorted(told)
 
 
-def test_a_long_one_is_cut_between_findings_and_says_how_many_are_left(
+def test_a_long_one_is_cut_between_problems_and_says_how_many_are_left(
     scenario: Make, finding_of: Make
 ) -> None:
-    found = tuple(finding_of(says="ü" * 300, plan=f"a.b.{n}=503") for n in range(1, 400))
+    found = tuple(finding_of(f"check-{n}", says="ü" * 300) for n in range(1, 400))
 
     text = as_markdown(Report(scenarios=(scenario(findings=found),)))
 
-    told = text.count("**rest-is-rest**")
+    told = text.count("### Medium")
     assert len(text.encode()) <= BYTES_MAX
-    assert text.endswith(f"... and {399 - told} more runs with findings.\n")
+    assert text.endswith(f"... and {399 - told} more problems.\n")
     assert text.count("```") == 2 * told > 50
 
 
@@ -114,7 +120,7 @@ def test_a_long_one_is_cut_between_findings_and_says_how_many_are_left(
     ],
 )
 def test_texts_of_the_saga_make_no_markup(scenario: Make, finding_of: Make, text: str, shown: str) -> None:
-    assert f"**rest-is-rest**  {shown}\n" in as_markdown(
+    assert f"in `shop`: {shown}\n" in as_markdown(
         Report(scenarios=(scenario(findings=(finding_of(says=text),)),))
     )
 

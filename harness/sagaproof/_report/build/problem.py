@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import linecache
+from dataclasses import replace
 
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
@@ -27,6 +28,9 @@ def occurrence_part(
     cause, history = occurrence.cause, occurrence.example.history
     step = None if history is None else history.operations.get(cause.step)
     is_costly = step is not None and (step.cls >= EffectClass.COMPENSABLE or step.amount is not None)
+    # The example is one run. Its count and its nearest passing run would differ between shards.
+    example = replace(occurrence.example, plans=1)
+    example.twin = example.twin if example.over_runs else None
     return OccurrencePart(
         mistake=cause.mistake,
         step=cause.step,
@@ -35,7 +39,7 @@ def occurrence_part(
         location=_location(cause, history, sites) if cause.operation else None,
         advice=() if history is None else advice_for(cause, history.operations, campaign.settings.level),
         findings=tuple(sorted(map(str, occurrence.findings))),
-        example=finding_part(occurrence.example, campaign.name, sites, level),
+        example=finding_part(example, campaign.name, sites, level),
     )
 
 

@@ -1,4 +1,4 @@
-"""Render a report as JUnit XML, with a suite per scenario and a test case per check."""
+"""Render a report as JUnit XML, with a suite per scenario and a test case per problem and per check."""
 
 from __future__ import annotations
 
@@ -8,8 +8,9 @@ from typing import Final
 from xml.etree import ElementTree as ET
 
 from sagaproof._report.findings import is_new, unmet_expectations
-from sagaproof._report.schema import CheckPart, FindingPart, Report, ScenarioPart
-from sagaproof._report.text.card import card
+from sagaproof._report.problems import new_problems
+from sagaproof._report.schema import CheckPart, FindingPart, ProblemPart, Report, ScenarioPart
+from sagaproof._report.text.card import card, problem_card
 from sagaproof._report.text.console import headline
 
 __all__ = ["as_junit"]
@@ -23,8 +24,9 @@ _ILLEGAL: Final = re.compile(r"[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010
 def as_junit(report: Report) -> str:
     """Return the XML as Jenkins and GitLab read it, without custom elements.
 
-    A check with a new finding is a failure, and one that was never reached is skipped. Harness errors and
-    gaps are errors of the case `campaign`. Coverage figures are properties.
+    New problems come first, as failures. A check with a new finding is a failure too, and one that was never
+    reached is skipped. Harness errors and gaps are errors of the case `campaign`. Coverage figures are
+    properties.
     """
     root = ET.Element("testsuites", name="sagaproof")
     for scenario in report.scenarios:
@@ -46,11 +48,20 @@ def _suite(scenario: ScenarioPart) -> ET.Element:
     properties = ET.SubElement(suite, "properties")
     for name, value in texts.items():
         ET.SubElement(properties, "property", name=_xml_safe(name), value=_xml_safe(value))
+    new = new_problems(scenario)
+    suite.extend(_problem(problem, scenario) for problem in scenario.problems if problem in new)
     suite.append(_campaign(scenario))
     for check in scenario.checks:
         if check.state != "not applicable":
             suite.append(_check(check, scenario))
     return _with_counts(suite)
+
+
+def _problem(problem: ProblemPart, scenario: ScenarioPart) -> ET.Element:
+    case = _case(scenario.name, f"problem {problem.id}")
+    failure = ET.SubElement(case, "failure", type=problem.severity, message=_xml_safe(problem.title))
+    failure.text = _xml_safe("\n".join(problem_card(problem, width=_WIDTH)))
+    return case
 
 
 def _campaign(scenario: ScenarioPart) -> ET.Element:
@@ -66,7 +77,7 @@ def _campaign(scenario: ScenarioPart) -> ET.Element:
 def _check(check: CheckPart, scenario: ScenarioPart) -> ET.Element:
     case = _case(scenario.name, check.check)
     if check.state == "not reached":
-        ET.SubElement(case, "skipped", message="never reached: it has proved nothing")
+        ET.SubElement(case, "skipped", message="no run reached this check")
         return case
     found = [finding for finding in scenario.findings if finding.check == check.check]
     failing = [finding for finding in found if is_new(finding, scenario)]
@@ -76,7 +87,7 @@ def _check(check: CheckPart, scenario: ScenarioPart) -> ET.Element:
         )
         failure.text = _xml_safe("\n".join(_cards(failing)))
     elif found:
-        told = (f"as known: {one.says} ({one.known or 'expected'})" for one in found)
+        told = (f"accepted: {one.says} ({one.known or 'expected'})" for one in found)
         ET.SubElement(case, "system-out").text = _xml_safe("\n".join(told))
     return case
 

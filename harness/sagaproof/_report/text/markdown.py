@@ -6,15 +6,12 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
-from sagaproof._report.findings import (
-    Group,
-    distinct_checks_first,
-    group_by_run,
-    new_findings,
-    unmet_expectations,
-    weak_steps,
-)
-from sagaproof._report.schema import Report, ScenarioPart
+from sagaproof._problems.mistakes import SEVERITIES
+from sagaproof._report.findings import unmet_expectations
+from sagaproof._report.formatting import plural
+from sagaproof._report.problems import new_problems, problems_of
+from sagaproof._report.schema import ProblemPart, Report, ScenarioPart
+from sagaproof._report.text.card import place_of
 from sagaproof._report.text.console import gaps_text, tally_line
 
 __all__ = ["BYTES_MAX", "as_markdown"]
@@ -22,68 +19,70 @@ __all__ = ["BYTES_MAX", "as_markdown"]
 BYTES_MAX: Final = 60_000
 """Well below GitHub's limit of 1 MiB per step summary, which other commands share."""
 
-_RESERVED_BYTES: Final = 200  # for the line that counts the omitted findings
-_WEAK_STEPS_MAX: Final = 5
+_RESERVED_BYTES: Final = 200  # for the line that counts the omitted problems
 _ROWS_MAX: Final = 100
 _SPECIAL: Final = re.compile(r"([\\`*_\[\]|~>]|^[#+-])")
 
 
 def as_markdown(report: Report, *, bytes_max: int = BYTES_MAX) -> str:
-    """Render the summary, dropping and counting the findings that exceed `bytes_max`.
+    """Render the summary, dropping and counting the least harmful problems that exceed `bytes_max`.
 
     User data is escaped.
     """
-    lines = [_headline(report), "", *_table(report), *_problems(report), *_weak_steps(report)]
-    text = "\n".join(lines) + "\n"
-    blocks = list(_findings(report))
-    for number, block in enumerate(blocks):
+    text = "\n".join([_headline(report), "", *_table(report), *_remarks(report)]) + "\n"
+    ranked = sorted(
+        ((problem, scenario) for scenario in report.scenarios for problem in new_problems(scenario)),
+        key=lambda pair: SEVERITIES.index(pair[0].severity),
+    )
+    for number, (problem, scenario) in enumerate(ranked):
+        block = "\n".join(_block(problem, scenario)) + "\n"
         if len((text + block).encode()) + _RESERVED_BYTES > bytes_max:
-            left = len(blocks) - number
-            return text + f"\n... and {left} more {'run' if left == 1 else 'runs'} with findings.\n"
+            return text + f"\n... and {plural(len(ranked) - number, 'more problem')}.\n"
         text += block
     return text
 
 
 def _headline(report: Report) -> str:
     failing = sum(scenario.exit_code != 0 for scenario in report.scenarios)
-    found = sum(len(new_findings(scenario)) for scenario in report.scenarios)
+    found = sum(len(new_problems(scenario)) for scenario in report.scenarios)
     runs = sum(scenario.runs for scenario in report.scenarios)
-    many = f"{failing} of {len(report.scenarios)} scenarios to look at, "
-    told = {0: "no finding", 1: "1 finding"}.get(found, f"{found} findings")
-    return f"## sagaproof: {many if failing else ''}{told} in {runs} runs"
+    many = f"{failing} of {len(report.scenarios)} scenarios failed, " if failing else ""
+    return f"## sagaproof: {many}{plural(found, 'problem') if found else 'no problems'} in {runs} runs"
 
 
 def _table(report: Report) -> Iterator[str]:
     if not report.scenarios:
         return
-    yield "| scenario | status | findings | cells covered | plans |"
-    yield "| --- | --- | --- | --- | --- |"
+    yield "| scenario | level | status | problems | cells covered | plans |"
+    yield "| --- | --- | --- | --- | --- | --- |"
     for one in report.scenarios[:_ROWS_MAX]:
-        known = sum(finding.known is not None for finding in one.findings)
-        found = f"{len(one.findings)}" + (f" ({known} known)" if known else "")
+        problems = problems_of(one)
+        known = sum(problem.known is not None for problem in problems)
+        found = f"{len(problems)}" + (f" ({known} known)" if known else "")
         cells = f"{one.cells.covered} of {one.cells.coverable}"
-        row = (_code(one.name), _status(one), found, cells, _escaped(tally_line(one) + gaps_text(one)))
-        yield f"| {' | '.join(row)} |"
+        plans = _escaped(tally_line(one) + gaps_text(one))
+        yield f"| {' | '.join((_code(one.name), one.level, _status(one), found, cells, plans))} |"
     if len(report.scenarios) > _ROWS_MAX:
         yield f"\n... and {len(report.scenarios) - _ROWS_MAX} more scenarios."
 
 
 def _status(scenario: ScenarioPart) -> str:
     if scenario.status == "findings" and scenario.exit_code == 0 and scenario.expected_met is None:
-        return "known findings"
+        return "known problems"
     if scenario.expected_met is None or scenario.status in {"error", "empty"}:
         return scenario.status
     return "as expected" if scenario.expected_met else "not as expected"
 
 
-def _problems(report: Report) -> Iterator[str]:
+def _remarks(report: Report) -> Iterator[str]:
     texts = [f"{'✔' if gate.passed else '✘'} {gate.text}" for gate in report.gates]
-    texts += [f"✘ problem: {problem}" for problem in report.problems]
+    texts += [f"✘ error: {problem}" for problem in report.problems]
     texts += [f"✘ conflict: {conflict.line}" for conflict in report.conflicts]
     for one in report.scenarios:
         words = [*(f"harness error: {error}" for error in one.errors)]
         words += [*(f"incomplete: {text}" for text in one.incomplete), *unmet_expectations(one)]
         texts += [f"✘ {one.name}: {text}" for text in words]
+        texts += [f"{one.name}: warning: {warning.text}" for warning in one.warnings]
     if texts:
         yield ""
         yield from (f"- {_escaped(text)}" for text in texts[:_ROWS_MAX])
@@ -91,31 +90,15 @@ def _problems(report: Report) -> Iterator[str]:
         yield f"- and {len(texts) - _ROWS_MAX} more"
 
 
-def _weak_steps(report: Report) -> Iterator[str]:
-    ranked = weak_steps({one.name: new_findings(one) for one in report.scenarios})[:_WEAK_STEPS_MAX]
-    if ranked:
-        yield "\n### Harden these first\n"
-    for number, weak in enumerate(ranked, start=1):
-        yield f"{number}. {_code(weak.operation)}: in {weak.plans} of {weak.of} smallest failing plans"
-
-
-def _findings(report: Report) -> Iterator[str]:
-    """Yield a block for each run with new findings, distinct checks first."""
-    for scenario in report.scenarios:
-        for number, group in enumerate(distinct_checks_first(group_by_run(new_findings(scenario)))):
-            head = "" if number else f"\n### Findings of {_code(scenario.name)}\n"
-            yield head + "\n".join(_block(group)) + "\n"
-
-
-def _block(group: Group) -> Iterator[str]:
-    lead = group.lead
-    yield f"\n**{_escaped(lead.check)}**  {_escaped(lead.says)}\n"
-    if lead.because:
-        yield f"because {_escaped(lead.because)}\n"
-    yield from (f"also **{_escaped(other.check)}**  {_escaped(other.says)}\n" for other in group.also)
-    commands = "\n".join(group.replays)
-    fence = _fence(commands).ljust(3, "`")
-    yield f"{fence}sh\n{commands}\n{fence}"
+def _block(problem: ProblemPart, scenario: ScenarioPart) -> Iterator[str]:
+    yield f"\n### {problem.severity.capitalize()}: {_escaped(problem.title)}\n"
+    yield f"{_code(problem.id)} in {_code(scenario.name)}: {_escaped(problem.example.says)}\n"
+    for place, source in {place_of(one): one.source for one in problem.locations}.items():
+        yield f"- {_code(place)}{f' {_code(source)}' if source else ''}"
+    if problem.fix:
+        yield f"\n**Fix:** {_escaped(problem.fix)}"
+    fence = _fence(problem.example.replay).ljust(3, "`")
+    yield f"\n{fence}sh\n{problem.example.replay}\n{fence}"
 
 
 def _fence(text: str) -> str:
