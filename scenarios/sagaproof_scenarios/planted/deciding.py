@@ -5,6 +5,7 @@ The right saga of `reference.py`, fed call by call, and for each decision a disp
 
 from __future__ import annotations
 
+import time
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
@@ -46,6 +47,17 @@ class Dispatcher(Reference):
         super().__init__(world, (), journal)
         self.unheard: set[str] = set()
         self.same_as: dict[str, str] = {}
+        self.unwritten: set[str] = set()
+
+    def begin(self, step: Step) -> Entry:
+        """Remember a step before it is written down, because a store that raises may have kept the record."""
+        if step.name not in self.entries:
+            self.entries[step.name] = Entry(step, self.key_for(step), step.args({}), at=time.monotonic())
+            self.unwritten.add(step.name)
+        if step.name in self.unwritten:
+            self.note(self.entries[step.name])
+            self.unwritten.discard(step.name)
+        return self.entries[step.name]
 
     def ask(self, tool: str, args: dict[str, Any], call_id: str) -> Told:
         """Make a call of the agent."""
