@@ -8,9 +8,8 @@ import json
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from functools import cache
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
-from jinja2 import Environment, PackageLoader, StrictUndefined
 from markupsafe import Markup
 from pydantic import JsonValue
 
@@ -31,6 +30,9 @@ from sagaproof._report.schema import (
 from sagaproof._report.text.console import gaps_text, headline, tally_line
 from sagaproof._report.text.undo_coverage import code_lines, ranges
 from sagaproof._report.timeline.faults import meaning_of
+
+if TYPE_CHECKING:
+    from jinja2 import Environment
 
 __all__ = ["CheckView", "as_html", "check_table", "code_view"]
 
@@ -60,6 +62,8 @@ def as_html(report: Report) -> str:
 
 @cache
 def _environment() -> Environment:
+    from jinja2 import Environment, PackageLoader, StrictUndefined  # noqa: PLC0415  # slow, and rarely used
+
     found = Environment(
         loader=PackageLoader("sagaproof._report.html"),
         autoescape=True,
