@@ -117,7 +117,10 @@ class CampaignOptions:
         accepts=Literal["representative", "all"],
     )
     durations: _Names = option(
-        ("once", "all"), "LIST", "How many attempts a fault lasts: any of once, twice and all.", min_length=1
+        ("once", "all"),
+        "LIST",
+        "How many attempts a fault lasts: any of once, twice and all (at level basic, once).",
+        min_length=1,
     )
     families: _Names = option(
         (),
@@ -200,7 +203,7 @@ class CampaignOptions:
         (),
         "LIST",
         "Globs of operations that may fail, need no compensation and are no pivot.",
-        sources=(EXPLORE,),
+        sources=_NO_FLAG,
         page="../guides/levels.md#best-effort-and-independent-steps",
     )
 

@@ -27,7 +27,7 @@ MEMORY_RUNS = int(os.environ.get("BENCH_MEMORY_RUNS", "100"))
 PLAIN_RUNS = 16
 WRITES = [write("POST /holds", ref="data.id", undo="DELETE /holds/{id}"), write("POST /parcels")]
 # Under these faults every run makes all calls, as the plain test does.
-WHOLE_RUNS = {"faults": 2, "families": ["clock", "slow"], "runs": PLAIN_RUNS}
+WHOLE_RUNS = {"level": "strict", "durations": ["once"], "families": ["clock", "slow"], "runs": PLAIN_RUNS}
 SSL_CONTEXT = ssl.create_default_context()  # shared, because only explored runs would have it cached
 HOLD = {"data": {"id": "h1"}}
 
@@ -134,7 +134,14 @@ def persistent(post):
 
 
 @pytest.mark.parametrize("round_", [0])
-@explore(saga=persistent, systems=[observed(URL, writes=WRITES[:1])], faults=3, runs=MEMORY_RUNS)
+@explore(
+    saga=persistent,
+    systems=[observed(URL, writes=WRITES[:1])],
+    level="strict",
+    durations=["once"],
+    faults=3,
+    runs=MEMORY_RUNS,
+)
 def test_memory(respx_mock, tmp_path, monkeypatch, round_):  # noqa: ARG001
     samples.pop()
     test_memory.runs = getattr(test_memory, "runs", 0) + 1

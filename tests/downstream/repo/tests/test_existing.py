@@ -17,7 +17,7 @@ def book(room):
             raise
 
 
-@explore(saga=book, systems=[rooms], families=["rejection"])
+@explore(saga=book, systems=[rooms], families=["rejection"], faults=1)
 def test_book(respx_mock, tmp_path):
     respx_mock.post("https://rooms.example/holds").respond(201, json={"id": "h1"})
     booking = respx_mock.post("https://rooms.example/bookings").respond(201)
