@@ -71,6 +71,8 @@ def serving(handle):
 
 def explored(test, plan=None, **options):
     """Explore a test function, or replay one plan, and return the campaign."""
+    if "saga" in options:
+        options = {"level": "strict", "faults": 1, "durations": ["once"], **options}
     return campaign_of_call(exploration_of(explore(**options)(test)), (), {}, plan)
 
 

@@ -62,6 +62,13 @@ ASYNCIO = ("-p", "pytest_asyncio.plugin", "-o", "asyncio_default_fixture_loop_sc
 
 
 @pytest.fixture
+def example(example):
+    """Give each project the strict verdicts on single transient faults."""
+    options = '[tool.sagaproof]\nlevel = "strict"\nfaults = 1\ndurations = ["once"]\n'
+    return lambda files: example({"pyproject.toml": options, **files})
+
+
+@pytest.fixture
 def project(example):
     def make(tests, **more):
         return example(

@@ -80,7 +80,7 @@ def test_a_kept_test_has_the_level(example):
     project = example(GOOD)
     project.command("keep", "test_pay.py::test_pay", "--plan=shop.hold.1=lost", "--level=standard").came_to(0)
     assert "saga_level='standard'" in (project.path / "test_kept.py").read_text()
-    project.run("test_kept.py").came_to(failed=1).says("shop.hold")
+    project.run("test_kept.py", apart=True).came_to(failed=1).says("shop.hold")
 
 
 def test_the_project_sets_the_level(example):

@@ -15,6 +15,7 @@ from sagaproof._model.certainty import Certainty, certainty_of
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Died, Heard
+from sagaproof._model.fault import Learnt
 from sagaproof._model.history import Call, History
 from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.operation import EffectClass
@@ -178,11 +179,14 @@ def _undos(history: History, effect: Effect) -> list[Call]:
 
 
 def _may_have_passed(history: History, pivot: Call) -> bool:
-    """Return whether the saga may assume that a failed pivot was applied. After a 503 it may."""
+    """Return whether the saga may assume that a failed pivot was applied. Only a rejection rules it out."""
     if pivot.effects or in_doubt(history, pivot, history.ended_at) is not None:
         return True
     told = pivot.last_told
-    return told is not None and certainty_of(told.learnt, told.status) is Certainty.API_SPECIFIC
+    if told is None:
+        return False
+    # Few callers tell a refused connection from other transport errors.
+    return told.learnt == Learnt.REFUSED or certainty_of(told.learnt, told.status) is Certainty.API_SPECIFIC
 
 
 def _has_compensation(history: History, effect: Effect) -> bool:

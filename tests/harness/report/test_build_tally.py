@@ -10,7 +10,7 @@ from sagaproof.errors import InternalError
 
 
 def row_of(k, reachable, bound, *counts, **flags):
-    return tally_row({}, k=k, bound=bound, **dict(zip(COUNTS, (reachable, *counts), strict=True)), **flags)
+    return tally_row({}, k=k, bound=bound, **dict(zip(COUNTS, (reachable, *counts, 0), strict=True)), **flags)
 
 
 EXACT = row_of(1, 46, "exact", 46, 0, 0, 0, 0, complete=True, attempted=True)
