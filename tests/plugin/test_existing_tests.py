@@ -84,7 +84,9 @@ def project(example):
 
 
 def only_the_buggy_form_fails(ran):
-    ran.came_to(1, failed=1, passed=1).shows(r"FAILED test_it.py::\S*buggy\S* - \d findings")
+    ran.came_to(1, failed=1, passed=1).shows(
+        r"FAILED test_it.py::\S*buggy\S* - \d problems? from \d findings"
+    )
     return ran.says("rejected-pivot-unwinds", "--saga-plan=shop.post_parcels.1=422")
 
 

@@ -186,9 +186,9 @@ def test_ordinary_good_code_passes(level, new_id):
     campaign = run(checkout(), level=level, new_id=new_id)
     assert failing(campaign) == set()
     assert warned(campaign)["unknown-outcome", "shop.mail"] == "shop.mail.1=503"
-    assert warned(campaign)["failed-compensation", "shop.post_refunds"] == (
-        "shop.mail.1=422,shop.post_refunds.1=422"
-    )
+    assert warned(campaign)[
+        "failed-compensation", "shop.post_refunds"
+    ] == "shop.mail.1=422,shop.post_refunds.1=" + ("422" if level == "basic" else "503/all")
     assert not [note for note in campaign.notes if "reached" in note]
 
 

@@ -20,7 +20,9 @@ from sagaproof._world.system import System
 from sagaproof.saga import Runtime, Step, tool
 
 FAILURE = (ToolError, OSError)
-GAP = "undo-never-run: no run made tools.release, the undo of tools.reserve"
+GAP = (
+    "undo-never-run: no run made tools.release, the undo of tools.reserve. Add a step that can fail after it"
+)
 
 
 def tools(world: Any) -> tuple[Callable[..., Any], Callable[..., Any]]:
@@ -64,7 +66,8 @@ def explored(shop: System) -> Callable[..., Campaign]:
 
 
 def test_an_undo_that_no_run_made_is_named_and_makes_it_incomplete(explored: Callable[..., Campaign]) -> None:
-    campaign = explored(reserves_last)
+    assert GAP in explored(reserves_last).notes  # with narrowed faults
+    campaign = explored(reserves_last, faults=2, families=(), durations=("once", "all"))
 
     assert campaign.incomplete == [GAP]
     assert campaign.status is Status.INCOMPLETE
@@ -145,6 +148,7 @@ def test_the_undos_and_tools_of_a_runtime_are_known(shop: System, undone: bool) 
     campaign = explore(subject, Settings(faults=1, families=("rate limit",), durations=("once",)))
 
     assert campaign.errors == []
-    gap = "undo-never-run: no run made give_back, the undo of buy"
-    assert campaign.incomplete == ([] if undone else [gap])
+    gap = "undo-never-run: no run made give_back, the undo of buy. Add a step that can fail after it"
+    assert campaign.incomplete == []  # the faults are narrowed
+    assert (gap in campaign.notes) is not undone
     assert "no script calls look" in campaign.notes

@@ -656,8 +656,9 @@ def test_a_check_that_applies_and_was_never_reached_makes_it_incomplete(
             return NOT_REACHED
 
     judges = (Idle("idle", applying=True), Idle("elsewhere", applying=False))
-    campaign = explore(subject(buys_and_sends, judges), Settings(faults=1))
-    assert campaign.incomplete == ["check idle applies and was never reached"]
+    campaign = explore(subject(buys_and_sends, judges), Settings())
+    (text,) = campaign.incomplete
+    assert text.startswith("check idle applies and was never reached. Add a case")
     assert (campaign.checks["idle"].applies, campaign.checks["elsewhere"].applies) == (True, False)
 
 

@@ -136,7 +136,9 @@ def test_one_that_applies_and_came_to_nothing_makes_it_incomplete(subject: Calla
         def conclude(self) -> Verdict:
             return NOT_REACHED
 
-    assert explore(subject(Idle()), FEW).incomplete == ["check same-attempts applies and was never reached"]
+    (text,) = explore(subject(Idle()), Settings()).incomplete
+    assert text.startswith("check same-attempts applies and was never reached. Add a case")
+    assert explore(subject(Idle()), FEW).incomplete == []
 
 
 def test_a_replay_leaves_it_out_and_says_so(subject: Callable[..., Subject]) -> None:
