@@ -19,6 +19,7 @@ from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
+from sagaproof._model.timestamps import volatile_fields, without_timestamps, without_volatile
 from sagaproof._wire.normalize import is_masked
 
 __all__ = ["AppliedOnce"]
@@ -171,9 +172,12 @@ def _is_tested(history: History) -> bool:
 
 def _is_repeated(history: History, calls: list[Call]) -> bool:
     """Whether two of these calls are the same request, and at least one was applied."""
+    # Equal requests have equal shapes, and comparing shapes is far cheaper than `same_request`.
+    volatile = volatile_fields(history.tables.values(), calls[0].operation.system)
+    shaped = [(call, without_timestamps(without_volatile(call.first.args, volatile))) for call in calls]
     return any(
-        history.same_request(one, other) and (one.effects or other.effects)
-        for one, other in combinations(calls, 2)
+        shape == other_shape and (one.effects or other.effects) and history.same_request(one, other)
+        for (one, shape), (other, other_shape) in combinations(shaped, 2)
     )
 
 
