@@ -208,7 +208,8 @@ def replay(
 
 def _require_clean(campaign: Campaign) -> None:
     if campaign.errors or campaign.findings or campaign.incomplete:
-        raise CampaignFailed(failure_text(build_scenario(Outcome(campaign)), replayed=""), campaign)
+        plan = "" if campaign.replayed is None else str(campaign.replayed.plan)
+        raise CampaignFailed(failure_text(build_scenario(Outcome(campaign)), replayed=plan), campaign)
 
 
 def plan_did_not_apply(campaign: Campaign) -> bool:

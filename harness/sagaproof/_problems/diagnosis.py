@@ -7,6 +7,7 @@ describe how the saga behaves, which is a mistake of its own whatever else is da
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 
@@ -115,6 +116,12 @@ def diagnose(history: History, violations: Mapping[str, Verdict]) -> tuple[Cause
     return tuple(map(diagnosis.cause_of, violations))
 
 
+def _key_counts(history: History) -> Counter[str]:
+    """Count the distinct idempotency keys of each forward operation."""
+    forward = (call for call in history.calls if call.phase is Phase.FORWARD)
+    return Counter(name for name, _ in {(call.operation.full, key) for call in forward for key in call.keys})
+
+
 class _Diagnosis:
     def __init__(self, history: History, violations: Mapping[str, Verdict]) -> None:
         self._history = history
@@ -148,8 +155,8 @@ class _Diagnosis:
     @cached
     def _rekeyed(self) -> frozenset[str]:
         """The steps that were repeated under another key. The saga has lost track of their effects."""
-        calls = (call for call in self._history.calls if call.phase is Phase.FORWARD)
-        return frozenset(call.operation.full for call in calls if len(set(call.keys)) > 1)
+        used, usual = _key_counts(self._history), _key_counts(self._history.twin or self._history)
+        return frozenset(name for name, count in used.items() if count > max(usual[name], 1))
 
     def _duplicate_write(self, call: Call | None) -> Cause:
         # An agent that is told that a call failed is right to make it again.

@@ -28,6 +28,7 @@ __all__ = [
 
 
 _HERE: Final = str(Path(__file__).resolve().parent.parent)
+_DECORATOR_FRAMES_MAX: Final = 2
 _PLACES_MAX: Final = 4096
 _FOREIGN: Final = tuple(
     {_HERE, *(sysconfig.get_paths()[name] for name in ("purelib", "platlib", "stdlib", "platstdlib"))}
@@ -37,14 +38,14 @@ _FOREIGN: Final = tuple(
 def caller_site(above: int = 0) -> str:
     """Return `file:line` of the innermost frame outside sagaproof and installed libraries.
 
-    If the user's code called that function too, its caller follows after ` < `. Otherwise a saga that sends
-    everything through one helper would have one site for all calls.
+    If the user's code called that function too, directly or through a decorator, its caller follows after
+    ` < `. Otherwise a saga that sends everything through one helper would have one site for all calls.
 
     Frames are classified by their module's file, because each access to `f_code` is an audit event. The
     caller and the `above` frames beyond it are known to be sagaproof's, and are skipped.
     """
     frame: FrameType | None = sys._getframe(1 + above)  # noqa: SLF001  # documented
-    stack, place = getcurrent(), ""
+    stack, place, skipped = getcurrent(), "", 0
     while frame is not None:
         if not _verdicts[frame.f_globals.get("__file__")]:
             file = frame.f_code.co_filename
@@ -54,7 +55,9 @@ def caller_site(above: int = 0) -> str:
                     return _places[place, here]
                 place = here
         elif place:
-            return place  # a library called this function
+            skipped += 1
+            if skipped > _DECORATOR_FRAMES_MAX or frame.f_globals["__file__"].startswith(_HERE):
+                return place  # a framework, or sagaproof, called this function
         frame = frame.f_back
         if frame is None and stack.parent is not None:  # a greenlet's stack continues in its parent
             stack = stack.parent

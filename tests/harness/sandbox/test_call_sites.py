@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 import sys
 
+import tenacity
+
 from sagaproof._sandbox.call_sites import caller_site, is_foreign
 
 
@@ -56,3 +58,12 @@ def test_standard_library_and_packages_are_foreign() -> None:
 def test_a_library_in_another_layer_of_the_environment_is_foreign():
     assert is_foreign("/elsewhere/lib/python3.12/site-packages/dbos/_core.py")
     assert not is_foreign("/elsewhere/my-site-packages/saga.py")
+
+
+def test_the_caller_of_a_helper_is_found_through_a_retry_decorator():
+    @tenacity.retry(stop=tenacity.stop_after_attempt(2))
+    def helper():
+        return caller_site()
+
+    inner, outer = (int(place.rpartition(":")[2]) for place in helper().split(" < "))
+    assert outer == inner + 2

@@ -45,6 +45,7 @@ class _Columns(NamedTuple):
 def problem_card(problem: ProblemPart, *, width: int = 100) -> list[str]:
     """Render a problem like a compiler error, within `width` except for commands and source lines."""
     width, example = max(width, 40), problem.example
+    checks = dict.fromkeys((example.check, *(key.rpartition(" [")[0] for key in problem.findings)))
     return [
         *_wrapped(f" {problem.severity}: ", f"{problem.title} [{problem.id}]", width),
         *_locations(problem.locations),
@@ -52,6 +53,7 @@ def problem_card(problem: ProblemPart, *, width: int = 100) -> list[str]:
         *_wrapped("   result  ", example.says, width),
         *_wrapped("   because ", example.because, width),
         *_wrapped("   fix     ", problem.fix, width),
+        *_wrapped("   checks  ", ", ".join(checks), width),
         *([f"   explain {example.help}"] if example.help else []),
         f"   replay  {example.replay}",
     ]
