@@ -63,7 +63,6 @@ def test_the_support_saga_has_a_few_problems_in_the_order_of_their_harm(support)
         ("critical", "malformed-response"),
         ("high", "silent-compensation-failure"),
         ("high", "overwritten-update"),
-        ("low", "original-error-lost"),
     ]
 
 
