@@ -206,6 +206,13 @@ class CampaignOptions:
         sources=_NO_FLAG,
         page="../guides/levels.md#best-effort-and-independent-steps",
     )
+    fail_fast: bool = option(
+        default=False,
+        metavar="",
+        text="Stop each test at its first new problem.",
+        sources=(*_NO_FLAG, PYTEST),
+        page="../guides/ci.md#get-a-fast-answer",
+    )
 
 
 class ExploreOptions(TypedDict, total=False):
@@ -229,6 +236,7 @@ class ExploreOptions(TypedDict, total=False):
     redact: Sequence[str] | None
     level: str | None
     best_effort: Sequence[str] | None
+    fail_fast: bool | None
 
 
 CAMPAIGN_OPTIONS: Final[tuple[Option, ...]] = tuple(

@@ -15,7 +15,8 @@ import pytest
 # Nested runs in this process find these loaded, instead of loading them anew each time.
 import sagaproof._cli.main
 import sagaproof._plugin.session
-import sagaproof._report.files  # noqa: F401
+import sagaproof._report.files
+import sagaproof._search.parallel.fork_pool  # noqa: F401
 
 INI = "[pytest]\nfilterwarnings = error\n"
 

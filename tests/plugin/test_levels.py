@@ -115,3 +115,8 @@ def test_only_a_level_that_looks_for_a_finding_retires_its_baseline_entry(exampl
 
     assert 'level = "basic"' in write_baseline(example(SILENT))
     example(GOOD).run("--saga-baseline=known.toml").came_to(passed=1).says("no longer found")
+
+
+def test_the_timeline_shows_what_was_logged(example):
+    plan = "--saga-plan=shop.charge.1=422,shop.release.1=422"
+    example(GOOD).run(plan).came_to(passed=1).says("# logged ERROR: could not release hold_1")

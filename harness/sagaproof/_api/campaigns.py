@@ -37,6 +37,7 @@ from sagaproof._search.collector import Collector
 from sagaproof._search.expected_findings import Outcome
 from sagaproof._search.explorer import Progress, explore
 from sagaproof._search.explorer import replay as replay_plan
+from sagaproof._search.first_problem import EarlyReport
 from sagaproof._search.scenario import Scenario
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
@@ -74,6 +75,7 @@ def run_campaign(
     *,
     world: WorldHandle | None = None,
     on_progress: Callable[[Progress], None] | None = None,
+    early: EarlyReport | None = None,
 ) -> Campaign:
     """Explore or replay a subject. Harness errors are recorded in the returned campaign.
 
@@ -91,7 +93,7 @@ def run_campaign(
                 else _parse_beside(selection.beside, subject, scripts[0], world)
             )
             return replay_plan(subject, settings, plan, scripts[0], world, beside=beside)
-        campaign = explore(replace(subject, scripts=scripts), settings, world, on_progress)
+        campaign = explore(replace(subject, scripts=scripts), settings, world, on_progress, early=early)
     except SagaproofError as error:
         return failed_campaign(subject.name, settings, error)
     for text in user_check_errors(subject.checks):

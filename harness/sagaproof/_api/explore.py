@@ -137,6 +137,7 @@ def explore(
         coverage: Report the lines of compensation code that no fault reached.
         workers: The number of worker processes.
         executor: Where the workers run: "dask://HOST:PORT", or a "MODULE:FUNCTION" that returns an executor.
+        fail_fast: Stop at the first problem that the baseline does not accept.
         redact: Additional field names whose values reports hide.
 
     Raises:

@@ -1,18 +1,26 @@
-"""Format the progress of a campaign as one line."""
+"""Format the progress of a campaign, and its first problem."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 
+from sagaproof._report.schema import ProblemPart
+from sagaproof._report.text.card import place_of
 from sagaproof._sandbox import real_time
 from sagaproof._search.explorer import Progress
 
-__all__ = ["SLOW_S", "ProgressLine"]
+__all__ = ["SLOW_S", "ProgressLine", "problem_notice"]
 
 SLOW_S = 5.0
 """The real time in seconds after which progress is shown."""
 
 _INTERVAL_S = 0.5
+
+
+def problem_notice(problem: ProblemPart) -> str:
+    """Return the lines that announce a problem while its campaign is still running."""
+    place = f" at {place_of(problem.locations[0])}" if problem.locations else ""
+    return f"first problem{place}: {problem.title} [{problem.id}]\n  replay  {problem.example.replay}"
 
 
 class ProgressLine:

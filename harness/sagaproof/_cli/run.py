@@ -14,6 +14,7 @@ import typer
 from _sagaproof_options import OPTIONS, RUN, parse_arguments
 from sagaproof._api.campaigns import Selection, failed_campaign, run_campaign
 from sagaproof._api.options import Options, campaign_options, merge_settings, override, read_project_options
+from sagaproof._api.progress import problem_notice
 from sagaproof._api.registry import scenario as find_scenario
 from sagaproof._api.registry import scenarios
 from sagaproof._api.report_outputs import Publisher
@@ -28,6 +29,7 @@ from sagaproof._report.text.console import print_scenario, print_summary
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.collector import Collector
 from sagaproof._search.expected_findings import Expectation, Outcome, compare, write_expected
+from sagaproof._search.first_problem import EarlyReport
 from sagaproof._search.scenario import Scenario
 from sagaproof._search.settings import Settings
 from sagaproof.errors import SagaproofError, UsageError, suggest
@@ -175,8 +177,15 @@ def _explore_scenario(scenario: Scenario, options: Options, output: Output) -> t
         subject = subject_of_scenario(scenario)
     except SagaproofError as error:
         return failed_campaign(scenario.name, settings, error), settings
+
+    def show(campaign: Campaign) -> bool:
+        problem = build([Outcome(campaign)]).scenarios[0].problems[0]
+        output.err.print(f"\n{scenario.name}: {problem_notice(problem)}", soft_wrap=True, markup=False)
+        return True
+
+    early = EarlyReport(show) if output.err.is_terminal and scenario.expected is None else None
     with output.show_progress(scenario.name) as progress_line:
-        return run_campaign(subject, settings, on_progress=progress_line), settings
+        return run_campaign(subject, settings, on_progress=progress_line, early=early), settings
 
 
 def _expectation(scenario: Scenario, settings: Settings, campaign: Campaign) -> Expectation | None:

@@ -30,6 +30,7 @@ from sagaproof._intercept.dispatcher import Dispatcher
 from sagaproof._intercept.network_guard import LeakGuard
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.plan import EMPTY
+from sagaproof._plugin.early_report import early_report, remember_failures
 from sagaproof._plugin.options import PytestOptions, select_for_plan
 from sagaproof._plugin.reports import (
     CampaignSummary,
@@ -250,9 +251,10 @@ class PytestSession:
             return failed_campaign(item.nodeid, settings, error)
         self._running = world
         try:
+            early = early_report(item, self.session_report.publisher, fail_fast=settings.fail_fast)
             with show_progress(self._config) as progress_line:
                 campaign = run_campaign(
-                    subject, settings, options.selection, world=world, on_progress=progress_line
+                    subject, settings, options.selection, world=world, on_progress=progress_line, early=early
                 )
         finally:
             self._running = None
@@ -265,6 +267,8 @@ class PytestSession:
         report = build([Outcome(campaign)], stable=self._options is not None and self._options.stable)
         report = self.session_report.publisher.mark_known(report)
         part, plan = report.scenarios[0], self._plan
+        if plan is None:
+            remember_failures(item, part)
         whole = as_json(report) if self.session_report.publisher.wants_report() else ""
         self._unreported[item.nodeid] = summarize_campaign(part, first_line(part, replayed=plan), whole)
         try:

@@ -136,7 +136,11 @@ def difference(old: Report, new: Report) -> Diff:
         newly_uncovered=changes(uncovered),
         gone=changes(at for at in cells if at not in others and at not in uncovered),
         new_findings=_findings(was, now),
-        fixed_findings=tuple(one for one in _findings(now, was) if _is_fixed(one, now, uncovered)),
+        fixed_findings=tuple(
+            one
+            for one in _findings(now, was)
+            if _is_fixed(one, was[one.scenario], now.get(one.scenario), uncovered)
+        ),
         new_scenarios=tuple(name for name in now if name not in was),
         gone_scenarios=tuple(name for name in was if name not in now),
         apart=tuple(text for name in was if name in now for text in _setup_differences(was[name], now[name])),
@@ -188,9 +192,9 @@ def _fixed_problems(
     old: ScenarioPart, new: ScenarioPart, uncovered: Container[_CellKey]
 ) -> Iterator[ProblemChange]:
     remaining = {problem.id for problem in new.problems}
-    for problem in old.problems if is_at_least(new.level, old.level) else ():
+    for problem in old.problems:
         example = FindingChange(scenario=old.name, **problem.example.model_dump(include=_SHARED))
-        if problem.id not in remaining and _is_fixed(example, {new.name: new}, uncovered):
+        if problem.id not in remaining and _is_fixed(example, old, new, uncovered):
             yield _problem_change(old.name, problem, _operations(problem))
 
 
@@ -218,11 +222,14 @@ def _findings(was: Mapping[str, ScenarioPart], now: Mapping[str, ScenarioPart]) 
     )
 
 
-def _is_fixed(gone: FindingChange, now: Mapping[str, ScenarioPart], uncovered: Container[_CellKey]) -> bool:
+def _is_fixed(
+    gone: FindingChange, old: ScenarioPart, new: ScenarioPart | None, uncovered: Container[_CellKey]
+) -> bool:
     """Return whether a vanished finding was searched for again, with the same number and kinds of faults."""
-    scenario = now.get(gone.scenario)
+    if new is None or not is_at_least(new.level, old.level):
+        return False
     faults = [one.rpartition("=")[2].partition("/")[0] for one in gone.plan.split(",") if one]
-    if scenario is None or not any(row.k == len(faults) and row.complete for row in scenario.tally):
+    if not any(row.k == len(faults) and row.complete for row in new.tally):
         return False
     return not any(
         _CellKey._make((gone.scenario, *where.split("/"), fault)) in uncovered

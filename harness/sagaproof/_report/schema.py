@@ -266,7 +266,8 @@ class Step(Part):
     The other kinds are "landed" (a late effect), "slept", "wrote" (a change made by no call), "broke" (a
     violated invariant), "noted" (`attempts` writes to the saga's store from the `n`-th, summarized in
     `remark`), "died" (a crash), "spoiled" (a corrupted record), "restarted" (the `n`-th restart), "asked"
-    (the agent's `n`-th tool call, with the response in `told`), "event" (sent by a system) and "ended".
+    (the agent's `n`-th tool call, with the response in `told`), "event" (sent by a system), "logged" (an
+    error in the saga's log) and "ended".
     """
 
     kind: Literal[
@@ -281,6 +282,7 @@ class Step(Part):
         "restarted",
         "asked",
         "event",
+        "logged",
         "ended",
     ]
     at: float

@@ -75,6 +75,12 @@ class Conclusion:
 
     # Gaps -----------------------------------------------------------------------------------------------
 
+    @property
+    def _failed_fast(self) -> bool:
+        campaign = self._campaign
+        was_cut = any(level.unfinished for level in campaign.levels)
+        return campaign.settings.fail_fast and bool(campaign.findings) and was_cut
+
     def _report_unreached(self, facts: Facts) -> None:
         is_lenient = self._campaign.settings.profile.is_lenient
         for check in self._subject.checks:
@@ -82,7 +88,7 @@ class Conclusion:
             reached = bool(count.held or count.violated)
             is_expected = not is_lenient and self._judge.applies(check, facts)
             self._collector.set_applies(check.slug, applies=is_expected or reached)
-            if count.applies and not reached and not self._campaign.errors:
+            if count.applies and not reached and not self._campaign.errors and not self._failed_fast:
                 self._collector.gap(self._unreached(check))
 
     def _unreached(self, check: Check) -> Gap:
@@ -107,6 +113,7 @@ class Conclusion:
         skipped = sum(level.unfinished for level in campaign.levels)
         if skipped:
             why = "it ended before them" if campaign.errors else "the budget was used up"
+            why = "fail-fast stopped at the first problem" if self._failed_fast else why
             self._collector.incomplete(f"{skipped} plans were skipped: {why}")
         elif campaign.settings.faults and not campaign.errors:
             for gap in self._evaluator.coverage.gaps(getattr(self._subject.driver, "tools", ())):

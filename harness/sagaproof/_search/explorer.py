@@ -26,6 +26,7 @@ from sagaproof._search.collector import Collector
 from sagaproof._search.conclusion import Conclusion
 from sagaproof._search.evaluate import Evaluator
 from sagaproof._search.fault_free import describe_exception, describe_unsuccessful, require_deterministic
+from sagaproof._search.first_problem import EarlyReport, FirstProblem
 from sagaproof._search.frontier import Frontier, Job, Turn
 from sagaproof._search.parallel.executor import Worker, executor_for
 from sagaproof._search.pruning import Pruner
@@ -51,7 +52,8 @@ class Progress(NamedTuple):
 class Explorer:
     """Explores one subject with a runner that is already set up. An instance is used once.
 
-    The search stops at the first violation of a check named in `enough`.
+    The search stops at the first violation of a check named in `enough`, or with `fail_fast` at the first new
+    problem.
     """
 
     def __init__(
@@ -62,6 +64,7 @@ class Explorer:
         *,
         on_progress: Callable[[Progress], None] | None = None,
         enough: frozenset[str] = frozenset(),
+        early: EarlyReport | None = None,
     ) -> None:
         subject = replace(subject, checks=settings.profile.select(subject.checks))
         self._scripts = tuple(subject.all_scripts())
@@ -83,6 +86,7 @@ class Explorer:
         worker = Worker(subject, settings, runner, self._baselines)
         self._executor = executor_for(worker, self._evaluator, self._collector.note)
         self._conclusion = Conclusion(worker, self._evaluator, self._collector, self._stores)
+        self._first_problem = FirstProblem(worker, early)
 
     def explore(self) -> Campaign:
         """Run the campaign. After an interrupt or an error, return the results so far."""
@@ -92,6 +96,9 @@ class Explorer:
         try:
             for script in self._scripts:
                 self._open(script)
+            rerun = self._first_problem.try_suspects(self._stores)
+            if rerun is not None and self._settings.fail_fast:
+                return rerun
             while self._k < self._settings.faults:
                 self._k += 1
                 self._queue_level()
@@ -120,7 +127,10 @@ class Explorer:
     def _should_stop(self) -> bool:
         """Return whether to skip all remaining plans."""
         return (
-            self._has_enough or self._runs >= self._settings.runs_max or time.perf_counter() > self._deadline
+            self._has_enough
+            or (self._settings.fail_fast and self._first_problem.found)
+            or self._runs >= self._settings.runs_max
+            or time.perf_counter() > self._deadline
         )
 
     def _queue_level(self) -> None:
@@ -187,6 +197,7 @@ class Explorer:
             self._collector.count_run(result)
             self._evaluator.judge.sometimes.count(result.stages, (store.script.name, result.plan), number)
             self._collector.record(result, store)
+            self._first_problem.offer(store.script, result)
 
     # Fault-free runs ------------------------------------------------------------------------------------
 
@@ -270,13 +281,16 @@ def explore(
     on_progress: Callable[[Progress], None] | None = None,
     *,
     enough: frozenset[str] = frozenset(),
+    early: EarlyReport | None = None,
 ) -> Campaign:
     """Explore a subject. `world` defaults to one built from its systems.
 
     Stop at the first violation of a check named in `enough`, and count the remaining plans as skipped.
     """
     with runner_of(subject, settings, world) as runner:
-        return Explorer(subject, settings, runner, on_progress=on_progress, enough=enough).explore()
+        return Explorer(
+            subject, settings, runner, on_progress=on_progress, enough=enough, early=early
+        ).explore()
 
 
 def replay(

@@ -87,11 +87,11 @@ class Frontier:
     def turns(self, k: int, runs_left: int) -> Iterator[Turn]:
         """Dequeue the plans with k faults. Call `done` for each job that is run.
 
-        If the budget may not suffice, the most promising plans come first and the scripts take turns.
+        If the search may stop early, the most promising plans come first and the scripts take turns.
         """
         queued = self._groups.pop(k, {})
         size = sum(len(group.positions) for groups in queued.values() for group in groups)
-        is_short = self._settings.seconds_max is not None or size > runs_left
+        is_short = self._settings.fail_fast or self._settings.seconds_max is not None or size > runs_left
         scripts = deque(self._turns_of(name, groups, k, is_short=is_short) for name, groups in queued.items())
         while scripts:
             turns = scripts.popleft()

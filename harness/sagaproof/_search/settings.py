@@ -156,6 +156,7 @@ class Settings(CampaignOptions):
         redact: Additional field names whose values reports must hide.
         level: "basic", "standard" or "strict". The other settings apply on top of it.
         best_effort: Globs of operations that may fail, need no compensation and are no pivot.
+        fail_fast: Whether to stop at the first new problem. The remaining plans count as skipped.
         overrides_level: Whether `level` is not the saga's own, so that replay commands must name it.
     """
 

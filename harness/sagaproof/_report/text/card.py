@@ -27,6 +27,7 @@ _MARKS: Final = {
     "restarted": "@",
     "asked": ">",
     "event": "<",
+    "logged": "#",
     "ended": "=",
 }
 _ROWS_MAX: Final = 24

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable, Iterable
 from typing import Any, Final
 
@@ -15,6 +16,7 @@ from sagaproof._model.event import (
     Event,
     Heard,
     Landed,
+    Logged,
     Noted,
     Notified,
     Paused,
@@ -78,7 +80,10 @@ class _Timeline:
 
     def steps(self) -> tuple[Step, ...]:
         found: list[Step] = []
+        logs = deque(self._history.logs)
         for position, event in enumerate(self._history.events):
+            while logs and logs[0].position <= position:
+                found.extend((*self._folded(), _logged(logs.popleft())))
             gap = self._gap_before(event)
             found.extend(() if gap is None else (*self._folded(), gap))
             self._began = self._began or event.__class__ is Called
@@ -133,6 +138,12 @@ class _Timeline:
         if slept:
             return [_waited(slept)]
         return [writes_row(writes, self._faults.number_at(writes[0]), self._sites)] if writes else []
+
+
+def _logged(record: Logged) -> Step:
+    return Step(
+        kind="logged", at=round_time(record.at), what=one_line(f"logged {record.level}: {record.text}")
+    )
 
 
 def _clock_jump(called: Called) -> list[Step]:

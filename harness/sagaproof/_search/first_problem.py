@@ -1,0 +1,102 @@
+"""Report the first problem of a campaign before it ends, starting with the plans that failed last time."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from typing import NamedTuple
+
+from sagaproof._checks.protocol import RunName
+from sagaproof._model.plan import EMPTY, Plan
+from sagaproof._model.script import Script
+from sagaproof._problems.diagnosis import Cause
+from sagaproof._search.campaign import Campaign
+from sagaproof._search.collector import Collector
+from sagaproof._search.conclusion import Conclusion
+from sagaproof._search.evaluate import Evaluator
+from sagaproof._search.parallel.executor import Worker
+from sagaproof._search.results import ResultStore, RunResult
+from sagaproof.errors import SagaproofError
+
+__all__ = ["EarlyReport", "FirstProblem"]
+
+
+class EarlyReport(NamedTuple):
+    """A caller's interest in the first problem.
+
+    Attributes:
+        show: Receives a campaign that consists of one failing run. It returns whether that has a new problem,
+            rather than an accepted one. After that it is not called again.
+        suspects: The runs to try before all others.
+    """
+
+    show: Callable[[Campaign], bool]
+    suspects: Sequence[RunName] = ()
+
+
+class FirstProblem:
+    """Looks for the first new problem. `found` is true once there is one.
+
+    Its runs are not part of the campaign. A harness error in one is ignored, and left for the search to meet.
+    """
+
+    def __init__(self, worker: Worker, early: EarlyReport | None) -> None:
+        self._worker = worker
+        # Real crashes fork, which is unsafe while the threads of an executor run.
+        self._early = None if worker.settings.executor and worker.settings.crash == "real" else early
+        self._offered: set[Cause] = set()
+        self.found = False
+
+    def offer(self, script: Script, result: RunResult) -> None:
+        """Consider a run of the campaign."""
+        if self.found or self._offered.issuperset(result.causes):
+            return
+        self._offered.update(result.causes)
+        with suppress(SagaproofError):
+            self.found = self._early is None or self._show(self._alone(script, result.plan))
+
+    def try_suspects(self, stores: Mapping[str, ResultStore]) -> Campaign | None:
+        """Run the suspects, and return the campaign of the first one that shows a new problem."""
+        for name, plan in () if self._early is None or self.found else self._early.suspects:
+            with suppress(SagaproofError):
+                if name in stores and (failing := self._failing_part(name, plan)):
+                    campaign = self._alone(stores[name].script, failing)
+                    self.found = self._show(campaign)
+                    if self.found:
+                        Collector(campaign).note("fail-fast stopped at a plan that also failed last time")
+                        return campaign
+        return None
+
+    def _show(self, campaign: Campaign) -> bool:
+        return self._early is not None and bool(campaign.findings) and self._early.show(campaign)
+
+    def _failing_part(self, script: str, suspect: Plan) -> Plan:
+        """Add the faults of a plan one by one, as the search would, until a run fails.
+
+        The result is empty if none does, or if the code or the settings have changed so that the search would
+        not reach the plan.
+        """
+        worker, plan = self._worker, EMPTY
+        evaluator = Evaluator(worker.subject, worker.settings)
+        result = evaluator.evaluate(worker.baselines[script])
+        while (added := next((one for one in result.extensions if one in suspect), None)) is not None:
+            plan = plan.plus(added)
+            result = evaluator.evaluate(worker.history(script, plan))
+            if result.violations:
+                return plan
+        return EMPTY
+
+    def _alone(self, script: Script, plan: Plan) -> Campaign:
+        """Run a plan as a campaign of its own."""
+        worker = self._worker
+        collector = Collector(Campaign(worker.subject.name, worker.settings, (script.name,)))
+        collector.begin(worker.subject.checks)
+        collector.set_baseline(worker.baselines[script.name])
+        evaluator, store = Evaluator(worker.subject, worker.settings, collector.error), ResultStore(script)
+        history = worker.history(script.name, plan)
+        result = evaluator.evaluate(history)
+        store.add(result)
+        collector.record(result, store)
+        collector.count_replay(plan, history)
+        Conclusion(worker, evaluator, collector, {script.name: store}).conclude_replay(plan, compared=True)
+        return collector.campaign
