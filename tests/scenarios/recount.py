@@ -119,12 +119,6 @@ class Recount:
                     found.setdefault(Found(slug, where, run.claim), []).append(run)
         return {name: sorted(runs, key=lambda run: run.cost) for name, runs in found.items()}
 
-    def to_harden(self) -> tuple[int, dict[str, int]]:
-        """How many smallest failing plans there are, and for each operation in how many it has a fault."""
-        smallest = {(run.script, run.plan): run for run, *_ in self.findings().values()}
-        broken = ({cell.operation for cell in run.cells} for run in smallest.values())
-        return len(smallest), dict(Counter(operation for some in broken for operation in some))
-
 
 def _cells(history: History) -> Iterable[Cell]:
     """The cell of each fault of the plan, in its order, as its first arrival was met."""

@@ -101,15 +101,6 @@ def test_each_finding_has_its_smallest_plan_and_the_number_of_them(counted: tupl
     assert found == {name: (some[0].script, some[0].plan, len(some)) for name, some in runs.items()}
 
 
-def test_what_to_harden_first_is_what_breaks_in_most_of_them(counted: tuple[Report, Recount]) -> None:
-    report, recount = counted
-    plans, broken = recount.to_harden()
-    weak = overview(report).weak
-    assert {one.operation: one.plans for one in weak} == broken
-    assert {one.of for one in weak} <= {plans}
-    assert [one.plans for one in weak] == sorted(broken.values(), reverse=True)
-
-
 def test_what_was_left_out_makes_no_cell_look_better_than_it_is() -> None:
     reduced, every = (
         cells_of(explored("order-undo-once", replace(PAIRS, reduce=reduce))[0].scenarios[0])

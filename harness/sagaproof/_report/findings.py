@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from typing import NamedTuple
 
 from sagaproof._checks import catalogue
@@ -11,8 +10,6 @@ from sagaproof._report.schema import FindingPart, ScenarioPart
 
 __all__ = [
     "Group",
-    "WeakStep",
-    "distinct_checks_first",
     "exit_code",
     "finding_key",
     "group_by_run",
@@ -20,7 +17,6 @@ __all__ = [
     "new_findings",
     "rank",
     "unmet_expectations",
-    "weak_steps",
 ]
 
 
@@ -78,37 +74,6 @@ def group_by_run(findings: Iterable[FindingPart]) -> tuple[Group, ...]:
     return tuple(Group(lead, tuple(also)) for lead, *also in ranked)
 
 
-def distinct_checks_first(groups: tuple[Group, ...]) -> tuple[Group, ...]:
-    """Move the first group of each leading check to the front, so that a few cards show many kinds of bug."""
-    seen: set[str] = set()
-    fresh: list[Group] = []
-    known: list[Group] = []
-    for group in groups:
-        (known if group.lead.check in seen else fresh).append(group)
-        seen.add(group.lead.check)
-    return (*fresh, *known)
-
-
 def rank(finding: FindingPart) -> tuple[int, str]:
     """Return the sort key that puts the most informative check first."""
     return catalogue.rank(finding.check)
-
-
-class WeakStep(NamedTuple):
-    """An operation that is faulted in `plans` out of `of` minimal failing plans."""
-
-    operation: str
-    plans: int
-    of: int
-
-
-def weak_steps(findings: Mapping[str, Iterable[FindingPart]]) -> tuple[WeakStep, ...]:
-    """Rank operations by how many minimal failing plans fault them. `findings` is keyed by scenario."""
-    plans: dict[tuple[str, str, str], set[str]] = {}
-    for name, some in findings.items():
-        for one in some:
-            broken = plans.setdefault((name, one.script, one.plan), set())
-            broken |= {where.partition("/")[0] for where in one.where}
-    found = Counter(operation for operations in plans.values() for operation in operations)
-    ranked = sorted(found.items(), key=lambda one: (-one[1], one[0]))
-    return tuple(WeakStep(operation, count, len(plans)) for operation, count in ranked)

@@ -1,4 +1,4 @@
-"""Finding cards: the summary, the highlighted difference and the swim lanes."""
+"""Finding cards: the outcome, the highlighted difference and the swim lanes."""
 
 from __future__ import annotations
 
@@ -8,49 +8,32 @@ from hypothesis import strategies as st
 from tests.harness.report.browser.made_finding import finding
 from tests.seeds import property_settings
 
-from sagaproof._report.html.finding import contrast, lanes, summarize
+from sagaproof._report.html.finding import contrast, lanes, outcome_text, short_timeline
 from sagaproof._report.schema import ErrorPart, Step, ToldPart
 
 FINDING = finding(1, 0, "mail.send.1=503")
 
 
-def test_it_has_the_claim_what_stands_the_reason_and_the_rule() -> None:
-    found = summarize(FINDING)
-    assert found.claim == "it said 'compensated' at support.py:90"
-    assert found.contradictions == (
-        "billing.issue_credit cr_1 (2500.00 usd) of step 2 still stands, and no open case names it",
-    )
-    assert found.because == FINDING.because
-    assert found.rule == "A compensation that fails is raised or escalated."
-
-
-def test_a_check_of_the_user_has_no_rule_to_show() -> None:
-    assert summarize(FINDING.model_copy(update={"check": "own-check"})).rule == ""
-
-
-def test_an_error_is_what_a_saga_said_that_raised() -> None:
-    error = ErrorPart(type="ReadTimeout", text="no answer", number=4)
+def test_the_outcome_is_what_the_saga_reported_or_raised() -> None:
+    assert FINDING.told is not None
+    assert outcome_text(FINDING.told) == "reported 'compensated' at support.py:90"
+    error = ErrorPart(type="ReadTimeout", text="timed out", number=4)
     told = ToldPart(claim="raised", how="raised", where="a.py:1", errors=(error,), cases=())
-    assert (
-        summarize(FINDING.model_copy(update={"told": told})).claim
-        == "it raised ReadTimeout: no answer at a.py:1"
-    )
+    assert outcome_text(told) == "raised ReadTimeout: timed out at a.py:1"
 
 
-def test_where_nothing_stands_the_world_contradicts() -> None:
-    bare = FINDING.model_copy(update={"residue": ()})
-    assert summarize(bare).contradictions[0] == "billing.credits[cr_0] is there, was not there at the start"
-    row = bare.world_diff[0].model_copy(update={"field": "status", "after": "open", "fault_free": "solved"})
-    completed = bare.model_copy(update={"claim": "completed", "world_diff": (row,)})
-    assert summarize(completed).contradictions == (
-        "billing.credits[cr_0].status is open, without faults solved",
-    )
-
-
-def test_many_contradictions_are_counted_and_not_all_listed() -> None:
-    found = summarize(FINDING.model_copy(update={"residue": FINDING.residue * 7})).contradictions
-    assert len(found) == 5
-    assert found[-1].startswith("and 3 more")
+def test_a_long_timeline_is_shortened_but_keeps_clock_jumps_and_the_end() -> None:
+    calls = [Step(kind="call", at=0, what="crm.get", operation="crm.get", number=n) for n in range(1, 41)]
+    jump, end = Step(kind="slept", at=0, what="jump"), Step(kind="ended", at=0, what="end")
+    found = short_timeline(FINDING.model_copy(update={"timeline": (*calls[:20], jump, *calls[20:], end)}))
+    assert [(row.omitted, row.step.number or row.step.what) for row in found.rows] == [
+        (0, 1),
+        (0, 2),
+        (18, "jump"),
+        (18, 39),
+        (0, 40),
+        (0, "end"),
+    ]
 
 
 TEXTS = st.text(alphabet="ab ;.", max_size=12)

@@ -69,17 +69,17 @@ def test_a_pruned_cell_leads_to_the_one_whose_plan_was_run(view: GridView) -> No
     assert pruned
     for cell in pruned:
         plan = cells[cell.instead].title.rpartition(" ")[2]
-        assert cell.title.startswith(f"pruned: 7 plans left out by R4; instead of them was run {plan}")
+        assert cell.title.startswith(f"pruned: 7 plans by rule R4; represented by {plan}")
 
 
 @pytest.mark.parametrize(
     ("state", "says"),
     [
-        ("held", "held: 12 runs had it here, and no check was violated"),
-        ("violated", "violated: 3 of 12 runs that had it here violate a check"),
-        ("inert", "inert: 12 of 12 runs that had it here went as they go without it"),
+        ("held", "passed: 12 runs with this fault violated no check"),
+        ("violated", "violated: 3 of 12 runs with this fault violated a check"),
+        ("inert", "no effect: the fault changed nothing in 12 of 12 runs"),
         ("excluded", "excluded: as the user said"),
-        ("skipped", "skipped: no run had it here"),
+        ("skipped", "skipped: no run injected this fault here"),
     ],
 )
 def test_a_cell_says_what_was_counted_of_it(view: GridView, state: str, says: str) -> None:
@@ -121,7 +121,7 @@ def test_a_pruned_cell_that_was_taken_for_a_bad_one_leads_there_and_says_so() ->
     violated, pruned = step.rows[0].cells
     assert (pruned.suspect, violated.suspect) == (True, False)
     assert pruned.instead == violated.anchor != ""
-    assert "9 plans left out by R1, 5 of them taken for plans that violate a check" in pruned.title
+    assert "9 plans by rule R1, 5 of them equivalent to a failing plan" in pruned.title
 
 
 def _cell(state: str, **counted: Any) -> GridCellPart:

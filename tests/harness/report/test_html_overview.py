@@ -1,20 +1,15 @@
-"""What a report adds up to, each figure with its denominator, and what to read first."""
+"""The totals and the title of the HTML report."""
 
 from __future__ import annotations
 
-from tests.harness.report.browser.made import made
+import pytest
+from tests.harness.report.browser.made import known, made
 
-from sagaproof._report.html.finding import anchors, cards, worst
 from sagaproof._report.html.overview import overview, verdict
-from sagaproof._report.schema import Report, ScenarioPart
+from sagaproof._report.schema import Report
 
 REPORT = made(scenarios=2, findings=6)
 SCENARIO = REPORT.scenarios[0]
-
-
-def known(scenario: ScenarioPart) -> ScenarioPart:
-    findings = tuple(one.model_copy(update={"known": "TICKET-1"}) for one in scenario.findings)
-    return scenario.model_copy(update={"findings": findings})
 
 
 def test_plans_and_cells_are_those_of_all_scenarios() -> None:
@@ -24,7 +19,7 @@ def test_plans_and_cells_are_those_of_all_scenarios() -> None:
     assert not found.plans.lower_bound
     assert found.cells["covered"] == 2 * SCENARIO.cells.covered
     assert found.cells["coverable"] == 2 * SCENARIO.cells.coverable
-    assert found.findings == found.new == 12
+    assert found.findings == 12
 
 
 def test_what_was_not_attempted_is_in_no_sum() -> None:
@@ -39,31 +34,24 @@ def test_a_bound_from_below_makes_the_sum_one() -> None:
     assert overview(Report(scenarios=(more,))).plans.lower_bound
 
 
-def test_steps_are_ranked_by_the_smallest_failing_plans_that_they_are_in() -> None:
-    weak = overview(REPORT).weak
-    plans = {(one.name, finding.plan) for one in REPORT.scenarios for finding in one.findings}
-    for step in weak:
-        assert step.of == len(plans)
-        assert step.plans == sum(f"{step.operation}." in plan for _, plan in plans)
-    assert [step.plans for step in weak] == sorted((step.plans for step in weak), reverse=True)
-
-
-def test_findings_that_are_known_count_only_where_no_other_does() -> None:
+def test_the_title_counts_only_new_problems() -> None:
+    assert overview(REPORT).title == "6 problems in 2400 runs"
     both = Report(scenarios=(known(SCENARIO), REPORT.scenarios[1]))
-    assert overview(both).new == 6
-    assert overview(both).weak == overview(Report(scenarios=REPORT.scenarios[1:])).weak
-    alone = Report(scenarios=(known(SCENARIO),))
-    assert verdict(alone.scenarios[0]) == "known findings"
-    assert overview(alone).weak
+    assert overview(both).problems == {"known": 3, "new": 3}
+    assert overview(both).title == "3 new problems in 2400 runs"
+    assert overview(Report(scenarios=(known(SCENARIO),))).title == "No new problems in 1200 runs"
+    assert verdict(known(SCENARIO)) == "known problems"
 
 
-def test_what_is_new_with_few_faults_comes_first_and_each_check_before_any_comes_twice() -> None:
-    scenarios = (known(SCENARIO), REPORT.scenarios[1])
-    found = [card for one in zip(scenarios, anchors(scenarios), strict=True) for card in cards(*one)]
-    first = worst(found)
-    assert first[0].classification == "new"
-    new = [card for card in first if card.classification == "new"]
-    assert first[: len(new)] == new
-    assert len(first[0].lead.faults) == min(len(card.lead.faults) for card in found)
-    checks = [card.lead.check for card in new]
-    assert len(set(checks)) == len(checks)
+@pytest.mark.parametrize(
+    ("update", "title"),
+    [
+        ({"status": "clean", "incomplete": ()}, "No problems"),
+        ({"status": "incomplete"}, "Incomplete: no problems"),
+        ({"status": "error"}, "Harness error: no problems"),
+        ({"status": "clean", "expected_met": False}, "Not as expected: no problems"),
+    ],
+)
+def test_the_title_does_not_make_a_failed_run_look_like_a_pass(update: dict[str, object], title: str) -> None:
+    scenario = SCENARIO.model_copy(update={"problems": (), "findings": (), **update})
+    assert overview(Report(scenarios=(scenario,))).title == f"{title} in 1200 runs"

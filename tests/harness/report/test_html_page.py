@@ -9,15 +9,17 @@ from html.parser import HTMLParser
 from typing import Any, Final
 
 import pytest
+from tests.harness.report.browser.made import known, made
 
-from sagaproof import History, Verdict, World
+from sagaproof import History, ToolError, Verdict, World
+from sagaproof._checks import catalogue
 from sagaproof._checks.protocol import Facts, violated
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._report.build.cells import GLYPHS, CellState
 from sagaproof._report.build.scenario import build
-from sagaproof._report.html.grid import MEANINGS
+from sagaproof._report.html.grid import MEANINGS, state_label
 from sagaproof._report.html.page import CheckView, as_html, check_table
-from sagaproof._report.schema import CheckPart, Report
+from sagaproof._report.schema import CheckPart, Report, SettingsPart, WarningPart
 from sagaproof._report.timeline.faults import meaning_of
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.expected_findings import Expectation, Outcome
@@ -137,7 +139,7 @@ def test_the_page_says_what_each_state_of_a_cell_means(report: Report) -> None:
     text = " ".join(Page(as_html(report)).text.split())
     for state in CellState:
         if state is not CellState.NOT_APPLICABLE:
-            assert f"{GLYPHS[state]} {state}{MEANINGS[state]}" in text
+            assert f"{GLYPHS[state]} {state_label(state)}{MEANINGS[state]}" in text
 
 
 def test_runs_are_counted_apart_from_what_is_judged_over_all_of_them() -> None:
@@ -186,3 +188,105 @@ def test_an_empty_report_has_a_page() -> None:
 
 def test_the_same_report_gives_the_same_page(report: Report) -> None:
     assert as_html(report) == as_html(report.model_copy(deep=True))
+
+
+def text_of(*scenarios: Any) -> str:
+    """Return the text of the page's body."""
+    page = as_html(Report(scenarios=scenarios))
+    return " ".join(Page(page[page.index("<body>") : page.index("</html>")]).text.split())
+
+
+def test_a_problem_reads_like_a_compiler_error_and_precedes_the_coverage() -> None:
+    (scenario,) = made(scenarios=1).scenarios
+    problem = scenario.problems[0]
+    (at,), example = problem.locations, problem.example
+    text = text_of(scenario)
+    position = 0
+    for part in (
+        f"{problem.severity} {problem.title} [{problem.id}]",
+        f"{at.file}:{at.line}{at.source}",
+        example.timeline[0].what,
+        example.says,
+        problem.fix,
+        example.replay,
+        scenario.problems[-1].fix,
+        "Faults by step",
+    ):
+        assert part in text[position:]
+        position = text.index(part, position)
+
+
+def test_new_problems_of_all_scenarios_come_first_by_harm() -> None:
+    first, second, third = made(scenarios=3).scenarios
+    page = as_html(Report(scenarios=(known(first), second, third)))
+    cards = re.findall(r'<details class="card problem (\w+) (\w+)".*?( open)?>', page)
+    new = [("new", severity, " open") for severity in ("critical", "high", "low") for _ in range(2)]
+    assert cards == [*new, *(("known", severity, "") for severity in ("critical", "high", "low"))]
+    assert "Accepted by the baseline: TICKET-1" in page
+
+
+def test_expected_problems_are_not_shown_as_failures() -> None:
+    scenario = made(scenarios=1).scenarios[0].model_copy(update={"expected_met": True})
+    page = as_html(Report(scenarios=(scenario,)))
+    assert page.count('class="card problem expected') == 3
+    assert 'class="severity critical"' not in page
+
+
+def test_a_report_without_problems_shows_one_for_each_violated_check() -> None:
+    scenario = made(scenarios=1).scenarios[0].model_copy(update={"problems": ()})
+    page = as_html(Report(scenarios=(scenario,)))
+    assert page.count('class="card problem new') == len({one.check for one in scenario.findings}) == 5
+    assert "<dt>fix</dt>" not in page
+
+
+def test_a_pass_shows_its_level_the_next_one_and_its_warnings(report: Report) -> None:
+    (scenario,) = report.scenarios
+    assert isinstance(scenario.settings, SettingsPart)
+    warning = WarningPart(
+        kind="unknown-outcome", operation="shop.send", text=EVIL, plan="p", script="opaque", replay="again"
+    )
+    settings = scenario.settings.model_copy(update={"level": "basic"})
+    update = {"status": "clean", "problems": (), "findings": (), "warnings": (warning,), "settings": settings}
+    text = text_of(scenario.model_copy(update=update))
+    assert "passed level basic 1 warning" in text
+    assert "--level standard" in text
+    assert f"unknown-outcome {EVIL} again" in text
+
+
+def test_plans_that_extend_a_failing_plan_are_not_shown_as_a_gap() -> None:
+    (scenario,) = made(scenarios=1).scenarios
+
+    def with_skipped(after_failure: int) -> str:
+        row = scenario.tally[2].model_copy(update={"skipped": 8, "after_failure": after_failure})
+        return text_of(scenario.model_copy(update={"tally": (row,)}))
+
+    assert "8 skipped because a smaller plan already fails" in with_skipped(8)
+    assert not re.search(r"; \d+ not tried", with_skipped(8))
+    assert "5 skipped because a smaller plan already fails; 3 not tried" in with_skipped(5)
+    assert "smaller plan" not in with_skipped(0)
+
+
+def test_a_finding_states_the_rule_of_a_built_in_check_only() -> None:
+    (scenario,) = made(scenarios=1).scenarios
+    for check, rules in (("applied-once", 1), ("own-check", 0)):
+        findings = (scenario.findings[0].model_copy(update={"check": check}),)
+        page = as_html(Report(scenarios=(scenario.model_copy(update={"findings": findings}),)))
+        assert page.count("<dt>rule</dt>") == rules
+
+
+def test_an_early_retry_is_shown_without_the_wanted_effects_as_leftovers(explored: Any) -> None:
+    def retries_at_once(world: World) -> None:
+        try:
+            world.direct.shop.issue_credit(customer="c", amount=5, key="k")
+        except ToolError:
+            world.direct.shop.issue_credit(customer="c", amount=5, key="k")
+
+    settings = Settings(faults=1, families=("rate limit",), durations=("once",))
+    checks = [check for check in catalogue.ALL if check.slug == "errors-classified"]
+    report = build([Outcome(explored(retries_at_once, checks=checks, settings=settings))], stable=True)
+    (problem,) = report.scenarios[0].problems
+    assert (problem.id, len(problem.example.residue)) == ("early-retry", 1)
+    read = Page(as_html(report))
+    assert problem.example.says in read.text
+    classes = {word for name, value in read.attributes if name == "class" for word in (value or "").split()}
+    assert not classes & {"leftover", "wrong"}

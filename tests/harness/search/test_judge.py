@@ -158,8 +158,8 @@ def test_the_report_holds_the_two_runs_against_each_other(subject: Callable[...,
     assert (found.twin.plan, found.twin.script) == ("", "opaque")
     assert "'run', 'toy'" in found.snippet, "a replay would not show it"
     page = as_html(Report(scenarios=(part,)))
-    assert "Held against" in page
-    assert "Nearest plan that holds" not in page
+    assert "Compared with" in page
+    assert "Nearest passing plan" not in page
     (check,) = part.checks
     assert (check.state, check.violated) == ("violated", 1)
 

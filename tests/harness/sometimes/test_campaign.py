@@ -194,7 +194,7 @@ def test_reports_tell_of_it_and_of_its_best_partial() -> None:
         ("tried-again", 1, "shop.buy.1=503"),
     ]
     page = as_html(report)
-    assert "What was reached at least once" in page
+    assert "States to reach at least once" in page
     assert "2/3" in page
 
 

@@ -3,82 +3,30 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import takewhile
 from typing import Final, NamedTuple
 
-from sagaproof._report.check_docs import effect_of
-from sagaproof._report.findings import Group, distinct_checks_first, group_by_run, is_new, rank
-from sagaproof._report.formatting import show
-from sagaproof._report.schema import FindingPart, Residue, ScenarioPart, Step, ToldPart, WorldRow
+from sagaproof._report.findings import Group, group_by_run, is_new
+from sagaproof._report.html.state import Leftover, StateRow, leftovers, state_rows
+from sagaproof._report.schema import FindingPart, ScenarioPart, Step, ToldPart
+from sagaproof._report.text.card import excerpt
 
-__all__ = ["CardView", "anchors", "cards", "contrast", "lanes", "summarize", "worst"]
+__all__ = ["CardView", "Lanes", "anchors", "cards", "contrast", "lanes", "outcome_text", "short_timeline"]
 
 
-_CONTRADICTIONS_MAX: Final = 4
 _WORDS: Final = re.compile(r"\s+|\w+|[^\w\s]")
 _SYSTEM_KINDS: Final = {"call", "landed", "noted", "event"}
-_WORST_MAX: Final = 5
+_NEVER_OMITTED: Final = {"slept", "ended"}
 
 
-class Summary(NamedTuple):
-    """The reported outcome, the facts that contradict it, the cause and the violated rule.
-
-    Any may be empty.
-    """
-
-    claim: str
-    contradictions: tuple[str, ...]
-    because: str
-    rule: str
-
-
-def summarize(finding: FindingPart) -> Summary:
-    """Summarize a finding for the top of its card."""
-    contradictions = tuple(map(_residue_text, finding.residue)) or tuple(_state_differences(finding))
-    more = len(contradictions) - _CONTRADICTIONS_MAX
-    return Summary(
-        claim="" if finding.told is None else _reported_outcome(finding.told),
-        contradictions=contradictions
-        if more <= 0
-        else (*contradictions[:_CONTRADICTIONS_MAX], f"and {more} more, see the world at the end"),
-        because=finding.because,
-        rule=effect_of(finding.check),
-    )
-
-
-def _reported_outcome(told: ToldPart) -> str:
+def outcome_text(told: ToldPart) -> str:
+    """Describe how the saga ended and what it reported."""
     where = f" at {told.where}" if told.where else ""
     if told.claim and told.how == "returned":
-        said = "reported a failure" if told.claim == "raised" else f"said '{told.claim}'"
-        return f"it {said}{where}"
-    raised = f" {told.errors[0].type}: {told.errors[0].text}" if told.errors else ""
-    return f"it {told.how}{raised}{where}" if told.how == "raised" else f"it ended: {told.how}{raised}{where}"
-
-
-def _residue_text(left: Residue) -> str:
-    named = "an open case names it" if left.named else "no open case names it"
-    return f"{left.text} of step {left.number} still stands, and {named}"
-
-
-def _state_differences(finding: FindingPart) -> Iterator[str]:
-    """Describe the unexpected state, for a finding without uncompensated effects."""
-    completed = finding.claim == "completed"
-    for row in finding.world_diff:
-        if completed and row.differs:
-            yield f"{_label(row)} is {_describe(row.after)}, without faults {_describe(row.fault_free)}"
-        elif not completed and row.changed:
-            yield f"{_label(row)} is {_describe(row.after)}, was {_describe(row.before)} at the start"
-
-
-def _label(row: WorldRow) -> str:
-    return f"{row.system}.{row.table}[{row.key}]" + (f".{row.field}" if row.field else "")
-
-
-def _describe(value: object) -> str:
-    if value is None:
-        return "not there"
-    return "there" if isinstance(value, dict) else show(value)
+        return "reported " + ("a failure" if told.claim == "raised" else f"'{told.claim}'") + where
+    error = f" {told.errors[0].type}: {told.errors[0].text}" if told.errors else ""
+    return f"{told.how}{error}{where}"
 
 
 class Marked(NamedTuple):
@@ -111,13 +59,14 @@ class Row(NamedTuple):
     """A timeline step and the index of its lane, or None if it belongs to no system.
 
     `unreported` marks an effect that was applied although the client saw no success. `diverges` marks the
-    first difference from the nearest passing run.
+    first difference from the nearest passing run. `omitted` counts the rows that are not shown before it.
     """
 
     step: Step
     lane: int | None
     unreported: bool
     diverges: bool
+    omitted: int = 0
 
     @property
     def text(self) -> str:
@@ -146,6 +95,19 @@ def lanes(finding: FindingPart) -> Lanes:
     return Lanes(systems, tuple(rows))
 
 
+def short_timeline(finding: FindingPart) -> Lanes:
+    """Lay out the rows that the console shows, and all changes of time, in a single lane."""
+    shown = {id(step) for block in excerpt(finding) for step in block.steps}
+    rows, omitted = [], 0
+    for row in lanes(finding).rows:
+        if id(row.step) in shown or row.step.kind in _NEVER_OMITTED:
+            rows.append(row._replace(lane=None if row.lane is None else 0, diverges=False, omitted=omitted))
+            omitted = 0
+        elif row.step.kind != "noted":
+            omitted += 1
+    return Lanes(("effect",), tuple(rows))
+
+
 def _system(step: Step) -> str:
     return step.operation.partition(".")[0] if step.kind in _SYSTEM_KINDS else ""
 
@@ -158,25 +120,21 @@ class CardView(NamedTuple):
     also: tuple[tuple[str, FindingPart], ...]
     scenario: str
     classification: str
-    summary: Summary
+    leftovers: tuple[Leftover, ...]
+    state: tuple[StateRow, ...]
     lanes: Lanes
     here: Marked
     there: Marked
 
     @property
-    def checks(self) -> list[str]:
-        """The slugs of all violated checks."""
-        return [self.lead.check, *(finding.check for _, finding in self.also)]
+    def findings(self) -> tuple[tuple[str, FindingPart], ...]:
+        """All findings of the run, with their anchors."""
+        return ((self.anchor, self.lead), *self.also)
 
     @property
     def replay(self) -> str:
         """The commands that reproduce the findings, one per line."""
         return "\n".join(Group(self.lead, tuple(finding for _, finding in self.also)).replays)
-
-    @property
-    def faulted_steps(self) -> list[str]:
-        """The operations at which the plan injects a fault."""
-        return sorted({where.partition("/")[0] for where in self.lead.where})
 
 
 def anchors(scenarios: Iterable[ScenarioPart]) -> list[dict[str, FindingPart]]:
@@ -195,16 +153,6 @@ def cards(scenario: ScenarioPart, findings: Mapping[str, FindingPart]) -> list[C
     return [_card(group, scenario, anchor_of) for group in group_by_run(findings.values())]
 
 
-def worst(found: Iterable[CardView]) -> list[CardView]:
-    """Select the cards to read first: new ones, by fewest faults and check priority, varying the check."""
-    ordered = sorted(found, key=lambda card: (len(card.lead.faults), rank(card.lead), -card.lead.plans))
-    by_lead = {id(card.lead): card for card in ordered}
-    chosen = distinct_checks_first(
-        tuple(Group(card.lead) for card in ordered if card.classification == "new")
-    ) + distinct_checks_first(tuple(Group(card.lead) for card in ordered if card.classification != "new"))
-    return [by_lead[id(group.lead)] for group in chosen[:_WORST_MAX]]
-
-
 def _card(group: Group, scenario: ScenarioPart, anchor_of: Mapping[int, str]) -> CardView:
     lead = group.lead
     here, there = contrast(lead.twin.here, lead.twin.there) if lead.twin else contrast("", "")
@@ -214,7 +162,8 @@ def _card(group: Group, scenario: ScenarioPart, anchor_of: Mapping[int, str]) ->
         also=tuple((anchor_of[id(finding)], finding) for finding in group.also),
         scenario=scenario.name,
         classification=_classification([lead, *group.also], scenario),
-        summary=summarize(lead),
+        leftovers=leftovers(lead),
+        state=state_rows(lead),
         lanes=lanes(lead),
         here=here,
         there=there,

@@ -11,20 +11,26 @@ from sagaproof._report.build.cells import GLYPHS, CellState
 from sagaproof._report.formatting import plural
 from sagaproof._report.schema import FindingPart, GridCellPart, GridPart
 
-__all__ = ["MEANINGS", "GridView", "grid_view"]
+__all__ = ["MEANINGS", "GridView", "grid_view", "state_label"]
 
 
 _Position: TypeAlias = tuple[int, int]
 _CRASH: Final = "crash"
 MEANINGS: Final[Mapping[CellState, str]] = {
-    CellState.HELD: "runs had this fault here, and no rule was broken in any of them",
-    CellState.VIOLATED: "at least one run with this fault here broke a rule",
-    CellState.INERT: "the saga went on as it does without the fault: it could not notice",
-    CellState.PRUNED: "another fault that goes on alike was put instead; in red, that one broke a rule",
-    CellState.EXCLUDED: "left out on purpose",
-    CellState.SKIPPED: "not tried: the budget was used up, or the test ended first",
-    CellState.UNREACHABLE: "no run with so few faults comes to this",
+    CellState.HELD: "every run with this fault passed all checks",
+    CellState.VIOLATED: "at least one run with this fault violated a check",
+    CellState.INERT: "the saga could not notice the fault, and behaved as it does without it",
+    CellState.PRUNED: "an equivalent fault was injected instead; red if that run violated a check",
+    CellState.EXCLUDED: "excluded by the settings, or not possible in this test",
+    CellState.SKIPPED: "not tried, because the budget ran out or the test stopped early",
+    CellState.UNREACHABLE: "no run within the level and the limit on faults can inject this fault here",
 }
+_LABELS: Final = {"held": "passed", "inert": "no effect"}
+
+
+def state_label(state: str) -> str:
+    """Return the word that the page shows for the JSON state of a cell or a check."""
+    return _LABELS.get(state, state)
 
 
 class CellView(NamedTuple):
@@ -84,25 +90,25 @@ def _by_cell(findings: Mapping[str, FindingPart]) -> dict[tuple[str, str], list[
 def _title(cell: GridCellPart) -> str:
     if cell.state == "not applicable":
         return ""
-    plan = "" if cell.plan is None else f"\nfor example {cell.plan or 'no fault'}"
+    plan = "" if cell.plan is None else f"\nexample: {cell.plan or 'no fault'}"
     script = "" if cell.script in (None, "opaque") or not plan else f" ({cell.script})"
-    return f"{cell.state}: {_counts_text(cell)}{plan}{script}"
+    return f"{state_label(cell.state)}: {_counts_text(cell)}{plan}{script}"
 
 
 def _counts_text(cell: GridCellPart) -> str:
     runs = plural(cell.runs, "run")
     if cell.state == "held":
-        return f"{runs} had it here, and no check was violated"
+        return f"{runs} with this fault violated no check"
     if cell.state == "violated":
-        return f"{cell.violated} of {runs} that had it here violate a check"
+        return f"{cell.violated} of {runs} with this fault violated a check"
     if cell.state == "inert":
-        return f"{cell.inert} of {runs} that had it here went as they go without it"
+        return f"the fault changed nothing in {cell.inert} of {runs}"
     if cell.state == "pruned":
-        plans = plural(cell.pruned, "plan")
-        instead = f"; instead of them was run {cell.representative}" if cell.representative else ""
-        bad = f", {cell.suspect} of them taken for plans that violate a check" if cell.suspect else ""
-        return f"{plans} left out{f' by {cell.rule}' if cell.rule else ''}{bad}{instead}"
-    return cell.reason or "no run had it here"
+        rule = f" by rule {cell.rule}" if cell.rule else ""
+        failing = f", {cell.suspect} of them equivalent to a failing plan" if cell.suspect else ""
+        instead = f"; represented by {cell.representative}" if cell.representative else ""
+        return f"{plural(cell.pruned, 'plan')}{rule}{failing}{instead}"
+    return cell.reason or "no run injected this fault here"
 
 
 class RowView(NamedTuple):

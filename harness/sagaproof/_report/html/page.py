@@ -4,30 +4,24 @@ from __future__ import annotations
 
 import base64
 import hashlib
-import json
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from functools import cache
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from markupsafe import Markup
-from pydantic import JsonValue
 
+from sagaproof._problems.mistakes import SEVERITIES
 from sagaproof._report.build.cells import GLYPHS
 from sagaproof._report.check_docs import effect_of
-from sagaproof._report.html.finding import CardView, anchors, cards, worst
-from sagaproof._report.html.grid import MEANINGS, grid_view
+from sagaproof._report.formatting import group_by_message, plural
+from sagaproof._report.html.finding import CardView, anchors, cards, outcome_text
+from sagaproof._report.html.grid import MEANINGS, grid_view, state_label
 from sagaproof._report.html.overview import overview, verdict
-from sagaproof._report.schema import (
-    CheckPart,
-    CodePart,
-    FindingPart,
-    Report,
-    ScenarioPart,
-    UndoCodePart,
-    WorldRow,
-)
-from sagaproof._report.text.console import gaps_text, headline, tally_line
+from sagaproof._report.html.problem import ProblemView, by_harm, problem_views
+from sagaproof._report.html.state import value_text
+from sagaproof._report.schema import CheckPart, CodePart, FindingPart, Report, ScenarioPart, UndoCodePart
+from sagaproof._report.text.console import gaps_text, headline, level_line, tally_line
 from sagaproof._report.text.undo_coverage import code_lines, ranges
 from sagaproof._report.timeline.faults import meaning_of
 
@@ -37,7 +31,7 @@ if TYPE_CHECKING:
 __all__ = ["CheckView", "as_html", "check_table", "code_view"]
 
 
-_OPEN_MAX = 5
+_OPEN_MAX = 10
 
 
 def as_html(report: Report) -> str:
@@ -45,14 +39,24 @@ def as_html(report: Report) -> str:
     pairs = zip(report.scenarios, anchors(report.scenarios), strict=True)
     views = [_scenario_view(number, *pair) for number, pair in enumerate(pairs, start=1)]
     every: list[CardView] = [card for view in views for card in view["cards"]]
+    problems = by_harm(problem for view in views for problem in view["problems"])
+    causes: dict[str, list[ProblemView]] = {card.anchor: [] for card in every}
+    for problem in problems:
+        for card in problem.cards:
+            causes[card.anchor].append(problem)
+    facets = {one.anchor: _facets(one, [one], one.cards) for one in problems}
+    facets |= {one.anchor: _facets(one, causes[one.anchor], [one]) for one in every}
     script = _script()
     template = _environment().get_template("report.html.jinja")
     return template.render(
         report=report,
         views=views,
         sums=overview(report),
-        worst=worst(every),
-        filters=_filters(report, every),
+        problems=problems,
+        causes=causes,
+        facets=facets,
+        filters=_filters(facets.values()),
+        passes=group_by_message((one.name, line) for one in report.scenarios if (line := level_line(one))),
         script=Markup(script),  # noqa: S704  # our own file, with no report data in it
         script_hash=base64.b64encode(hashlib.sha256(script.encode()).digest()).decode(),
         open_max=_OPEN_MAX,
@@ -72,8 +76,8 @@ def _environment() -> Environment:
         lstrip_blocks=True,
         keep_trailing_newline=True,
     )
-    found.filters.update(value=value_text, here=final_lines, place=_file_names)
-    found.filters.update(effect=effect_of, meaning=meaning_of)
+    found.filters.update(value=value_text, outcome=outcome_text, place=_file_names, plural=plural)
+    found.filters.update(effect=effect_of, meaning=meaning_of, label=state_label)
     return found
 
 
@@ -88,31 +92,51 @@ def _script() -> str:
 def _scenario_view(
     number: int, scenario: ScenarioPart, findings: Mapping[str, FindingPart]
 ) -> dict[str, Any]:
+    anchor, runs = f"s{number}", cards(scenario, findings)
     return {
-        "anchor": f"s{number}",
+        "anchor": anchor,
         "part": scenario,
         "verdict": verdict(scenario),
         "headline": headline(scenario),
         "tally_line": tally_line(scenario) + gaps_text(scenario),
         "code": code_view(scenario.code),
         "checked": check_table(scenario.checks),
-        "cards": cards(scenario, findings),
-        "grid": grid_view(scenario.grid, findings, f"s{number}"),
-        "tally": [(row, _shares(row.run, row.pruned, row.skipped)) for row in scenario.tally],
+        "problems": problem_views(scenario, runs, anchor),
+        "cards": runs,
+        "grid": grid_view(scenario.grid, findings, anchor),
+        "tally": [
+            (row, _shares(row.run, row.pruned, row.after_failure, row.skipped - row.after_failure))
+            for row in scenario.tally
+        ],
     }
 
 
-def _filters(report: Report, every: list[CardView]) -> list[tuple[str, str, list[str]]]:
-    """Return the label, key and values of each filter that has more than one value."""
-    found = [
-        ("scenario", "scenario", [scenario.name for scenario in report.scenarios if scenario.findings]),
-        ("check", "checks", sorted(check for card in every for check in card.checks)),
-        ("fault at", "broken", sorted(step for card in every for step in card.faulted_steps)),
-        ("claim", "claim", sorted(card.lead.claim or "no claim" for card in every)),
-        ("faults", "faults", sorted(str(len(card.lead.faults)) for card in every)),
-        ("standing", "standing", sorted(card.classification for card in every)),
-    ]
-    return [(name, key, list(dict.fromkeys(values))) for name, key, values in found if len(set(values)) > 1]
+def _facets(
+    one: ProblemView | CardView, problems: Iterable[ProblemView], runs: Sequence[CardView]
+) -> dict[str, list[str]]:
+    """Return the values by which each filter selects a problem or a finding card."""
+    findings = [finding for _, finding in one.findings]
+    return {
+        "scenario": [one.scenario],
+        "severity": sorted({problem.part.severity for problem in problems}),
+        "status": [one.classification],
+        "check": sorted({finding.check for finding in findings}),
+        "fault at": sorted({where.partition("/")[0] for finding in findings for where in finding.where}),
+        "outcome": sorted({finding.claim or "none" for finding in findings}),
+        "faults": sorted({str(len(card.lead.faults)) for card in runs}),
+    }
+
+
+def _filters(facets: Iterable[Mapping[str, list[str]]]) -> dict[str, list[str]]:
+    """Return the values of each filter that has more than one."""
+    found: dict[str, set[str]] = {}
+    for name, values in (item for one in facets for item in one.items()):
+        found.setdefault(name, set()).update(values)
+    return {
+        name: [one for one in SEVERITIES if one in values] if name == "severity" else sorted(values)
+        for name, values in found.items()
+        if len(values) > 1
+    }
 
 
 def _shares(*counts: int) -> list[str]:
@@ -177,35 +201,3 @@ def _code_row(undo: UndoCodePart) -> dict[str, object]:
         "missing": ranges(undo.missing, ran),
         "plan": min(plans, key=lambda plan: (plan.count(","), len(plan), plan), default=""),
     }
-
-
-class Line(NamedTuple):
-    """A line of a value, and whether it differs from the fault-free run."""
-
-    text: str
-    differs: bool
-
-
-def value_text(value: JsonValue) -> str:
-    """Format a value with one field per line, and None as the empty set."""
-    return "\n".join(_value_lines(value))
-
-
-def final_lines(row: WorldRow) -> list[Line]:
-    """Format the final value. Lines are marked only if both it and the fault-free value are records."""
-    lines = _value_lines(row.after)
-    both = isinstance(row.after, dict) and isinstance(row.fault_free, dict)
-    others = set(_value_lines(row.fault_free)) if both else set(lines)
-    return [Line(line, line not in others) for line in lines]
-
-
-def _value_lines(value: JsonValue) -> list[str]:
-    if value is None:
-        return ["∅"]
-    if isinstance(value, dict):
-        return [f"{name}: {_compact(inner)}" for name, inner in value.items() if inner is not None]
-    return [_compact(value)]
-
-
-def _compact(value: JsonValue) -> str:
-    return value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)

@@ -38,9 +38,9 @@ class Opened:
         )
         return found
 
-    def shown(self) -> int:
-        """How many cards can be seen."""
-        return self.page.locator(".card:visible").count()
+    def shown(self, kind: str = "finding") -> int:
+        """How many cards of a kind are visible."""
+        return self.page.locator(f".card.{kind}:visible").count()
 
 
 Open = Callable[..., Opened]

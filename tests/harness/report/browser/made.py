@@ -9,20 +9,25 @@ from tests.harness.report.browser.made_finding import CHECKS, SYSTEMS, finding
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._report.build.cells import GLYPHS, CellState
 from sagaproof._report.build.grid import cells_part
+from sagaproof._report.findings import finding_key
 from sagaproof._report.schema import (
     CheckPart,
     ExclusionPart,
+    FindingPart,
     GatePart,
     GridCellPart,
     GridPart,
     GridRowPart,
+    LocationPart,
+    ProblemPart,
     Report,
     ScenarioPart,
     SometimesPart,
     TallyPart,
+    WarningPart,
 )
 
-__all__ = ["FAULT_NAMES", "made"]
+__all__ = ["FAULT_NAMES", "known", "made"]
 
 FAULT_NAMES: Final = (
     *[name for name in FAULTS if not name.startswith("crash")][:38],
@@ -30,6 +35,7 @@ FAULT_NAMES: Final = (
     "crash-after",
 )
 PHASES: Final = (("forward", "first"), ("forward", "retry"), ("undo", "first"), ("undo", "retry"))
+PROBLEMS: Final = (("duplicate-write", "critical"), ("missing-escalation", "high"), ("early-retry", "low"))
 STATES: Final = [state for state in CellState if state is not CellState.NOT_APPLICABLE]
 
 
@@ -56,6 +62,7 @@ def _scenario(number: int, rows: int, findings: int) -> ScenarioPart:
         surplus=(),
         scripts=("opaque",),
         runs=1200,
+        problems=tuple(_problem(one, found[one :: len(PROBLEMS)]) for one in range(len(PROBLEMS))),
         findings=found,
         tally=(_tally(0, 1), _tally(1, 300), _tally(2, 1400)),
         checks=tuple(
@@ -79,6 +86,40 @@ def _scenario(number: int, rows: int, findings: int) -> ScenarioPart:
         incomplete=("something was not tried",),
         errors=(),
         seconds=1.5,
+        warnings=(
+            WarningPart(
+                kind="unknown-outcome",
+                operation="mail.send",
+                text="mail.send may have taken effect",
+                plan="mail.send.1=lost",
+                script="opaque",
+                replay=f"sagaproof replay story-{number} mail.send.1=lost",
+            ),
+        ),
+    )
+
+
+def known(scenario: ScenarioPart) -> ScenarioPart:
+    """The scenario with all its problems and findings accepted by a baseline."""
+    accepted = {
+        name: tuple(one.model_copy(update={"known": "TICKET-1"}) for one in getattr(scenario, name))
+        for name in ("problems", "findings")
+    }
+    return scenario.model_copy(update=accepted)
+
+
+def _problem(number: int, findings: tuple[FindingPart, ...]) -> ProblemPart:
+    name, severity = PROBLEMS[number]
+    at = LocationPart(operation="mail.send", file="shop/refunds.py", line=10 + number, source="send(a < b)")
+    return ProblemPart(
+        id=name,
+        title=f"the title of {name}",
+        severity=severity,
+        locations=(at,),
+        plan=findings[0].plan,
+        fix=f"Apply the fix for {name}.",
+        findings=tuple(map(finding_key, findings)),
+        example=findings[0],
     )
 
 

@@ -29,16 +29,16 @@ def _text(finding: FindingPart) -> str:
 def test_a_check_leaves_its_findings(open_page: Open) -> None:
     opened = open_page()
     assert opened.shown() == cards("")
-    opened.page.select_option("select[data-key=checks]", "rest-is-rest")
+    opened.page.select_option("select[data-key=check]", "rest-is-rest")
     assert 0 < opened.shown() == cards("", check="rest-is-rest") < cards("")
 
 
 def test_filters_and_search_narrow_together(open_page: Open) -> None:
     opened = open_page()
-    opened.page.select_option("select[data-key=claim]", "completed")
+    opened.page.select_option("select[data-key=outcome]", "completed")
     opened.page.fill("#search", "SUPPORT.py:89")
     assert 0 < opened.shown() == cards("support.py:89", claim="completed")
-    expect(opened.page.locator("#shown")).to_have_text(f"{opened.shown()} of {cards('')} cards")
+    expect(opened.page.locator("#shown")).to_contain_text(f", {opened.shown()} of {cards('')} failing runs")
     opened.page.click("#clear")
     assert opened.shown() == cards("")
     assert opened.page.input_value("#search") == ""
@@ -54,7 +54,7 @@ def test_search_for_nothing_that_is_there_says_so(open_page: Open) -> None:
     opened = open_page()
     opened.page.fill("#search", "no such thing")
     assert opened.shown() == 0
-    expect(opened.page.locator("#shown")).to_have_text(f"0 of {cards('')} cards")
+    expect(opened.page.locator("#shown")).to_have_text(f"0 of 6 problems, 0 of {cards('')} failing runs")
 
 
 def test_a_state_of_cells_stands_out(open_page: Open) -> None:
@@ -67,19 +67,28 @@ def test_a_state_of_cells_stands_out(open_page: Open) -> None:
     assert page.locator("td.faint").count() == 0
 
 
-def test_a_link_to_a_finding_that_is_filtered_out_brings_it_back(open_page: Open) -> None:
+def test_a_link_to_a_problem_that_is_filtered_out_brings_it_back(open_page: Open) -> None:
     opened = open_page()
     opened.page.fill("#search", "no such thing")
-    opened.page.locator(".worst a").first.click()
-    expect(opened.page.locator(".card:focus-within")).to_be_visible()
+    opened.page.locator(".index a").first.click()
+    expect(opened.page.locator(".problem:focus-within")).to_be_visible()
     assert opened.shown() == cards("")
 
 
-def test_a_step_to_harden_shows_as_many_findings_as_are_counted_of_it(open_page: Open) -> None:
+def test_search_finds_problems_by_source_line_and_by_fix(open_page: Open) -> None:
     opened = open_page()
-    rows = opened.page.locator(".weak tbody tr")
-    counted = {row.locator("button").inner_text(): row.inner_text().split()[-3:] for row in rows.all()}
-    assert len(counted) > 1
-    for step, (plans, _, of) in counted.items():
-        opened.page.click(f".seek[data-step='{step}']")
-        expect(opened.page.locator("#shown")).to_have_text(f"{plans} of {of} cards")
+    for words, name in (("refunds.py:11", "missing-escalation"), ("fix for early-retry", "early-retry")):
+        opened.page.fill("#search", words)
+        assert opened.texts(".problem > summary .says") == [f"the title of {name}"] * 2
+
+
+def test_a_severity_selects_its_problems_and_their_findings(open_page: Open) -> None:
+    opened = open_page()
+    opened.page.select_option("select[data-key=severity]", "critical")
+    expect(opened.page.locator("#shown")).to_have_text("2 of 6 problems, 4 of 12 failing runs")
+
+
+def test_a_faulted_step_selects_the_problems_and_findings_that_involve_it(open_page: Open) -> None:
+    opened = open_page()
+    opened.page.select_option("select[data-key='fault at']", "mail.late_1")
+    assert (opened.shown("problem"), opened.shown()) == (2, cards("mail.late_1."))

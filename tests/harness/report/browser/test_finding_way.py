@@ -1,4 +1,4 @@
-"""A reader comes from the overview to each finding, from a cell to what was found there, and back."""
+"""A reader comes from a problem to its findings, from a cell to what was found there, and back."""
 
 from __future__ import annotations
 
@@ -18,14 +18,24 @@ def test_each_link_leads_to_something_on_the_page(open_page: Open) -> None:
     assert dead == []
 
 
-def test_one_of_the_worst_findings_opens_its_card(open_page: Open) -> None:
+def test_the_first_screen_lists_every_problem(open_page: Open) -> None:
+    links = open_page().page.locator(".index a")
+    assert links.count() == 6
+    expect(links.last).to_be_in_viewport()
+
+
+def test_a_problem_links_to_its_findings_and_they_link_back(open_page: Open) -> None:
     page = open_page().page
-    link = page.locator(".worst a").last
+    problem = page.locator(".problem").first
+    problem.locator(".caused summary").click()
+    link = problem.locator(".caused a").last
     target = page.locator(f"[id='{(link.get_attribute('href') or '')[1:]}']")
     link.click()
     expect(target).to_have_attribute("open", "")
     expect(target.locator("summary")).to_be_in_viewport()
     expect(target.locator("summary")).to_be_focused()
+    target.locator(".facts a").click()
+    expect(problem.locator("summary").first).to_be_focused()
 
 
 def test_a_violated_cell_leads_to_its_finding(open_page: Open) -> None:
@@ -49,7 +59,7 @@ def test_a_pruned_cell_leads_to_the_one_that_was_run_in_its_stead(open_page: Ope
 def test_a_cell_says_what_was_counted_of_it(open_page: Open) -> None:
     page = open_page().page
     page.locator("td.cell.excluded").first.click()
-    told = page.locator(".told-of-cell").first
+    told = page.locator(".cell-info").first
     expect(told).to_contain_text("crm.step_0, forward, ")
     expect(told).to_contain_text("excluded: as the user said")
 
@@ -57,19 +67,19 @@ def test_a_cell_says_what_was_counted_of_it(open_page: Open) -> None:
 def test_a_finding_has_all_its_parts(open_page: Open) -> None:
     opened = open_page()
     page = opened.page
-    card = page.locator(".card[open]").first
+    page.keyboard.press("e")
+    card = page.locator(".finding").first
     heads = card.locator("h4").all_inner_texts()
-    assert [head.partition(":")[0] for head in heads] == [
-        "What happened, system by system",
-        "Still standing",
-        "What the saga told",
-        "Passing twin",
-        "The world at the end",
-        "See it again",
-        "Keep it as a test",
+    assert heads == [
+        "Timeline",
+        "Errors and escalations",
+        "Nearest passing plan",
+        "Final state",
+        "Replay",
+        "Regression test",
     ]
-    terms = [term for term in card.locator(".argument dt").all_inner_texts() if term]
-    assert terms[:4] == ["claim", "but", "because", "contradicts"]
+    terms = [term for term in card.locator(".facts dt").all_inner_texts() if term]
+    assert terms[:5] == ["problem", "outcome", "final state", "because", "rule"]
     lanes = card.locator(".lanes th.lane").all_inner_texts()
     assert sorted(lanes) == ["billing", "crm", "desk", "ledger", "mail"]
     apart = card.locator(".lanes tr.apart")
@@ -80,7 +90,8 @@ def test_a_finding_has_all_its_parts(open_page: Open) -> None:
 
 def test_what_happened_stands_in_the_lane_of_its_system(open_page: Open) -> None:
     page = open_page().page
-    table = page.locator(".card[open] .lanes").first
+    page.keyboard.press("e")
+    table = page.locator(".finding .lanes").first
     systems = table.locator("thead th").all_inner_texts()
     for row in table.locator("tbody tr.call").all():
         cells = row.locator("td").all_inner_texts()
@@ -92,12 +103,14 @@ def test_an_effect_that_the_saga_was_not_told_of_is_marked(open_page: Open) -> N
     page = open_page().page
     marked = page.locator(".card[open] .lanes").first.locator(".did.gap")
     assert marked.count() == 1
-    assert "the saga was not told" in marked.inner_text()
+    assert "not confirmed to the saga" in marked.inner_text()
 
 
 def test_what_to_copy_is_copied_as_it_stands(open_page: Open) -> None:
     opened = open_page(permissions=["clipboard-read", "clipboard-write"])
     page = opened.page
-    page.locator(".copier").nth(1).click()
-    expect(page.locator(".copier").nth(1)).to_have_text("copied")
+    page.keyboard.press("e")
+    button = page.locator(".finding .copier").nth(1)
+    button.click()
+    expect(button).to_have_text("copied")
     assert page.evaluate("navigator.clipboard.readText()").startswith("def test_story_1_")

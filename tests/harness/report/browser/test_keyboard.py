@@ -9,7 +9,7 @@ from tests.harness.report.browser.conftest import Open
 pytestmark = pytest.mark.integration
 
 
-def test_j_and_k_walk_the_findings_and_enter_opens_them(open_page: Open) -> None:
+def test_j_and_k_move_between_cards_and_enter_toggles_them(open_page: Open) -> None:
     page = open_page().page
     summaries = page.locator(".card > summary")
     page.keyboard.press("j")
@@ -17,9 +17,13 @@ def test_j_and_k_walk_the_findings_and_enter_opens_them(open_page: Open) -> None
     page.keyboard.press("j")
     expect(summaries.nth(1)).to_be_focused()
     page.keyboard.press("Enter")
-    expect(page.locator(".card").nth(1)).to_have_attribute("open", "")
+    expect(page.locator(".problem").nth(1)).not_to_have_attribute("open", "")
     page.keyboard.press("k")
     expect(summaries.nth(0)).to_be_focused()
+    page.locator(".problem > summary").last.focus()
+    page.keyboard.press("j")
+    page.keyboard.press("Enter")
+    expect(page.locator(".finding").first).to_have_attribute("open", "")
 
 
 def test_slash_goes_to_the_search_and_escape_ends_it(open_page: Open) -> None:
@@ -49,7 +53,7 @@ def test_a_grid_is_one_stop_and_arrows_walk_in_it(open_page: Open) -> None:
     grid.locator("td.cell").first.focus()
     page.keyboard.press("ArrowRight")
     page.keyboard.press("ArrowDown")
-    told = page.locator(".told-of-cell").first
+    told = page.locator(".cell-info").first
     expect(told).to_contain_text("crm.step_0, forward retry, 500")
     page.keyboard.press("ArrowLeft")
     expect(told).to_contain_text("crm.step_0, forward retry, 503")

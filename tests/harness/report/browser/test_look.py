@@ -33,15 +33,14 @@ def paper(page: Page) -> str:
 @pytest.mark.parametrize("scheme", ["light", "dark"])
 def test_axe_finds_nothing_serious(open_page: Open, scheme: Literal["light", "dark"]) -> None:
     page = open_page(SMALL, color_scheme=scheme).page
+    page.keyboard.press("e")
     page.locator("td.cell.excluded").first.click()
     assert grave(page) == []
 
 
 def test_axe_finds_what_is_wrong(open_page: Open) -> None:
     page = open_page(SMALL).page
-    page.evaluate(
-        "document.getElementById('search').closest('label').replaceWith(document.createElement('input'))"
-    )
+    page.evaluate("document.getElementById('search').replaceWith(document.createElement('input'))")
     assert [one.partition(":")[0] for one in grave(page)] == ["label"]
 
 
@@ -69,13 +68,16 @@ def test_nothing_hangs_over_the_edge(open_page: Open, width: int) -> None:
 
 def parts(opened: Opened) -> list[str]:
     """One text of each part of each finding that can be seen."""
-    found = opened.texts(".argument dd, .copy, .lanes .did, .world td, .grid th.for")
+    found = opened.texts(
+        ".sources dd, .facts dd:not(:has(.copy)), .copy, .lanes .did, .world td, .grid th.for"
+    )
     return [" ".join(text.split()) for text in found]
 
 
 def test_paper_has_all_that_is_on_the_page(open_page: Open) -> None:
     opened = open_page(SMALL)
     page = opened.page
+    page.keyboard.press("e")
     every = parts(opened)
     page.locator(".card > summary").first.click()
     page.fill("#search", "cr_1_1 ")
@@ -86,12 +88,13 @@ def test_paper_has_all_that_is_on_the_page(open_page: Open) -> None:
     assert len(every) > 100
     assert opened.texts(".finder, .tools, .copier") == []
     page.evaluate("dispatchEvent(new Event('afterprint'))")
-    assert page.locator(".card[open]").count() == 2
+    assert page.locator(".card[open]").count() == 5
 
 
 def test_without_script_all_can_be_read(open_page: Open) -> None:
     opened = open_page(java_script_enabled=False)
     assert opened.texts(".finder, .tools, .copier") == []
-    assert len(opened.texts(".card summary")) == opened.shown() > 5
+    assert len(opened.texts(".finding summary")) == opened.shown() > 5
+    assert len(opened.texts(".problem .fix")) == 6
     opened.page.locator(".card summary").last.click()
     assert opened.page.locator(".card").last.locator(".lanes").is_visible()

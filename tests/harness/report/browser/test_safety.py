@@ -39,6 +39,9 @@ def test_it_is_read_as_it_stands(open_page: Open, poisonous: Report) -> None:
     text = page.evaluate("document.body.textContent")
     for field in (finding.says, finding.because, finding.check, finding.replay, finding.snippet):
         assert field in text
+    problem = poisonous.scenarios[0].problems[0]
+    for field in (problem.title, problem.fix, problem.locations[0].source, problem.locations[0].file):
+        assert field in text
     assert text.count("window.stung = 1") > 500
 
 
@@ -48,6 +51,6 @@ def test_it_is_filtered_and_told_of_all_the_same(open_page: Open, poisonous: Rep
     opened.page.select_option("select[data-key=scenario]", poisonous.scenarios[1].name)
     assert opened.shown() * 2 == every
     opened.page.locator("td.cell.excluded").first.click()
-    told = opened.page.locator(".told-of-cell").first
+    told = opened.page.locator(".cell-info").first
     assert POISON.replace("\u2028\u2029", "")[:60] in told.evaluate("e => e.textContent")
     assert told.locator("*").evaluate_all("some => some.map((one) => one.tagName)") == ["B"]

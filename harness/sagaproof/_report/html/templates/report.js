@@ -1,18 +1,18 @@
 "use strict";
-// Without this script all of the page can be read; with it, it can be searched, filtered and walked.
+// The page is readable without this script, which adds search, filters and keyboard navigation.
 const root = document.documentElement;
 root.classList.add("js");
 
-// --- light and dark: as the system has it, until the reader says otherwise ---------------------------------
+// --- theme: follows the system until the reader chooses one ------------------------------------------------
 
 const THEMES = ["auto", "light", "dark"];
-const KEPT = "sagaproof-theme";
+const THEME_KEY = "sagaproof-theme";
 
-function keptTheme() {
+function savedTheme() {
   try {
-    return THEMES.includes(localStorage.getItem(KEPT)) ? localStorage.getItem(KEPT) : "auto";
+    return THEMES.includes(localStorage.getItem(THEME_KEY)) ? localStorage.getItem(THEME_KEY) : "auto";
   } catch {
-    return "auto"; // a page from a file may keep nothing
+    return "auto"; // storage may be unavailable for a local file
   }
 }
 
@@ -20,9 +20,9 @@ function showTheme(theme) {
   root.dataset.theme = theme;
   for (const now of document.querySelectorAll("#theme .now")) now.textContent = theme;
   try {
-    localStorage.setItem(KEPT, theme);
+    localStorage.setItem(THEME_KEY, theme);
   } catch {
-    // then it holds for as long as the page is open
+    // without storage, the theme lasts until the page is closed
   }
 }
 
@@ -30,9 +30,9 @@ function nextTheme() {
   showTheme(THEMES[(THEMES.indexOf(root.dataset.theme) + 1) % THEMES.length]);
 }
 
-showTheme(keptTheme());
+showTheme(savedTheme());
 
-// --- findings: search and filters --------------------------------------------------------------------------
+// --- cards: search and filters -----------------------------------------------------------------------------
 
 const all = (selector, within = document) => [...within.querySelectorAll(selector)];
 const texts = new WeakMap();
@@ -42,9 +42,14 @@ function textOf(element) {
   return texts.get(element);
 }
 
-function wanted(card, words, filters) {
-  const fits = filters.every(({ key, value }) => [JSON.parse(card.dataset[key])].flat().includes(value));
-  return fits && words.every((word) => textOf(card).includes(word));
+function matches(card, words, filters) {
+  const facets = JSON.parse(card.dataset.facets);
+  const selected = filters.every(({ key, value }) => facets[key].includes(value));
+  return selected && words.every((word) => textOf(card).includes(word));
+}
+
+function countText(selector, noun) {
+  return `${all(`${selector}:not(.out)`).length} of ${all(selector).length} ${noun}`;
 }
 
 function filter() {
@@ -52,15 +57,15 @@ function filter() {
   const filters = all(".finder select").filter((one) => one.value);
   const chosen = filters.map((one) => ({ key: one.dataset.key, value: one.value }));
   const cards = all(".card");
-  for (const card of cards) card.classList.toggle("out", !wanted(card, words, chosen));
+  for (const card of cards) card.classList.toggle("out", !matches(card, words, chosen));
   const rows = all(".grid tbody");
   for (const row of rows) row.classList.toggle("out", !words.every((word) => textOf(row).includes(word)));
   const any = rows.some((row) => !row.classList.contains("out"));
-  if (!any) for (const row of rows) row.classList.remove("out"); // what was sought is no step
+  if (!any) for (const row of rows) row.classList.remove("out"); // the search matches no step
   const busy = words.length + chosen.length > 0;
   document.getElementById("clear").hidden = !busy;
-  const left = cards.filter((card) => !card.classList.contains("out")).length;
-  document.getElementById("shown").textContent = busy ? `${left} of ${cards.length} cards` : "";
+  const counts = `${countText(".problem", "problems")}, ${countText(".finding", "failing runs")}`;
+  document.getElementById("shown").textContent = busy ? counts : "";
 }
 
 function clear() {
@@ -69,19 +74,7 @@ function clear() {
   filter();
 }
 
-// The findings of which a fault at that step is part: as many as are counted of it.
-function seek(step) {
-  clear();
-  for (const [key, value] of [["broken", step], ["standing", "new"]]) {
-    const select = document.querySelector(`.finder select[data-key=${key}]`);
-    if (select && [...select.options].some((one) => one.value === value)) select.value = value;
-  }
-  filter();
-  visible()[0]?.querySelector("summary").focus({ preventScroll: true });
-  visible()[0]?.scrollIntoView({ block: "start" });
-}
-
-// --- findings: open, close, go to ---------------------------------------------------------------------------
+// --- cards: open, close, go to ------------------------------------------------------------------------------
 
 const visible = () => all(".card:not(.out)");
 
@@ -116,7 +109,7 @@ function goTo(target) {
     if (target.closest("tbody").classList.contains("out")) clear();
     enter(target);
   }
-  target.scrollIntoView({ block: target.matches(".cell") ? "center" : "start" });
+  (card ?? target).scrollIntoView({ block: target.matches(".cell") ? "center" : "start" });
 }
 
 function followHash() {
@@ -124,7 +117,7 @@ function followHash() {
   if (target) goTo(target);
 }
 
-// --- the grid: one stop of the tab key, then arrows ----------------------------------------------------------
+// --- the grid: a single tab stop, then arrow keys ------------------------------------------------------------
 
 const STEPS = { ArrowLeft: [0, -1], ArrowRight: [0, 1], ArrowUp: [-1, 0], ArrowDown: [1, 0] };
 
@@ -139,10 +132,10 @@ function enter(cell) {
   for (const other of all("td[tabindex='0']", cell.closest(".grid"))) other.tabIndex = -1;
   cell.tabIndex = 0;
   cell.focus({ preventScroll: true });
-  tellOf(cell);
+  describe(cell);
 }
 
-// A step spans its rows, so that cells are counted from the right.
+// A step spans its rows, so cells are counted from the right.
 const fromRight = (cell) => cell.parentElement.cells.length - cell.cellIndex;
 
 function neighbour(cell, [down, right]) {
@@ -172,7 +165,7 @@ function link(text, anchor) {
   return made;
 }
 
-function tellOf(cell) {
+function describe(cell) {
   const panel = cell.closest(".scroll").nextElementSibling;
   const name = document.createElement("b");
   name.textContent = nameOf(cell);
@@ -181,11 +174,11 @@ function tellOf(cell) {
     const check = document.getElementById(anchor).querySelector(".slug").textContent;
     panel.append(link(check, anchor), " ");
   }
-  if (cell.dataset.instead) panel.append(link("to that cell", cell.dataset.instead));
+  if (cell.dataset.instead) panel.append(link("go to the representative", cell.dataset.instead));
   panel.hidden = false;
 }
 
-function walk(event) {
+function moveInGrid(event) {
   const cell = event.target.closest("td.cell");
   if (!cell) return;
   const next = STEPS[event.key] && neighbour(cell, STEPS[event.key]);
@@ -215,8 +208,8 @@ async function copy(button) {
     await navigator.clipboard.writeText(text.textContent);
     button.textContent = "copied";
   } catch {
-    getSelection().selectAllChildren(text); // Ctrl-C does the rest
-    button.textContent = "marked";
+    getSelection().selectAllChildren(text); // the reader can then press Ctrl-C
+    button.textContent = "selected";
   }
   setTimeout(() => (button.textContent = "copy"), 2000);
 }
@@ -251,13 +244,12 @@ function press(event) {
 
 function click(event) {
   const anchor = event.target.closest("a[href^='#']");
-  if (anchor && anchor.getAttribute("href") === location.hash) followHash(); // no change of it, no event
+  if (anchor && anchor.getAttribute("href") === location.hash) followHash(); // an unchanged hash fires no event
   const cell = event.target.closest("td.cell");
   if (cell && !anchor) enter(cell);
   const button = event.target.closest("button");
   if (button?.matches(".copier")) copy(button);
   if (button?.matches(".state")) onlyState(button);
-  if (button?.matches(".seek")) seek(button.dataset.step);
 }
 
 addEventListener("DOMContentLoaded", () => {
@@ -272,7 +264,7 @@ addEventListener("DOMContentLoaded", () => {
   document.addEventListener("toggle", nameUnfold, true);
   document.addEventListener("click", click);
   document.addEventListener("keydown", press);
-  document.addEventListener("keydown", walk);
+  document.addEventListener("keydown", moveInGrid);
   addEventListener("hashchange", followHash);
   followHash();
 });
