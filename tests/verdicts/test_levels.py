@@ -487,3 +487,21 @@ def test_an_unknown_pattern_is_a_usage_error(option):
 def test_invalid_options_are_usage_errors(options, message):
     with pytest.raises(UsageError, match=message):
         explore(**options)(lambda: None)
+
+
+def test_a_compensation_without_a_key_is_delivered_twice_only_at_strict():
+    keyless = observed(URL, writes=[write("POST /charges", undo="POST /refunds", by="charge")])
+
+    def saga():
+        post("/refunds", charge=post("/charges", order="o-7"))
+
+    def faults(level):
+        @explore(saga=saga, systems=[keyless], level=level, faults=1, families=["duplicate"])
+        def test():
+            with respx.mock() as router:
+                router.route(host="shop.test").respond(200, json={"id": "c_1"})
+                saga()
+
+        return {fault for _, fault in campaign_of_call(exploration_of(test), (), {}).cells}
+
+    assert faults("strict") - faults("standard") == {"again"}

@@ -70,7 +70,7 @@ _GENERAL: Final[dict[str, str]] = {
         Stop retrying {operations} before the service forgets the key. After that, look the object up
         instead. {report}""",
     _M.MISSING_ESCALATION: """
-        The saga can neither finish nor roll back here, so someone has to follow up. {report}""",
+        An effect is left that the saga cannot resolve, so someone has to follow up. {report}""",
     _M.NO_END: """
         Give each call a timeout, and each retry loop or wait a limit. {report}""",
     _M.BROKEN_INVARIANT: """
@@ -156,7 +156,9 @@ def _double_compensation(operation: Operation, _operations: Operations) -> Itera
     if _takes_key(operation):
         yield "Send an idempotency key with {operations}, derived from the id of the object to compensate."
     else:
-        yield "No idempotency key is declared for {operations}, so read the object's state before each call."
+        yield """No idempotency key is declared for {operations}. If the service accepts one, send and declare
+            it. Otherwise do not repeat the call after a timeout or a 5xx. Only the service can prevent a
+            second delivery by the network; to accept that risk, exclude the fault `again`."""
     yield "Drop a step from the list of compensations once it has been compensated."
 
 

@@ -16,7 +16,7 @@ from sagaproof._checks.analysis.retries import too_soon
 from sagaproof._checks.analysis.uncertainty import in_doubt, is_found, pivot_calls
 from sagaproof._checks.catalogue import ALL
 from sagaproof._checks.protocol import Verdict
-from sagaproof._checks.surfaced import Surfaced, leftover_of
+from sagaproof._checks.surfaced import Leftover, Surfaced, leftover_of
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Answered, Died, Heard, Notified, Woke
@@ -306,15 +306,28 @@ class _Diagnosis:
             return self._cause(Mistake.LATE_EFFECT if is_late else Mistake.INCOMPLETE_COMPENSATION, undo)
         if self._is_reported(call):
             return self._incomplete_escalation(call)
-        return self._prevented_compensation(call) or self._omitted_compensation(call)
+        return (
+            self._prevented_compensation(call)
+            or self._only_raised(effect)
+            or self._omitted_compensation(call)
+        )
+
+    @cached
+    def _surfaced(self) -> Mapping[int, Leftover]:
+        """The leftovers that level basic accepts: the saga did nothing wrong about them, but named none."""
+        return Surfaced(self._history, requires_names=False).accepted
+
+    def _only_raised(self, effect: Effect) -> Cause | None:
+        if effect.id not in self._surfaced:
+            return None
+        return self._cause(Mistake.MISSING_ESCALATION, self._history.calls[effect.call], *_NOTHING_REPORTED)
 
     def _is_reported(self, call: Call) -> bool:
         """Return whether the failure that left a call's effect was escalated or logged, however vaguely."""
         history = self._history
         if history.cases:
             return any(leftover_of(history, effect) is not None for effect in call.effects)
-        accepted = Surfaced(history, requires_names=False).accepted if history.logs else ()
-        return any(effect.id in accepted for effect in call.effects)
+        return bool(history.logs) and any(effect.id in self._surfaced for effect in call.effects)
 
     def _prevented_compensation(self, call: Call) -> Cause | None:
         """Return what kept the saga from even trying to compensate a call."""

@@ -94,7 +94,7 @@ _ENTRIES: Final[dict[str, _Entry]] = {
         (_M.LATE_EFFECT, _EFFECT, "a delayed {} can take effect after the saga has moved on"),
         (_M.LATE_EVENT, _EFFECT, "a late event changes a saga that has already ended"),
         (_M.EXPIRED_KEY, _EFFECT, "{} is applied twice if it is retried after its idempotency key expired"),
-        (_M.MISSING_ESCALATION, _SILENCE, "the saga can stop halfway at {} without escalating"),
+        (_M.MISSING_ESCALATION, _SILENCE, "{} can be left behind without a record that names it"),
         (_M.NO_END, _SILENCE, "the saga can hang or loop forever"),
         (_M.BROKEN_INVARIANT, _SILENCE, "an invariant is violated"),
         (_M.FAILED_ASSERTION, _REPORT, "an assertion of the test fails"),

@@ -169,6 +169,8 @@ class Candidates:
         reason = "" if self._restarts else _blocks_escalation(phase, fault, times)
         if phase is Phase.ESCALATE and self._settings.profile.is_lenient:
             reason = "alerts get faults only at level strict"
+        if fault.name == "again" and not operation.keyed and self._settings.profile.is_lenient:
+            reason = "without an idempotency key, only the service can prevent a second delivery"
         for exclusion in self._settings.exclude:
             if exclusion.covers(operation.full, fault.name):
                 reason = exclusion.reason
