@@ -38,7 +38,7 @@ def exponent(currency: str) -> int:
     code = currency.lower()
     if not is_currency(code):
         raise UsageError(
-            f"{currency!r} is no currency", advice='Use the three letters of ISO 4217, such as "usd".'
+            f"{currency!r} is not a currency", advice='Use the three letters of ISO 4217, such as "usd".'
         )
     return _EXPONENTS.get(code, 2)
 
@@ -72,7 +72,7 @@ def _decimal(amount: object) -> Decimal:
             advice=f'Write it as text, "{amount:.2f}", or as an int of minor units.',
         )
     raise UsageError(
-        f"{amount!r} is no amount of money",
+        f"{amount!r} is not an amount of money",
         advice='Write a plain decimal as text, "2500.00", a Decimal, or an int of minor units.',
     )
 

@@ -54,6 +54,6 @@ class Records(System):
         elif wanted in table:
             raise UsageError(
                 f"{self.name} has {wanted!r} among its {table.name} already",
-                advice="Use another id, or leave it out to get one that is free.",
+                advice="Use another id, or omit it to generate one.",
             )
         return wanted

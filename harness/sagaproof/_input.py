@@ -60,7 +60,7 @@ def read_text(path: Path, bytes_max: int = BYTES_MAX) -> str:
         return data.decode(encoding).removeprefix("\ufeff")
     except UnicodeDecodeError as error:
         line = data[: error.start].decode(encoding, "replace").count("\n") + 1
-        raise ValueError(f"it is no text in {encoding.upper()} (line {line}); save it as UTF-8") from None
+        raise ValueError(f"it is not valid {encoding.upper()} text (line {line}); save it as UTF-8") from None
 
 
 def reason(error: Exception) -> str:

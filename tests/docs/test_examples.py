@@ -110,7 +110,7 @@ def test_pyproject(page, walk):
     walk.take(page("docs/reference/options.md"))
     test = "from sagaproof import explore\n\n@explore\ndef test_it(world):\n"
     walk.pytester.makepyfile(test_it=test + "    world.direct.desk.open_case(title='x', package={})")
-    assert "(k<=1 complete" in walk.pytest("-v")
+    assert " plans with up to 1 fault: " in walk.pytest("-v")
 
 
 @integration

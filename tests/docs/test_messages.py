@@ -126,7 +126,7 @@ def test_a_message_on_the_page_is_what_is_seen(
 
 
 @pytest.mark.parametrize(
-    "words", ["would wait for ever at", "waits in real time: ", "outlived its run", "no operation answers"]
+    "words", ["would wait forever at", "waits in real time: ", "outlived its run", "no operation handles"]
 )
 def test_a_note_on_the_page_is_one_that_is_made(page: Callable[[str], Any], words: str) -> None:
     assert words in page(PAGE).text

@@ -457,7 +457,7 @@ def test_set_up_that_makes_no_sense_is_refused_with_advice(world: WorldHandle) -
         world.ledger.add_transfer(debit="cahs", credit="sales", amount="1.00")
     with pytest.raises(UsageError, match="is a float"):
         world.ledger.add_pending(debit="cash", credit="sales", amount=1.0)
-    with pytest.raises(UsageError, match="no kind of account"):
+    with pytest.raises(UsageError, match="not a kind of account"):
         world.ledger.add_account("x", kind="assets")
     with pytest.raises(UsageError, match="'cash' among its accounts already"):
         world.ledger.add_account("cash")

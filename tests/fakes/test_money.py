@@ -54,13 +54,13 @@ def test_nothing_is_rounded(amount: Money, currency: str) -> None:
     ["", "1,000.00", "1_000", "1e3", "$5", " 5", "NaN", "٣", Decimal("NaN"), Decimal("Infinity"), True, None],
 )
 def test_what_is_no_plain_decimal_is_refused(amount: Money) -> None:
-    with pytest.raises(UsageError, match="no amount of money"):
+    with pytest.raises(UsageError, match="not an amount of money"):
         minor(amount, "usd")
 
 
 @pytest.mark.parametrize("currency", ["", "us", "usdt", "€", "u$d"])
 def test_what_is_no_currency_code_is_refused(currency: str) -> None:
-    with pytest.raises(UsageError, match="is no currency"):
+    with pytest.raises(UsageError, match="is not a currency"):
         exponent(currency)
 
 

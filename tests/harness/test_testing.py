@@ -517,7 +517,8 @@ def test_a_system_that_breaks_a_rule_is_told_which(rule: str, bad: type[Shelf]) 
 
 
 @pytest.mark.parametrize(
-    ("undoes", "says"), [("ad_item", "is no operation of shelf"), ("add_item", "cannot run without 'reason'")]
+    ("undoes", "says"),
+    [("ad_item", "is not an operation of shelf"), ("add_item", "cannot run without 'reason'")],
 )
 def test_an_undo_that_cannot_be_one_is_refused_by_its_class_already(undoes: str, says: str) -> None:
     def take_off(self: Shelf, item_id: str, reason: str) -> Row:

@@ -665,7 +665,7 @@ def test_an_undo_without_a_mock_needs_canned():
 
 def test_a_ref_that_reads_nothing_names_the_fields_there_are():
     error = error_of(write("POST /holds", ref="hold.id", undo="DELETE /holds/{id}"), WRITES[1])
-    assert re.search(r"ref='hold.id' reads nothing.*the response has data.id", error)
+    assert re.search(r"ref='hold.id' matches nothing.*the response has data.id", error)
 
 
 def test_a_by_that_names_no_field_is_an_error():

@@ -37,13 +37,13 @@ def test_a_campaign_that_was_cut_off_is_incomplete_and_counts_what_is_left(examp
     ran = example({"test_it": explored("return read_only()", runs="5")}).run().came_to(1, failed=1)
 
     assert failure(ran).startswith("incomplete: ")
-    ran.says("plans were skipped: the budget was used up", " covered: k<=2 not complete: >=", "skipped")
+    ran.says("plans were skipped: the budget was used up", " covered: not complete, at least ", "skipped")
 
 
 def test_findings_are_kept_when_the_budget_is_used_up(example: Any) -> None:
     ran = example({"test_it": explored("return two_orders()", runs="60")}).run().came_to(1, failed=1)
 
-    assert " findings in 60 runs (k<=2 not complete" in failure(ran)
+    assert " findings in 60 runs (not complete, " in failure(ran)
     ran.says("compensated-is-clean", " incomplete: ")
 
 
@@ -86,7 +86,7 @@ def test_a_faked_host_that_an_unsupported_client_calls_is_told_apart(example: An
     ran = example({"test_it": explored(body.format(call))}).run().came_to(1, failed=1)
 
     assert failure(ran).startswith("harness error: leak: ")
-    ran.says("A system answers there, but this client is not intercepted")
+    ran.says("A system serves that host, but this client is not intercepted")
 
 
 def test_a_leak_that_the_saga_swallows_is_a_harness_error_too(example: Any) -> None:
@@ -116,7 +116,7 @@ def test_an_exception_in_a_check_is_a_harness_error_that_keeps_the_findings(exam
     assert error.startswith("harness error: check fragile broke under plan '")
     plan = error.split("'")[1]
     ran.says("ZeroDivisionError: ouch", f"  replay  pytest 'test_it.py::test_it' --saga-plan={plan}")
-    ran.says("compensated-is-clean", " covered: k<=1 complete")
+    ran.says("compensated-is-clean", " covered: all ", " plans with up to 1 fault: ")
 
 
 def test_an_exception_in_applies_is_a_harness_error_too(example: Any) -> None:
@@ -125,7 +125,7 @@ def test_an_exception_in_applies_is_a_harness_error_too(example: Any) -> None:
     ran = example({"test_it": text}).run().came_to(1, failed=1)
 
     assert "harness error: check fragile broke" in failure(ran)
-    ran.says("check fragile broke in applies(): KeyError: 'ouch'", "compensated-is-clean")
+    ran.says("check fragile raised in applies(): KeyError: 'ouch'", "compensated-is-clean")
 
 
 def test_a_check_that_answers_with_a_bool_is_a_harness_error_that_keeps_the_findings(example: Any) -> None:
@@ -153,9 +153,9 @@ def test_two_systems_on_one_host_are_a_harness_error(example: Any) -> None:
     [
         ({"systems": "['bilingg']"}, "no system is registered as 'bilingg'. Did you mean 'billing'?"),
         ({"systems": "['shop:Shp']"}, "system 'shop:Shp' cannot be loaded"),
-        ({"systems": "[Shop, Shop]"}, "two systems are called 'shop'"),
-        ({"systems": "[dict]"}, "which is no System"),
-        ({"hosts": "{'shp': 'https://x.test'}"}, "hosts= names 'shp', which is no system"),
+        ({"systems": "[Shop, Shop]"}, "two systems are named 'shop'"),
+        ({"systems": "[dict]"}, "which is not a System"),
+        ({"hosts": "{'shp': 'https://x.test'}"}, "hosts= names 'shp', which is not a system"),
         ({"exclude": "{'shop.lst=503': 'why'}"}, "exclude= names 'shop.lst'"),
         ({"skip_checks": "{'reverse-ordr': 'why'}"}, "Did you mean 'reverse-order'?"),
         ({"skip_checks": "{'reverse-order': ' '}"}, "skipped without a reason"),
@@ -174,17 +174,17 @@ def test_a_wrong_option_is_a_harness_error_with_advice(
     ("options", "says"),
     [
         ({"fauls": "2"}, "there is no option 'fauls' (the arguments of @explore). Did you mean 'faults'?"),
-        ({"faults": "-1"}, "faults = -1 will not do"),
-        ({"faults": "'2'"}, "faults = '2' will not do"),
-        ({"statuses": "'some'"}, "statuses = 'some' will not do"),
+        ({"faults": "-1"}, "faults = -1 is not valid"),
+        ({"faults": "'2'"}, "faults = '2' is not valid"),
+        ({"statuses": "'some'"}, "statuses = 'some' is not valid"),
         ({"durations": "['onse']"}, "there is no duration 'onse'. Did you mean 'once'?"),
         ({"families": "['outge']"}, "there is no fault family 'outge'. Did you mean 'outage'?"),
         ({"exclude": "{'shop.list=503': ''}"}, "'shop.list=503' is excluded without a reason"),
         ({"exclude": "{'shop.list=5003': 'why'}"}, "excludes no known fault. Did you mean '503'?"),
-        ({"systems": "'shop'"}, "systems= is the text 'shop'. Write systems=['shop']"),
-        ({"checks": "['mine']"}, "checks= holds 'mine', which is no check"),
-        ({"scripts": "['mine']"}, "scripts= and agent= belong together"),
-        ({"agent": "Shop", "scripts": "[]"}, "scripts= and agent= belong together"),
+        ({"systems": "'shop'"}, "systems= must be a list, not the string 'shop'. Write systems=['shop']"),
+        ({"checks": "['mine']"}, "checks= contains 'mine', which is not a check"),
+        ({"scripts": "['mine']"}, "scripts= and agent= must be used together"),
+        ({"agent": "Shop", "scripts": "[]"}, "scripts= and agent= must be used together"),
     ],
 )
 def test_a_wrong_argument_of_the_decorator_fails_the_collection(
@@ -265,7 +265,9 @@ def test_explore_with_a_number_says_how_to_name_it(example: Any) -> None:
 
     ran = example({"test_it": text}).run().came_to(2, errors=1)
 
-    ran.says("@explore was given 2. Put it on a test function, and name its options: @explore(faults=2)")
+    ran.says(
+        "@explore was given 2. Put it on a test function, and pass options by keyword: @explore(faults=2)"
+    )
 
 
 def test_explore_on_a_class_says_where_it_belongs(example: Any) -> None:

@@ -73,7 +73,7 @@ def test_a_misspelt_test_gets_a_suggestion(example: Any) -> None:
     ran = example({"test_it": TESTS}).command("run", "test_it.py::test_rihgt")
 
     assert ran.result.ret == 3
-    ran.says("(pytest ended with 4). Did you mean 'test_right'?")
+    ran.says("(pytest exit code 4). Did you mean 'test_right'?")
 
 
 @pytest.mark.integration

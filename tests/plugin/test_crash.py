@@ -50,7 +50,9 @@ APPLIED_TWICE = """
 def test_a_saga_that_goes_on_under_the_same_key_is_clean(example: Any) -> None:
     ran = example({"test_it": CAREFUL}).run("-v")
 
-    ran.came_to(0, passed=1).shows(r"test_it.py::test_order  no finding in \d+ runs \(k<=2 complete: ")
+    ran.came_to(0, passed=1).shows(
+        r"test_it.py::test_order  no problems in \d+ runs \(all \d+ plans with up to 2 faults: "
+    )
 
 
 def test_one_that_goes_on_under_another_key_does_it_twice(example: Any) -> None:
@@ -89,13 +91,13 @@ def test_without_recover_the_crashes_are_left_out_once_and_no_fault_at_all_is_no
 def test_crashes_at_calls_and_at_named_writes_can_be_replayed(example: Any, plan: str) -> None:
     ran = example({"test_it": CAREFUL}).run(f"--saga-plan={plan}")
 
-    ran.came_to(0, passed=1).says(f"no finding in the replay of {plan}", "x the process crashed at ")
+    ran.came_to(0, passed=1).says(f"no problems in the replay of {plan}", "x the process crashed at ")
 
 
 @pytest.mark.parametrize(
     ("plan", "says"),
     [
-        ("notes.add.9=crash-before", "This run came to notes.add.1, notes.add.2."),
+        ("notes.add.9=crash-before", "This run reached notes.add.1, notes.add.2."),
         ("noets.add.1=crash-before", "there is no such operation. Did you mean 'notes.add'?"),
     ],
 )
@@ -125,7 +127,7 @@ def test_a_crash_without_recover_is_an_error_that_says_what_to_pass(example: Any
     ran = example({"test_it": WITHOUT}).run(f"--saga-plan={plan}")
 
     ran.came_to(1, failed=1).says(
-        "harness error: usage: the plan kills the process, and nothing says what a new one does",
+        "harness error: usage: the plan crashes the process, but no recovery function is given",
         "Pass recover=",
     )
 
@@ -181,7 +183,9 @@ TRUSTS_MEMORY = ON_DISK.replace('if "done" not in lines(world)', 'if not CACHE.g
 def test_a_store_without_a_tap_is_believed_when_the_kill_is_real(example: Any) -> None:
     ran = example({"test_it": ON_DISK}).run("--saga-crash=real", "-v")
 
-    ran.came_to(0, passed=1).shows(r"test_it.py::test_order  no finding in \d+ runs \(k<=2 complete: ")
+    ran.came_to(0, passed=1).shows(
+        r"test_it.py::test_order  no problems in \d+ runs \(all \d+ plans with up to 2 faults: "
+    )
 
 
 def test_a_saga_that_trusts_its_memory_is_found_out_only_by_a_real_kill(example: Any) -> None:

@@ -54,9 +54,9 @@ def test_threads_and_processes_find_what_one_process_finds(pytester: pytest.Pyte
 @pytest.mark.parametrize(
     ("factory", "said"),
     [
-        ("no_such_module:pool", "cannot be made: ModuleNotFoundError"),
-        ("os:pool", "cannot be made: AttributeError"),
-        ("builtins:list", r"gave \[\], which is no executor"),
+        ("no_such_module:pool", "cannot be created: ModuleNotFoundError"),
+        ("os:pool", "cannot be created: AttributeError"),
+        ("builtins:list", r"gave \[\], which is not an executor"),
     ],
 )
 def test_what_gives_no_executor_is_named(factory: str, said: str) -> None:

@@ -18,13 +18,15 @@ def test_a_saga_that_is_right_passes_with_one_line_for_all(example: Any) -> None
     ).run()
 
     ran.came_to(0, passed=1).shows(r"1 explored test: 1 clean; \d+ runs, 0 findings")
-    ran.does_not_say("k<=2")
+    ran.does_not_say("up to 2 faults")
 
 
 def test_verbose_shows_the_tally_of_each_test(example: Any) -> None:
     ran = example({"test_it": READ_ONLY}).run("-v")
 
-    ran.came_to(0, passed=1).shows(r"test_it.py::test_right  no finding in \d+ runs \(k<=2 complete: ")
+    ran.came_to(0, passed=1).shows(
+        r"test_it.py::test_right  no problems in \d+ runs \(all \d+ plans with up to 2 faults: "
+    )
 
 
 def test_a_finding_is_a_card_with_the_users_line_and_a_replay_line(example: Any) -> None:
@@ -45,7 +47,9 @@ def test_short_summary_is_the_headline(example: Any) -> None:
 
     line = next(line for line in ran.output.splitlines() if line.startswith("FAILED"))
     assert line.startswith("FAILED test_it.py::test_wrong - ")
-    assert re.search(r"- \d+ findings in (\d+) runs \(k<=1 complete: \1 = \1 run\)$", line)
+    assert re.search(
+        r"- \d+ problems? from \d+ findings in (\d+) runs \(all \1 plans with up to 1 fault: \1 run\)$", line
+    )
 
 
 def test_tb_line_names_the_test_by_file_and_line(example: Any) -> None:

@@ -40,7 +40,7 @@ def test_what_is_required_and_covered_passes_and_what_is_not_fails(made: Any) ->
     made.run("--saga-require=forward,lost-answer", *RIGHT).came_to(0, passed=1, deselected=1)
 
     made.run("--saga-require=forward,undo", *RIGHT).came_to(1, passed=1, deselected=1).says(
-        "gate not passed: require undo: no cell of it can be covered"
+        "gate not passed: require undo: none of its cells can be covered"
     )
 
 
@@ -65,15 +65,15 @@ def test_a_phase_that_takes_one_fault_more_is_told_so(example: Any) -> None:
     made = example({"test_it": UNDOING})
 
     made.run("--saga-require=undo").came_to(1, passed=1).says(
-        "no run without a fault came to such a point, and there are no more than 1 (faults=1)",
-        "Test a saga that gets there, with more faults if need be, or ask for less",
+        "no run without a fault reached this point, and the limit is 1 (faults=1)",
+        "Test a saga that reaches it, allow more faults, or remove the requirement",
     )
 
 
 def test_a_misspelt_gate_is_refused_before_anything_runs(made: Any) -> None:
     ran = made.run("--saga-require=udno")
 
-    ran.says("there is no phase or family 'udno'", "Did you mean 'undo'?")
+    ran.says("there is no phase or fault family 'udno'", "Did you mean 'undo'?")
     assert ran.result.ret == pytest.ExitCode.USAGE_ERROR
 
 

@@ -96,7 +96,7 @@ def test_a_plan_of_an_explored_test_is_kept(project: Any) -> None:
     line = ("keep", "test_explored.py::test_desk", "--plan", "shop.place.1=503", "--script", "two")
     nothing = project.command(*line)
     assert nothing.result.ret == 3
-    nothing.says("nothing to keep of shop.place.1=503")
+    nothing.says("nothing to keep from shop.place.1=503")
     line = ("keep", "test_explored.py::test_desk", "--plan", "shop.place.2=422", "--into", "test_one.py")
     kept = project.command(*line)
     assert kept.result.ret == 0, kept.errors

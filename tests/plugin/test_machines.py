@@ -62,7 +62,7 @@ LOST = """
 def test_a_host_that_nobody_answers_is_told_in_a_line_and_can_be_named(example: Callable[..., Any]) -> None:
     ran = example({"test_it": LOST.replace("HOSTS", "")}).run("-p", "no:cov", apart=True).came_to(1, failed=1)
 
-    ran.says("harness error: leak: a connection to pay.acme.example:443 was about to leave the world")
+    ran.says("harness error: leak: a connection to pay.acme.example:443 was blocked")
     ran.says("explain sagaproof explain leak").does_not_say("Traceback")
 
     named = LOST.replace("HOSTS", 'hosts = {"billing": "https://pay.acme.example"}')

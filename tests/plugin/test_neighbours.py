@@ -36,8 +36,9 @@ def test_workers_of_xdist_hand_findings_and_parts_to_the_first_process(example: 
 
     ran.came_to(1, passed=2, failed=1)
     ran.says(
-        " runs (k<=1 complete: ",
-        "test_it.py::test_right  no finding in ",
+        " runs (all ",
+        " plans with up to 1 fault: ",
+        "test_it.py::test_right  no problems in ",
         "replay  pytest",
     )
     ran.says("2 explored tests: 1 clean, 1 with findings", "report: out/report.json")
@@ -68,7 +69,7 @@ def test_a_shard_without_a_plan_says_so(example: Any) -> None:
     ends = [result.stdout.str() for result in said]
     empty = [text for text in ends if "1 explored test: 1 without a plan in this shard; 0 runs" in text]
     assert len(empty) == 3
-    assert all("nothing to count: shard " in text and " clean" not in text for text in empty)
+    assert all("nothing to run: shard " in text and " clean" not in text for text in empty)
 
 
 CRASH = (

@@ -60,7 +60,7 @@ def test_without_alarm_and_fork():
         [sys.executable, "-c", SCRIPT], capture_output=True, text=True, check=False, timeout=120
     )
     assert done.returncode == 0, done.stderr
-    for expected in ("applied-once", "which this system cannot", "hung for"):
+    for expected in ("applied-once", "which this platform does not have", "hung for"):
         assert expected in done.stdout
 
 

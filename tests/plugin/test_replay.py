@@ -45,13 +45,13 @@ def test_a_replay_shows_the_finding_again(example: Any) -> None:
 def test_a_replay_that_shows_nothing_passes(example: Any) -> None:
     ran = example({"test_it": TESTS}).run("test_it.py::test_orders", "--saga-plan=shop.place.2=503", "-v")
 
-    ran.came_to(0, passed=1).says("no finding in the replay of shop.place.2=503")
+    ran.came_to(0, passed=1).says("no problems in the replay of shop.place.2=503")
 
 
 def test_the_empty_plan_replays_the_run_without_faults(example: Any) -> None:
     ran = example({"test_it": TESTS}).run("test_it.py::test_orders", "--saga-plan=", "-v")
 
-    ran.came_to(0, passed=1).says("no finding in the replay of no fault")
+    ran.came_to(0, passed=1).says("no problems in the replay of no fault")
 
 
 def test_of_several_tests_only_those_run_that_the_plan_fits(example: Any) -> None:
@@ -72,7 +72,7 @@ def test_a_point_that_is_not_met_is_a_harness_error(example: Any) -> None:
     ran = example({"test_it": TESTS}).run("test_it.py::test_orders", "--saga-plan=shop.place.9=lost")
 
     ran.came_to(1, failed=1).says(
-        "harness error: not-injected: shop.place.9=lost was planned and never met its point"
+        "harness error: not-injected: shop.place.9=lost was planned, but the run never reached that point"
     )
 
 
@@ -123,7 +123,7 @@ def test_a_replay_that_finds_nothing_shows_its_calls_and_what_the_saga_said(exam
     ran = example({"test_it": TESTS}).run("test_it.py::test_reads", "--saga-plan=")
 
     ran.came_to(0, passed=1).says(
-        "no finding in the replay of no fault", "   1 shop.", "= reported 'completed'"
+        "no problems in the replay of no fault", "   1 shop.", "= reported 'completed'"
     )
 
 
@@ -188,4 +188,4 @@ def test_the_replay_line_of_a_comparison_shows_it(example: Any, test: str, says:
 def test_a_run_beside_no_replay_is_refused(example: Any) -> None:
     ran = example({"test_it": COMPARED}).run("--saga-beside=")
 
-    assert "--saga-beside is given without a plan to replay" in ran.output + ran.result.stderr.str()
+    assert "--saga-beside requires a plan to replay" in ran.output + ran.result.stderr.str()

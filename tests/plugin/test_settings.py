@@ -17,7 +17,7 @@ def project(toml: str, options: str = "") -> dict[str, str]:
 
 
 def test_systems_of_the_project_are_those_of_its_tests(example: Any) -> None:
-    example(project("")).run("-v").came_to(0, passed=1).says("(k<=2 complete: ")
+    example(project("")).run("-v").came_to(0, passed=1).says("(all ", " plans with up to 2 faults: ")
 
 
 @pytest.mark.parametrize(
@@ -31,7 +31,7 @@ def test_systems_of_the_project_are_those_of_its_tests(example: Any) -> None:
 def test_the_nearest_setting_wins(example: Any, toml: str, decorator: str, line: list[str], k: int) -> None:
     ran = example(project(toml, decorator)).run("-v", *line).came_to(0, passed=1)
 
-    ran.says(f"k<={k} complete" if k else "k=0 complete")
+    ran.says(*(["(all ", f" plans with up to {k} fault"] if k else ["(1 plan without faults: 1 run)"]))
 
 
 def test_exclusions_of_project_and_decorator_add_up(example: Any) -> None:
@@ -57,7 +57,7 @@ def test_hosts_of_the_project_are_used(example: Any) -> None:
     [
         ("fault = 2", "there is no option 'fault' ([tool.sagaproof] in "),
         ("fault = 2", "Did you mean 'faults'?"),
-        ("faults = 'two'", "faults = 'two' will not do"),
+        ("faults = 'two'", "faults = 'two' is not valid"),
         ("durations = ['onse']", "there is no duration 'onse'. Did you mean 'once'?"),
         ("exclude = {'mail.send=503' = ''}", "is excluded without a reason"),
     ],
@@ -76,11 +76,11 @@ def test_a_slip_in_pyproject_does_not_touch_a_session_without_sagaproof(example:
 @pytest.mark.parametrize(
     ("argument", "says"),
     [
-        ("--saga-faults=-1", "faults = -1 will not do"),
-        ("--saga-statuses=some", "statuses = 'some' will not do"),
+        ("--saga-faults=-1", "faults = -1 is not valid"),
+        ("--saga-statuses=some", "statuses = 'some' is not valid"),
         ("--saga-durations=once,al", "there is no duration 'al'. Did you mean 'all'?"),
-        ("--saga-runs=0", "runs = 0 will not do"),
-        ("--saga-seconds=0", "seconds = 0.0 will not do"),
+        ("--saga-runs=0", "runs = 0 is not valid"),
+        ("--saga-seconds=0", "seconds = 0.0 is not valid"),
         ("--saga-plan=shop.list=503", "'shop.list' is not a point"),
     ],
 )

@@ -46,7 +46,7 @@ def test_a_dotted_ref_reads_inside_an_envelope():
 def test_a_ref_that_reads_nothing_is_a_usage_error_that_lists_the_fields():
     shop = shop_with("id", lambda row: {"data": row})
     (error,) = explored(refund_after_doubtful_mail, faults=1, systems=[shop, "mail"]).errors
-    assert "ref='id' of shop.credit reads nothing" in error
+    assert "ref='id' of shop.credit matches nothing" in error
     assert "data.id" in error
 
 
@@ -82,7 +82,7 @@ def test_a_tool_option_that_reads_nothing_is_a_usage_error(option):
         world.tool(lambda cents: {"id": "p_1"}, name="charge", cls=4, **{option: "nothing"})(5)
 
     (error,) = explored(saga, faults=0).errors
-    assert f"{option}='nothing' of tools.charge reads nothing. Name a parameter (cents)" in error
+    assert f"{option}='nothing' of tools.charge matches nothing. Name a parameter (cents)" in error
 
 
 class BrokenUndo(shop_with("id", dict)):

@@ -84,7 +84,9 @@ def known_currency(currency: str) -> str:
     """The code in lower case, as billing keeps it, if it has the form of one."""
     code = currency.lower()
     if not is_currency(code):
-        raise Refusal(422, "invalid_currency", f"{currency!r} is no currency: three letters, such as 'usd'")
+        raise Refusal(
+            422, "invalid_currency", f"{currency!r} is not a currency: use three letters, such as 'usd'"
+        )
     return code
 
 

@@ -54,7 +54,7 @@ class Customers(Books):
             raise Refusal(409, "already_deleted", f"{customer_id} has been deleted")
         standing = self._standing(customer_id)
         if standing is not None:
-            raise Refusal(409, "customer_in_use", f"{customer_id} still has {standing}: take it back first")
+            raise Refusal(409, "customer_in_use", f"{customer_id} still has {standing}: undo it first")
         return self._customer_view(self._update(self.customers, row, {"status": "deleted"}))
 
     @operation(

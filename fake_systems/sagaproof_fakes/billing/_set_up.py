@@ -148,7 +148,7 @@ class SetUp(Customers, Payments, CreditBatches):
 def _amount(amount: Money, currency: str) -> int:
     units = minor(amount, currency)
     if units <= 0:
-        raise UsageError(f"{amount!r} is no amount to bill", advice="Use one above zero.")
+        raise UsageError(f"{amount!r} is not a billable amount", advice="Use one above zero.")
     return units
 
 

@@ -168,7 +168,7 @@ def reverse(credit: Row) -> Fields:
         credit,
         ("issued",),
         "be reversed",
-        {"reversed": ("already_reversed", ""), "spent": ("credit_spent", "a person has to get it back")},
+        {"reversed": ("already_reversed", ""), "spent": ("credit_spent", "it has to be recovered manually")},
     )
     return {"status": "reversed"}
 

@@ -40,7 +40,7 @@ class Contacts(Records):
     def create_contact(self, email: str, name: str) -> Row:
         """Create a contact. An address that is taken, in any letter case, gets 409."""
         if "@" not in email:
-            raise Refusal(422, "invalid_email", f"{email!r} is no e-mail address")
+            raise Refusal(422, "invalid_email", f"{email!r} is not an e-mail address")
         for row in self._with_email(email):
             raise Refusal(409, "contact_exists", f"contact exists, with id {row['id']}")
         key = self._new_id(self.contacts, "con", None)

@@ -61,7 +61,7 @@ class Accounts(Records):
             raise Refusal(422, "invalid_kind", f"kind is one of {', '.join(KINDS)}, not {kind!r}")
         if not is_currency(currency.lower()):
             raise Refusal(
-                422, "invalid_currency", f"{currency!r} is no currency: three letters, such as 'usd'"
+                422, "invalid_currency", f"{currency!r} is not a currency: use three letters, such as 'usd'"
             )
         if account is not None and account in self.accounts:
             raise Refusal(409, "account_exists", f"ledger has an account {account!r}")

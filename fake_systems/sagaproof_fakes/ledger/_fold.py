@@ -54,7 +54,7 @@ class Fold:
     def _check_seal(self, entry: Mapping[str, Any]) -> None:
         seq, before = len(self.taken) + 1, self.taken[-1]["hash"] if self.taken else GENESIS
         if entry["seq"] != seq:
-            self._fault("chain", f"entry {entry['seq']} stands where {seq} belongs")
+            self._fault("chain", f"entry {entry['seq']} is at the position of entry {seq}")
         elif entry["previous"] != before or entry["hash"] != digest(before, entry):
             self._fault("chain", f"entry {seq} does not have the hash that follows from it and those before")
 

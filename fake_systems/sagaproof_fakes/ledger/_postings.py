@@ -57,7 +57,7 @@ def _read(line: Any, currencies: Mapping[str, str]) -> Posting:
         raise Refusal(400, "invalid_posting", f"a posting has account, direction and amount, not {line!r}")
     account, amount = line["account"], line["amount"]
     if amount.__class__ is not int:
-        raise Refusal(400, "invalid_posting", f"the amount of a posting is {amount!r}, wanted minor units")
+        raise Refusal(400, "invalid_posting", f"the amount of a posting is {amount!r}, expected minor units")
     currency = str(line.get("currency") or currencies.get(account, "")).lower()
     return Posting(str(account), str(line["direction"]), amount, currency)
 

@@ -33,7 +33,7 @@ class SetUp(Batches):
     ) -> dict[str, Any]:
         """Add an asset, expense, liability, equity or income account. Its name defaults to its id."""
         if kind not in KINDS:
-            raise UsageError(f"{kind!r} is no kind of account", advice=suggest(kind, KINDS))
+            raise UsageError(f"{kind!r} is not a kind of account", advice=suggest(kind, KINDS))
         exponent(currency)
         account = self._new_id(self.accounts, "acc", id)
         return self._open(account, name or account, kind, currency, overdraft=overdraft)

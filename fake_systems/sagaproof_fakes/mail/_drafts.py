@@ -90,9 +90,9 @@ class Drafts(Records):
         """Cancel a scheduled mail. One that is due gets 409 (`already_sent`)."""
         row = self._scheduled_now(scheduled_id)
         if row["status"] == "sent":
-            raise Refusal(409, "already_sent", f"{scheduled_id} is out already")
+            raise Refusal(409, "already_sent", f"{scheduled_id} has already been sent")
         if row["status"] == "cancelled":
-            raise Refusal(409, "already_cancelled", f"{scheduled_id} was called off already")
+            raise Refusal(409, "already_cancelled", f"{scheduled_id} has already been cancelled")
         return self._update(self.scheduled, row, {"status": "cancelled"})
 
     @operation(effect="read", route="GET /scheduled/{scheduled_id}")
@@ -135,7 +135,7 @@ class Drafts(Records):
     def _unsent(self, draft_id: str) -> Row:
         row = self._find(self.drafts, draft_id)
         if row["status"] == "sent":
-            raise Refusal(409, "already_sent", f"draft {draft_id} is out already")
+            raise Refusal(409, "already_sent", f"draft {draft_id} has already been sent")
         return row
 
     def _must_be_sent(self, corrects: str | None) -> None:
@@ -144,4 +144,4 @@ class Drafts(Records):
             return
         scheduled = self.scheduled.get(corrects)
         if scheduled is None or seen_at(scheduled, self.clock.now())["status"] != "sent":
-            raise Refusal(422, "unknown_original", f"no mail {corrects!r} is out that could be corrected")
+            raise Refusal(422, "unknown_original", f"there is no sent mail {corrects!r} to correct")

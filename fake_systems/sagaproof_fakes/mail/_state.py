@@ -14,7 +14,7 @@ __all__ = ["check_recipient", "is_address", "moment", "seen_at"]
 def check_recipient(to: str) -> None:
     """Refuse (422) what is no e-mail address."""
     if not is_address(to):
-        raise Refusal(422, "invalid_recipient", f"{to!r} is no e-mail address")
+        raise Refusal(422, "invalid_recipient", f"{to!r} is not an e-mail address")
 
 
 def is_address(to: object) -> bool:
@@ -33,7 +33,7 @@ def moment(send_at: str, now: float) -> str:
     try:
         parsed = datetime.fromisoformat(send_at)
     except ValueError:
-        raise Refusal(422, "invalid_time", f"{send_at!r} is no ISO 8601 time") from None
+        raise Refusal(422, "invalid_time", f"{send_at!r} is not an ISO 8601 time") from None
     due = (parsed if parsed.tzinfo else parsed.replace(tzinfo=UTC)).astimezone(UTC)
     if due.timestamp() <= now:
         raise Refusal(422, "time_in_past", f"{send_at} is not in the future")

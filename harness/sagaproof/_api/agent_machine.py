@@ -112,7 +112,8 @@ class AgentMachine(Player):
         """
         if scenario.agent is None:
             raise UsageError(
-                f"the saga of scenario {scenario.name!r} is not fed calls", advice="Take one with agent=."
+                f"the saga of scenario {scenario.name!r} does not take tool calls",
+                advice="Choose a scenario with agent=.",
             )
         name = f"Machine_{scenario.name.replace('-', '_')}"
         caller = sys._getframe(1)  # noqa: SLF001  # the machine belongs to the caller's module
@@ -138,7 +139,7 @@ class AgentMachine(Player):
                 trial = trials.of(script, EMPTY)
                 if trial.violated or not _has_operations(Plan.parse(plan), trial):
                     raise
-                raise SkipTest(f"the plan does not fit any more: {error}") from error
+                raise SkipTest(f"the plan no longer applies: {error}") from error
             kind = kind_of(trial)
             if kind is not None:
                 raise kind.error(
@@ -207,8 +208,8 @@ class AgentMachine(Player):
             return subject, merge_settings([named], base=cls.scenario.settings), WorldHandle(subject.systems)
         if cls.agent is None:
             raise UsageError(
-                f"{cls.__name__} says nothing of what is fed the calls",
-                advice="Set agent = to what makes the dispatcher, as in @explore(agent=...).",
+                f"{cls.__name__} does not define an agent",
+                advice="Set agent = to the dispatcher factory, as in @explore(agent=...).",
             )
         exploration = Exploration(
             body=cls._set_up_world,
@@ -251,30 +252,28 @@ def _case(machine: type[AgentMachine]) -> type[unittest.TestCase]:
     return type(f"{machine.__name__}TestCase", (unittest.TestCase,), body)
 
 
-_TOOLS_ADVICE = (
-    "Write tools = {name: {argument: [values]}}; without values for an argument, some are looked for."
-)
+_TOOLS_ADVICE = "Write tools = {name: {argument: [values]}}; values that you omit are inferred."
 
 
 def _check_tools(where: str, tools: Any, irreversible: Any) -> None:
     """Raise `UsageError` unless `tools` and `irreversible` have the documented form."""
     if not isinstance(tools, Mapping):
-        raise UsageError(f"tools = {tools!r} will not do", where=where, advice=_TOOLS_ADVICE)
+        raise UsageError(f"tools = {tools!r} is not valid", where=where, advice=_TOOLS_ADVICE)
     for tool, args in tools.items():
         if not isinstance(args, Mapping):
-            raise UsageError(f"tools[{tool!r}] = {args!r} will not do", where=where, advice=_TOOLS_ADVICE)
+            raise UsageError(f"tools[{tool!r}] = {args!r} is not valid", where=where, advice=_TOOLS_ADVICE)
         for name, values in args.items():
             if not _is_list(values) or not values:
                 raise UsageError(
-                    f"tools[{tool!r}][{name!r}] = {values!r} is no list of values",
+                    f"tools[{tool!r}][{name!r}] = {values!r} is not a list of values",
                     where=where,
                     advice=_TOOLS_ADVICE,
                 )
     if not _is_list(irreversible):
         raise UsageError(
-            f"irreversible = {irreversible!r} will not do",
+            f"irreversible = {irreversible!r} is not valid",
             where=where,
-            advice="Give a list of names of tools.",
+            advice="Give a list of tool names.",
         )
 
 
@@ -283,7 +282,7 @@ def _check_irreversible(where: str, irreversible: Iterable[str], tools: Collecti
     for name in irreversible:
         if name not in tools:
             raise UsageError(
-                f"irreversible names {name!r}, which is no tool", where=where, advice=suggest(name, tools)
+                f"irreversible names {name!r}, which is not a tool", where=where, advice=suggest(name, tools)
             )
 
 
@@ -304,7 +303,7 @@ def _run_set_up(where: str, set_up: Callable[[WorldHandle], object], world: Worl
         raise UsageError(
             f"set_up raised {type(error).__name__}: {error}",
             where=where,
-            advice="It fills the world, and takes nothing else: write @staticmethod, and def set_up(world).",
+            advice="It takes only the world: write @staticmethod and def set_up(world).",
         ) from error
 
 

@@ -185,7 +185,7 @@ def _check_body(body: object) -> None:
     if not inspect.isfunction(body):
         raise UsageError(
             f"@explore was given {body!r}",
-            advice="Put it on a test function, and name its options: @explore(faults=2).",
+            advice="Put it on a test function, and pass options by keyword: @explore(faults=2).",
         )
 
 
@@ -193,7 +193,9 @@ def _check_lists(**lists: object) -> None:
     """Reject a string where a list is expected, because it would be read as a list of characters."""
     for name, value in lists.items():
         if isinstance(value, str):
-            raise UsageError(f"{name}= is the text {value!r}", advice=f"Write {name}=[{value!r}].")
+            raise UsageError(
+                f"{name}= must be a list, not the string {value!r}", advice=f"Write {name}=[{value!r}]."
+            )
 
 
 def _test_function(exploration: Exploration) -> Callable[..., None]:

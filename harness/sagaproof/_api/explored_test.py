@@ -54,9 +54,10 @@ class Exploration:
     def __post_init__(self) -> None:
         if bool(self.scripts) != (self.agent is not None):
             raise UsageError(
-                "scripts= and agent= belong together",
+                "scripts= and agent= must be used together",
                 where=self.name,
-                advice="agent= makes what is fed the calls of scripts=. Without both, the body is the saga.",
+                advice="agent= creates the dispatcher that receives the calls of scripts=. Without both, the "
+                "test body is the saga.",
             )
         if self.agent is not None and self.saga is not None:
             raise UsageError(
@@ -66,21 +67,21 @@ class Exploration:
             )
         if self.agent is not None and inspect.iscoroutinefunction(self.body):
             raise UsageError(
-                "the body is only the set-up of each run, and cannot be async",
+                "with agent=, the test body only sets up each run and cannot be async",
                 where=self.name,
                 advice="Write it with `def`; the agent itself may be async.",
             )
         for entry in self.independent:
             if not _is_glob_or_pair(entry):
                 raise UsageError(
-                    f"independent= holds {entry!r}, which is neither a glob nor a pair of globs",
+                    f"independent= contains {entry!r}, which is neither a glob nor a pair of globs",
                     where=self.name,
                     advice='Write independent=["crm.*"] or independent=[("crm.*", "billing.*")].',
                 )
         for check in self.checks:
             if not isinstance(check, RunCheck | CampaignCheck):
                 raise UsageError(
-                    f"checks= holds {check!r}, which is no check",
+                    f"checks= contains {check!r}, which is not a check",
                     where=self.name,
                     advice="A check has a slug, applies(facts) and judge(history); see sagaproof.RunCheck. "
                     "One that compares runs has begin() instead; see sagaproof.CampaignCheck.",
@@ -88,9 +89,9 @@ class Exploration:
         for one in self.sometimes:
             if not isinstance(one, Sometimes):
                 raise UsageError(
-                    f"sometimes= holds {one!r}, which is no sometimes property",
+                    f"sometimes= contains {one!r}, which is not a sometimes property",
                     where=self.name,
-                    advice="Make it with sagaproof.sometimes.Sometimes.",
+                    advice="Create it with sagaproof.sometimes.Sometimes.",
                 )
         self.with_conditions(merge_settings([self.options]))  # validates the options
         RetryBudgets(self.attempts)

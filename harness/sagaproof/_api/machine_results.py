@@ -38,16 +38,16 @@ class MachineResult:
         why = "; ".join(dict.fromkeys(self._blocked_rules().values()))
         raised = self.session.vocabulary.raised
         if raised:
-            why = f"With no call at all it raises {self._redacted(raised)}. {why}"
+            why = f"Without any call it raises {self._redacted(raised)}. {why}"
         if not tables.calls:
             raise VacuousMachine(
-                f"{self.name}: {tables.examples} examples made no call that any tap saw, "
-                f"so that nothing was tested. {why}"
+                f"{self.name}: no call was intercepted in {tables.examples} examples, so nothing was "
+                f"tested. {why}"
             )
         if not tables.effects:
-            raise VacuousMachine(f"{self.name}: no call took effect, so that nothing was tested. {why}")
+            raise VacuousMachine(f"{self.name}: no call took effect, so nothing was tested. {why}")
         if not tables.steps:
-            raise VacuousMachine(f"{self.name}: no fault met any call, so that none was tested")
+            raise VacuousMachine(f"{self.name}: no fault was injected, so nothing was tested")
 
     def _blocked_rules(self) -> dict[str, str]:
         return {rule: self._redacted(why) for rule, why in self.session.tables.never().items()}
@@ -90,7 +90,7 @@ RESULTS: Final[list[MachineResult]] = []
 """The results of the machines that ran in this process, in order."""
 
 
-_NO_RESPONSE = "no answer"
+_NO_RESPONSE = "no response"
 
 
 def failure_report(trials: Trials, trial: Trial, kind: Kind, program: str) -> str:
@@ -160,4 +160,4 @@ def _step_lines(trial: Trial, redactor: Redactor) -> list[str]:
         elif isinstance(event, Restarted) and not event.at_rest:
             lines.append(f"  restart {event.restart}")
     ending = trial.history.ending
-    return [*lines, f"  the saga {ending.how}, and said {trial.history.claim}"]
+    return [*lines, f"  the saga {ending.how}; reported outcome: {trial.history.claim}"]

@@ -64,7 +64,7 @@ def validate(values: Mapping[str, Any], where: str, model: Any = Options) -> Any
         raise UsageError(
             f"there is no option {key!r}", where=where, advice=suggest(key, sorted(model.model_fields))
         )
-    raise UsageError(f"{key} = {first['input']!r} will not do", where=where, advice=f"{first['msg']}.")
+    raise UsageError(f"{key} = {first['input']!r} is not valid", where=where, advice=f"{first['msg']}.")
 
 
 def campaign_options(values: Mapping[str, Any], where: str) -> Options:
@@ -81,10 +81,10 @@ def read_project_options(folder: Path) -> ProjectOptions:
     except FileNotFoundError:
         return ProjectOptions()
     except (OSError, ValueError) as error:
-        raise UsageError(f"{path} cannot be read: {error}", advice="Mend its syntax.") from error
+        raise UsageError(f"{path} cannot be read: {error}", advice="Fix its syntax.") from error
     table = tool.get("sagaproof", {}) if isinstance(tool, dict) else {}
     if not isinstance(table, dict):
-        raise UsageError("tool.sagaproof is no table", where=str(path), advice="Write [tool.sagaproof].")
+        raise UsageError("tool.sagaproof is not a table", where=str(path), advice="Write [tool.sagaproof].")
     options: ProjectOptions = validate(table, f"[tool.sagaproof] in {path}", ProjectOptions)
     merge_settings([options])  # runs the checks of Settings
     return options
@@ -127,10 +127,10 @@ def parse_conditions(when: Mapping[str, Callable[[Called], bool]]) -> tuple[Cond
 
 
 def _condition(pattern: str, predicate: Callable[[Called], bool]) -> Condition:
-    operation, fault = _split_pattern(pattern, "is no condition on a known fault")
+    operation, fault = _split_pattern(pattern, "does not name a known fault")
     if not callable(predicate):
         raise UsageError(
-            f"when= has {predicate!r} for {pattern!r}, which cannot be called",
+            f"when= has {predicate!r} for {pattern!r}, which is not callable",
             advice='Give a function of the call: when={"*=503": lambda call: call.key is not None}.',
         )
 
@@ -139,7 +139,7 @@ def _condition(pattern: str, predicate: Callable[[Called], bool]) -> Condition:
             return bool(predicate(call))
         except Exception as error:
             raise UsageError(
-                f"the condition for {pattern!r} broke on {call.point}: {type(error).__name__}: {error}",
+                f"the condition for {pattern!r} failed on {call.point}: {type(error).__name__}: {error}",
                 advice="A call has args, key, phase and point; args may lack any argument.",
             ) from error
 

@@ -87,7 +87,7 @@ def systems(specs: Iterable[SystemSpec] | None = None) -> dict[str, System]:
         system = _system(spec, points)
         if system.name in found:
             raise UsageError(
-                f"two systems are called {system.name!r}",
+                f"two systems are named {system.name!r}",
                 advice="Give one of them another name; observed() takes name=.",
             )
         found[system.name] = system
@@ -110,12 +110,12 @@ def _system(spec: SystemSpec, points: dict[str, EntryPoint]) -> System:
         system = ObservedSystem(made)
     if not isinstance(system, System):
         raise UsageError(
-            f"{where} is {made!r}, which is no System",
+            f"{where} is {made!r}, which is not a System",
             advice="Name a subclass of sagaproof.System, or use observed().",
         )
     if isinstance(spec, str) and ":" not in spec and system.name != spec:
         raise UsageError(
-            f"the system registered as {spec!r} calls itself {system.name!r}",
+            f"the system registered as {spec!r} has the name {system.name!r}",
             where=where,
             advice="Register it under its own name.",
         )
@@ -139,7 +139,7 @@ def scenarios() -> dict[str, Scenario]:
         for scenario in _load_values(point, Scenario):
             if scenario.name in found:
                 raise UsageError(
-                    f"two scenarios are called {scenario.name!r}",
+                    f"two scenarios are named {scenario.name!r}",
                     where=f"entry point {point.value!r}",
                     advice="Give one of them another name.",
                 )
@@ -162,7 +162,7 @@ def planted(names: Iterable[str] = ()) -> list[Planted]:
         for one in _load_values(point, Planted):
             if one.id in known:
                 raise UsageError(
-                    f"two planted bugs are called {one.id!r}",
+                    f"two planted bugs are named {one.id!r}",
                     where=f"entry point {point.value!r}",
                     advice="Give one of them another id.",
                 )
@@ -181,8 +181,8 @@ def _load_values(point: EntryPoint, kind: type[_Registered]) -> list[_Registered
     found = [loaded] if isinstance(loaded, kind) else loaded
     if not isinstance(found, list | tuple) or not all(isinstance(one, kind) for one in found):
         raise UsageError(
-            f"entry point {point.name} = {point.value!r} gives {loaded!r}",
-            advice=f"Let it name a {kind.__name__}, a list of them, or a function that returns one of these.",
+            f"entry point {point.name} = {point.value!r} provides {loaded!r}",
+            advice=f"Point it at a {kind.__name__}, a list of them, or a function that returns either.",
         )
     return list(found)
 
@@ -207,5 +207,5 @@ def _load(point: EntryPoint) -> Any:
         raise UsageError(
             f"entry point {point.name} = {point.value!r} of {package} cannot be loaded: "
             f"{type(error).__name__}: {error}",
-            advice=f"Mend or reinstall {package}.",
+            advice=f"Fix or reinstall {package}.",
         ) from error

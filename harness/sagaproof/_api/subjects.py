@@ -127,7 +127,7 @@ def _check_hosts(exploration: Exploration, known: Mapping[str, System]) -> None:
     for name in exploration.hosts:
         if name not in known:
             raise UsageError(
-                f"hosts= names {name!r}, which is no system of this test",
+                f"hosts= names {name!r}, which is not a system of this test",
                 where=exploration.name,
                 advice=suggest(name, known),
             )
@@ -149,7 +149,7 @@ def _check_patterns(exploration: Exploration, world: WorldHandle) -> None:
             fits = pattern == "*" or any(fnmatchcase(name, pattern) for name in known)
             if not fits and not pattern.startswith("tools."):
                 raise UsageError(
-                    f"{option}= names {pattern!r}, which is no operation of this test",
+                    f"{option}= names {pattern!r}, which is not an operation of this test",
                     where=exploration.name,
                     advice=suggest(pattern, known),
                 )
@@ -174,9 +174,9 @@ def _driver(exploration: Exploration, body: Callable[[WorldHandle], Any]) -> Dri
     def make(world: WorldHandle) -> Any:
         if body(world) is not None:
             raise UsageError(
-                "the body returned something, but with agent= it is only the set-up of each run",
+                "the test body returned a value, but with agent= it only sets up each run",
                 where=exploration.name,
-                advice="Return nothing; agent= makes the dispatcher.",
+                advice="Return nothing; agent= creates the dispatcher.",
             )
         return agent(world) if takes_world else agent()
 
@@ -212,9 +212,13 @@ def _without_skipped(skipped: Mapping[str, str], builtin: Sequence[Check]) -> tu
     built_in = {check.slug: check for check in builtin}
     for slug, reason in skipped.items():
         if slug not in built_in:
-            raise UsageError(f"skip_checks names {slug!r}, which is no check", advice=suggest(slug, built_in))
+            raise UsageError(
+                f"skip_checks names {slug!r}, which is not a check", advice=suggest(slug, built_in)
+            )
         if not reason.strip():
-            raise UsageError(f"check {slug!r} is skipped without a reason", advice="Say why, as its value.")
+            raise UsageError(
+                f"check {slug!r} is skipped without a reason", advice="Give the reason as its value."
+            )
     return tuple(check for slug, check in built_in.items() if slug not in skipped)
 
 
@@ -224,7 +228,7 @@ def _sometimes(own: Sequence[Sometimes], scripts: Sequence[Script]) -> tuple[Som
     for one in own:
         if one.slug in known:
             raise UsageError(
-                f"there is a sometimes property {one.slug!r} already", advice="Give yours another slug."
+                f"there is already a sometimes property {one.slug!r}", advice="Give yours another slug."
             )
         known[one.slug] = one
     return tuple(known.values())
@@ -247,7 +251,7 @@ class _UserCheck:
         try:
             return self._check.applies(facts)
         except Exception as error:  # noqa: BLE001  # user code may raise anything
-            self.error = f"check {self.slug} broke in applies(): {type(error).__name__}: {error}"
+            self.error = f"check {self.slug} raised in applies(): {type(error).__name__}: {error}"
             return True
 
 

@@ -56,10 +56,10 @@ def explanation_page(slug: str) -> str:
             return pages
         names = [*known, *Mistake, *error_pages(), *FAULTS]
         nearest = suggest(slug, get_close_matches(slug, names, n=1, cutoff=0.5) or known)
-        raise UsageError(f"there is no check {slug!r}, and no problem, error or fault", advice=nearest)
+        raise UsageError(f"there is no check, problem, error or fault named {slug!r}", advice=nearest)
     one = known[slug]
     parts = [f"# {slug}", f"**{one.effect}**", "\n".join(_facts(one)), one.page.strip(), _skip_hint(one)]
-    return "\n\n".join([*parts, "## Exactly", one.exactly]) + "\n"
+    return "\n\n".join([*parts, "## Exact definition", one.exactly]) + "\n"
 
 
 def _problem_page(mistake: Mistake) -> str:
@@ -81,14 +81,14 @@ def print_explanation(slug: str | None, console: Console) -> None:
 
 
 def _facts(one: Explanation) -> Iterator[str]:
-    yield _item(f"Judged: {one.judged}.")
+    yield _item(f"Evaluated on: {one.judged}.")
     yield _item(one.applies)
     if one.faults_needed > 1:
-        yield _item(f"It takes up to {one.faults_needed} faults in one run to reach it: `faults=`.")
+        yield _item(f"Reaching it takes up to {one.faults_needed} faults in one run (see `faults=`).")
     bugs = [bug.id for bug in planted() if one.slug in bug.expect]
     if bugs:
         yield _item(
-            f"Planted bugs that it is meant to see: {', '.join(bugs)} (`sagaproof selfcheck {bugs[0]}`)."
+            f"Planted bugs that it should detect: {', '.join(bugs)} (`sagaproof selfcheck {bugs[0]}`)."
         )
 
 
@@ -105,8 +105,8 @@ def _item(text: str) -> str:
 
 def _skip_hint(one: Explanation) -> str:
     return (
-        f'To leave it out: `@explore(skip_checks={{"{one.slug}": "the reason"}})`. '
-        "The reason stands in the report."
+        f'To skip it: `@explore(skip_checks={{"{one.slug}": "the reason"}})`. The reason appears in the '
+        "report."
     )
 
 
@@ -120,9 +120,9 @@ def _print_checks(console: Console) -> None:
 
 
 _SCOPES: Final = {
-    "call": "the call that is named",
-    "operation": "every call of that operation from there on",
-    "system": "every call to that system from there on",
+    "call": "only the named call",
+    "operation": "this and all later calls of the operation",
+    "system": "this and all later calls to the system",
 }
 
 
@@ -142,13 +142,13 @@ def _fault_name(part: str) -> str:
 
 def _fault_page(one: Mapping[str, Any]) -> str:
     name = one["fault"]
-    lines = [f"# {name}", "", f"**{one['means']}** (a fault of the family {one['family']})", ""]
-    lines.append(f"- It meets {_SCOPES[one['reaches']]}.")
-    lines.append(f"- Tried: {one['tried']}.")
+    lines = [f"# {name}", "", f"**{one['means']}** (fault family: {one['family']})", ""]
+    lines.append(f"- It affects {_SCOPES[one['reaches']]}.")
+    lines.append(f"- Injected: {one['tried']}.")
     if one["stands_for_it"] is not None:
-        lines.append(f"- Without it, `{one['stands_for_it']}` stands for it.")
+        lines.append(f"- By default, `{one['stands_for_it']}` represents it.")
     if one["lasts"]:
-        lines.append(f"- `{name}` is once, `{name}/3` three times, `{name}/all` until the caller gives up.")
-    lines += ["", f'To leave it out: `@explore(exclude={{"SYSTEM.OPERATION={name}": "the reason"}})`.']
+        lines.append(f"- `{name}` fails once, `{name}/3` three times, and `{name}/all` on every attempt.")
+    lines += ["", f'To exclude it: `@explore(exclude={{"SYSTEM.OPERATION={name}": "the reason"}})`.']
     lines.append("All faults: `sagaproof list --faults`.")
     return "\n".join(lines) + "\n"

@@ -52,7 +52,7 @@ def init_command(
     """Write a first explored test: from an existing test, or as an example with skeletons."""
     try:
         if not folder.is_dir():
-            raise UsageError(f"there is no folder {folder}", advice="Make it, or name another one.")
+            raise UsageError(f"there is no folder {folder}", advice="Create it, or name another one.")
         if from_test is None:
             _init(folder, saga, force=force, dry_run=dry_run)
         elif saga:

@@ -55,16 +55,20 @@ def keep_command(
     output = Output(as_json=True)  # sends the output of pytest to standard error
     with output.exit_on_error():
         if name and not name.isidentifier():
-            raise UsageError(f"--name {name!r} is no name of a function", advice="Such as test_lost_mail.")
+            raise UsageError(
+                f"--name {name!r} is not a valid function name", advice="Use a name such as test_lost_mail."
+            )
         with output.redirected():
             programs = regression_tests(target, plan, script, level)
         if name and len(programs) > 1:
-            raise UsageError(f"{len(programs)} findings cannot all be {name}", advice="Choose by --plan.")
+            raise UsageError(
+                f"{len(programs)} findings cannot all be named {name}", advice="Select one with --plan."
+            )
         names = append_tests(into, programs, name=name, force=force)
     for one in names:
         output.out.print(f"kept: {into}::{one}", soft_wrap=True)
     if not names:
-        output.out.print(f"it is in {into} already", soft_wrap=True)
+        output.out.print(f"it is already in {into}", soft_wrap=True)
 
 
 def regression_tests(
@@ -83,7 +87,10 @@ def regression_tests(
     if is_test(target):
         return _from_machines(target, plan) if plan is None else _from_test(target, plan, script, level)
     if plan is None:
-        raise UsageError(f"which plan of {target}?", advice="Add --plan, as printed beside the finding.")
+        raise UsageError(
+            f"no plan is given for {target}",
+            advice="Add --plan with the plan that is printed with the problem.",
+        )
     return [_from_scenario(target, plan, script, options)]
 
 
@@ -94,9 +101,9 @@ def _from_results(file: Path, plan: str | None) -> list[str]:
         return _select_tests(machines, plan, str(file))
     except (OSError, ValueError, KeyError, TypeError) as error:
         raise UsageError(
-            f"{file} holds no results of machines: {error}",
-            advice="Write them by pytest --saga-report=DIR, and name DIR/machines.json. "
-            "Of an explored test keep one plan: sagaproof keep FILE::TEST --plan PLAN.",
+            f"{file} contains no AgentMachine results: {error}",
+            advice="Write them with pytest --saga-report=DIR, and pass DIR/machines.json. For an explored "
+            "test, keep one plan: sagaproof keep FILE::TEST --plan PLAN.",
         ) from error
 
 
@@ -106,7 +113,7 @@ def _select_tests(machines: Sequence[Any], plan: str | None, where: str) -> list
     chosen = [one["program"] for one in found if plan in {None, one["plan"]}]
     if not chosen:
         plans = sorted({one["plan"] or "''" for one in found})
-        known = f"There are findings under {', '.join(plans)}." if plans else "Play it first: pytest."
+        known = f"There are findings under {', '.join(plans)}." if plans else "Run it with pytest first."
         raise UsageError(
             "there is no finding to keep" + (f" under {plan}" if plan else ""), where=where, advice=known
         )
@@ -135,7 +142,7 @@ def _from_machines(target: str, plan: str | None) -> list[str]:
     with saved_only():
         code = pytest.main([target, "-q", *IN_PROCESS_ARGUMENTS], plugins=[collector])
     if not collector.items:
-        raise UsageError(f"pytest found no test in it (it ended with {int(code)})", where=target)
+        raise UsageError(f"pytest found no test in it (exit code {int(code)})", where=target)
     return _select_tests(collector.machines, plan, target)
 
 
@@ -150,7 +157,7 @@ def _from_test(target: str, plan: str, script: str | None, level: str | None) ->
         return _from_machines(target, plan)
     if len(explored) > 1:
         raise UsageError(
-            f"{len(explored)} tests know the plan {plan}", where=target, advice="Name one: FILE::TEST."
+            f"{len(explored)} tests match the plan {plan}", where=target, advice="Name one: FILE::TEST."
         )
     (item, exploration) = explored[0]
     _require_findings(
@@ -165,7 +172,7 @@ def _test_source(
     body = exploration.body
     if item.cls is not None or "[" in item.name:
         raise UsageError(
-            "a test of a class, or one with parameters, cannot be called from another test",
+            "a test in a class or with parameters cannot be called from another test",
             where=item.nodeid,
             advice="Write a function without parameters for this case, and keep that.",
         )
@@ -202,5 +209,5 @@ def _require_findings(found: Sequence[str], plan: str, where: str, problems: Seq
     if not found:
         why = problems[0] if problems else "no check is violated"
         raise UsageError(
-            f"there is nothing to keep of {plan or 'the run without faults'}: {why}", where=where
+            f"there is nothing to keep from {plan or 'the run without faults'}: {why}", where=where
         )

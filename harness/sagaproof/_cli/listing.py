@@ -152,10 +152,10 @@ def _print_inventory(data: Mapping[str, Any], console: Console) -> None:
 
 def _operation_row(operation: Mapping[str, Any]) -> tuple[str, str]:
     undoes = f"; undoes {', '.join(operation['undoes'])}" if operation["undoes"] else ""
-    told = "; tells a person" if operation["escalates"] else ""
+    told = "; escalates" if operation["escalates"] else ""
     name = operation["operation"].partition(".")[2]
     route = f"  {operation['route']}" if operation["route"] else ""
-    return name, f"class {operation['class']}, {operation['means']}{undoes}{told}{route}"
+    return name, f"{operation['means']}{undoes}{told}{route}"
 
 
 def _print_table(
@@ -215,7 +215,7 @@ def _print_faults(
     for family, kinds in families.items():
         _print_family(family, kinds, out)
     for phase, groups in _group_by_faults(operations_data).items():
-        out.print(Text(f"which faults fit which operations, {phase}", style="bold"))
+        out.print(Text(f"applicable faults by operation, {phase}", style="bold"))
         for fits, operations in groups.items():
             out.print(_wrapped(", ".join(operations), 2, out.width))
             out.print(_wrapped(", ".join(_abbreviate(fits, families)) or "none", 6, out.width))

@@ -73,12 +73,16 @@ def report_command(
 def _read_reports(files: list[Path], *, merges: bool, diffs: bool) -> list[Source]:
     """Read the reports. Raises `UsageError` if their number does not suit the mode."""
     if merges and diffs:
-        raise UsageError("--merge and --diff are two things", advice="Merge first, into a file.")
+        raise UsageError("--merge and --diff cannot be combined", advice="Merge first, into a file.")
     least, most = (2, 2) if diffs else (1, len(files) if merges else 1)
     if not least <= len(files) <= max(least, most):
         wants = "two files, the older first" if diffs else "a file"
-        advice = "Say --merge or --diff." if len(files) > 1 and not diffs else "Name what a run has written."
-        raise UsageError(f"{len(files)} files are given, and it takes {wants}", advice=advice)
+        advice = (
+            "Pass --merge or --diff."
+            if len(files) > 1 and not diffs
+            else "Pass a report that a run has written."
+        )
+        raise UsageError(f"got {len(files)} files, expected {wants}", advice=advice)
     return [_read_report(path) for path in files]
 
 
@@ -87,7 +91,7 @@ def _read_report(path: Path) -> Source:
     try:
         text = read_text(path, REPORT_BYTES_MAX)
     except (OSError, ValueError) as error:
-        advice = "Name the report.json that a run has written, or its folder."
+        advice = "Pass the report.json that a run has written, or its folder."
         raise UsageError(f"{path} cannot be read: {reason(error)}", advice=advice) from error
     return Source(str(path), from_json(text, where=str(path)))
 

@@ -84,10 +84,12 @@ def _run(targets: Sequence[str], given: Mapping[str, Any], output: Output, *, ac
     tests = [target for target in targets if is_test(target)]
     names = [target for target in targets if not is_test(target)]
     if accept and tests:
-        raise UsageError("--accept is for scenarios", advice=f"Leave out {tests[0]}.")
+        raise UsageError("--accept applies only to scenarios", advice=f"Remove {tests[0]}.")
     chosen = [find_scenario(name) for name in names] if targets else _runnable_scenarios(output)
     if not chosen and not tests:
-        raise UsageError("no scenario is registered", advice="Install a package with some, or name a test.")
+        raise UsageError(
+            "no scenario is registered", advice="Install a package that provides scenarios, or name a test."
+        )
     reports = [run_tests(tests, given, show_all=output.show_all)] if tests else []
     if outcomes := explore_scenarios(chosen, options, output, accept=accept):
         reports.append(publisher.evaluate(build(outcomes, stable="stable" in given)))
@@ -133,7 +135,7 @@ def _runnable_scenarios(output: Output) -> list[Scenario]:
     found = list(scenarios().values())
     for needs in sorted({scenario.needs for scenario in found if scenario.missing}):
         names = ", ".join(scenario.name for scenario in found if scenario.needs == needs)
-        output.err.print(f"left out, because {needs} is not installed (pip install {needs}): {names}")
+        output.err.print(f"skipped because {needs} is not installed (pip install {needs}): {names}")
     return [scenario for scenario in found if not scenario.missing]
 
 
@@ -193,7 +195,9 @@ def _expectation(scenario: Scenario, settings: Settings, campaign: Campaign) -> 
     if scenario.expected is None or campaign.errors:
         return None
     if _search_space(settings) != _search_space(scenario.settings):
-        Collector(campaign).note("its expected findings are those of its own settings, and were not compared")
+        Collector(campaign).note(
+            "expected findings were not compared, because the settings differ from the scenario's own"
+        )
         return None
     found = compare(campaign.findings, scenario.expected)
     if settings.shard is not None and not _was_cut_short(campaign):
@@ -219,8 +223,8 @@ def _accept(scenario: Scenario, settings: Settings, campaign: Campaign) -> None:
         or _search_space(settings) != _search_space(scenario.settings)
     ):
         raise UsageError(
-            f"nothing was accepted for {scenario.name!r}: this was not the whole of it",
-            advice="Run it to its end, under its own settings, with --accept.",
+            f"nothing was accepted for {scenario.name!r}: the run was incomplete or used other settings",
+            advice="Run it to completion with its own settings and --accept.",
         )
     write_expected(campaign.findings, Path(scenario.expected))
 
@@ -275,10 +279,10 @@ def run_tests(
     report = merge_reports(listener.reports).model_copy(update={"gates": listener.gates})
     problem = ""
     if not report.scenarios:
-        problem = f"no explored test ran in {', '.join(targets)} (pytest ended with {int(code)})"
+        problem = f"no explored test ran in {', '.join(targets)} (pytest exit code {int(code)})"
         problem = ". ".join(filter(None, [problem, *map(_suggest_test, targets)]))
     elif code != 0 and report.exit_code == 0:
-        problem = f"pytest ended with {int(code)}, although each explored test is clean"
+        problem = f"pytest exited with code {int(code)}, although every explored test is clean"
     return report.model_copy(update={"problems": (*report.problems, *([problem] if problem else ()))})
 
 

@@ -37,8 +37,8 @@ from sagaproof.saga.redaction import redact_text
 __all__ = ["format_details", "format_summary", "read_overview", "saga_app"]
 
 _EPILOG: Final = (
-    "Exit codes: 0 done. 1 the decision was refused. 2 the decision is recorded, but a case is still open. "
-    "3 a usage error: no such file or saga, or the file is not a journal."
+    "Exit codes: 0 done. 1 the decision was refused. 2 the decision is recorded, but an escalation is "
+    "still open. 3 a usage error: no such file or saga, or the file is not a journal."
 )
 
 saga_app = typer.Typer(
@@ -152,7 +152,9 @@ class _NoDesk:
 
     def open(self, case: Case, key: str) -> None:
         """Raise, so that the case is not marked as sent."""
-        raise ConnectionRefusedError(f"no desk here for {key} of {case.saga}: it is sent by the runtime")
+        raise ConnectionRefusedError(
+            f"this command cannot deliver {key} of {case.saga}: the runtime sends it"
+        )
 
 
 def _unsettled(path: Path) -> list[SagaOverview]:
@@ -180,7 +182,7 @@ def _parse_decision(choice: str, reason: str, steps: list[str], call_id: str | N
         return Decision.approve(call_id, why=reason)
     if choice == "reject":
         return Decision.reject(reason, call_id=call_id)
-    raise UsageError(f"--as {choice} is unknown", advice="Say accept, handled, approve or reject.")
+    raise UsageError(f"--as {choice} is unknown", advice="Use accept, handled, approve or reject.")
 
 
 def _resolve(path: Path, saga: str, decision: Decision, by: str, name: str | None) -> tuple[str, bool]:
@@ -190,7 +192,10 @@ def _resolve(path: Path, saga: str, decision: Decision, by: str, name: str | Non
         runtime = Runtime([], journal=journal, desk=_NoDesk(), desk_retry=Retry(1, wait_s=0))
         ending = runtime.decide(saga, decision, by=by, id=name).ending
     if decision.is_answer and ending is None:
-        return f"{saga}: it is written down ({decision.choice}): whoever repeats the call finds it", True
+        return (
+            f"{saga}: the decision is recorded ({decision.choice}) and applies when the call is repeated",
+            True,
+        )
     return _describe_ending(saga, ending)
 
 
@@ -219,19 +224,19 @@ async def _retry_async(
 
 def _describe_ending(saga: str, ending: Ending | None) -> tuple[str, bool]:
     if ending is None:
-        return f"{saga}: it was taken up and is running: go on with it, finish or give it up", True
+        return f"{saga}: the saga was resumed and is running; continue, finish or abort it", True
     if ending.settled and ending.status is Status.ESCALATED:
         return f"{saga}: {ending.status}, {ending.settled}", True
     if ending.status is not Status.ESCALATED:
         return f"{saga}: {ending.status}", True
     case = "" if ending.case is None else f"\n\n{ending.case.text()}"
-    return f"{saga}: {ending.status}, a case is open{case}", False
+    return f"{saga}: {ending.status}, an escalation is open{case}", False
 
 
 def _parse_step(text: str) -> tuple[str, str]:
     call_id, equals, done = text.partition("=")
     if not equals:
-        raise UsageError(f"--step {text!r} says nothing", advice="Write --step CALL=TEXT.")
+        raise UsageError(f"--step {text!r} has no text", advice="Write --step CALL=TEXT.")
     return call_id, done
 
 
@@ -239,7 +244,9 @@ def _load_runtime(factory: str, journal: SqliteJournal) -> Runtime | AsyncRuntim
     """Call the user's factory with the journal. Raises `UsageError` unless it returns a runtime."""
     module, _, name = factory.partition(":")
     if not module or not name:
-        raise UsageError(f"--runtime {factory} names no factory", advice="Write --runtime MODULE:FACTORY.")
+        raise UsageError(
+            f"--runtime {factory} does not name a factory", advice="Write --runtime MODULE:FACTORY."
+        )
     if "" not in sys.path:
         sys.path.insert(0, "")
     try:
@@ -247,10 +254,12 @@ def _load_runtime(factory: str, journal: SqliteJournal) -> Runtime | AsyncRuntim
     except (ImportError, AttributeError, TypeError) as error:
         raise UsageError(
             f"--runtime {factory} cannot be used: {error}",
-            advice="It is a function of the journal that returns a Runtime or an AsyncRuntime.",
+            advice="It must be a function that takes the journal and returns a Runtime or an AsyncRuntime.",
         ) from error
     if not isinstance(made, Runtime | AsyncRuntime):
-        raise UsageError(f"--runtime {factory} gave {made!r}", advice="Return a Runtime or an AsyncRuntime.")
+        raise UsageError(
+            f"--runtime {factory} returned {made!r}", advice="Return a Runtime or an AsyncRuntime."
+        )
     return made
 
 
@@ -260,7 +269,7 @@ _UNITS = (("d", 86400), ("h", 3600), ("min", 60))
 def format_summary(one: SagaOverview) -> str:
     """Return one line for a saga, followed by its pending calls."""
     pivot = f", past {one.pivot}" if one.pivot else ""
-    head = f"{one.saga}  {one.state}, {_age(one.age_s)} old{pivot}"
+    head = f"{one.saga}  {one.state}, {_age(one.age_s)}{pivot}"
     return "\n".join(map(on_one_line, [head, *(f"    {line}" for line in one.due)]))
 
 
@@ -277,8 +286,8 @@ def format_details(one: SagaOverview) -> str:
 
 def _age(seconds: float | None) -> str:
     if seconds is None:
-        return "nobody knows how"
+        return "age unknown"
     for unit, size in _UNITS:
         if seconds >= size:
-            return f"{seconds / size:.0f} {unit}"
-    return f"{seconds:.0f} s"
+            return f"{seconds / size:.0f} {unit} old"
+    return f"{seconds:.0f} s old"

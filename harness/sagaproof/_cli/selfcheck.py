@@ -62,7 +62,7 @@ def run_selfcheck(names: Sequence[str], output: Output, *, with_ablation: bool =
     if not chosen:
         raise UsageError(
             "no planted bug is registered",
-            advice="Install a package that has some, such as sagaproof itself.",
+            advice="Install a package that provides planted bugs, such as sagaproof itself.",
         )
     trials = [_trial(one, output) for one in chosen]
     return SelfCheck(trials, run_ablation(trials, _subject) if with_ablation else ())
@@ -109,7 +109,7 @@ def compare_methods(result: SelfCheck, examples: Sequence[int], seeds: int, outp
             left_out.append(trial.planted.id)
             continue
         if output.err.is_terminal:
-            output.err.print(f"{trial.planted.id}: by other means", soft_wrap=True)
+            output.err.print(f"{trial.planted.id}: comparing strategies", soft_wrap=True)
         rows.append(compare(trial, subject, examples, range(seeds)))
     return Comparison(rows, tuple(examples), tuple(range(seeds)), tuple(left_out))
 
@@ -117,4 +117,4 @@ def compare_methods(result: SelfCheck, examples: Sequence[int], seeds: int, outp
 def _require_positive(examples: Sequence[int], seeds: int) -> None:
     for name, number in (*(("examples", one) for one in examples), ("seeds", seeds)):
         if number < 1:
-            raise UsageError(f"--{name} {number} draws nothing", advice="Give 1 or more.")
+            raise UsageError(f"--{name} {number} is too small", advice="Give 1 or more.")

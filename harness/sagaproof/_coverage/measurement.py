@@ -40,13 +40,13 @@ def collector_of(measuring: Coverage) -> Collector:
     collector: Collector | None = getattr(measuring, "_collector", None)
     if not all(hasattr(collector, name) for name in ("covdata", "branch", "flush_data", "tracer_name")):
         raise InternalError(
-            "coverage.py has changed inside",
+            "this version of coverage.py is not supported",
             advice="Install coverage>=7.6,<8, and please report the version that you have.",
         )
     assert collector is not None
     if collector.tracer_name() == "SysMonitor":
         raise UsageError(
-            "coverage.py measures with sys.monitoring, which sees a line once and not under which plan",
+            "coverage.py is using sys.monitoring, which cannot attribute lines to plans",
             advice="Set COVERAGE_CORE=ctrace, or core = 'ctrace' under [tool.coverage.run].",
         )
     return collector

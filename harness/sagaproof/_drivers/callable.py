@@ -42,11 +42,11 @@ class CallableDriver:
 
     def call(self, call: ToolCall) -> Any:
         """An opaque script has no calls of its own."""
-        raise InternalError(f"an opaque script was fed the call {call.tool!r}")
+        raise InternalError(f"a test body was given the tool call {call.tool!r}")
 
     def call_all(self, calls: Sequence[ToolCall]) -> Any:
         """An opaque script has no calls of its own."""
-        raise InternalError(f"an opaque script was fed {len(calls)} calls")
+        raise InternalError(f"a test body was given {len(calls)} tool calls")
 
     def give_up(self) -> Any:
         """The body decides by itself when to give up."""

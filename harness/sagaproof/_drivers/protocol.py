@@ -22,8 +22,9 @@ _LOOP_IN_LOOP: Final = re.compile(
 def no_recovery() -> UsageError:
     """Return the error for a crash of a saga that cannot be restarted."""
     return UsageError(
-        "the plan kills the process, and nothing says what a new one does",
-        advice="Pass recover=, a function of the world that recovers what is durable as a new process would.",
+        "the plan crashes the process, but no recovery function is given",
+        advice="Pass recover=, a function that takes the world and recovers from durable state, as a new "
+        "process would.",
     )
 
 
@@ -37,8 +38,8 @@ def recovered(recover: Callable[[WorldHandle], Any] | None, world: WorldHandle) 
         if not _LOOP_IN_LOOP.search(str(error)):
             raise
         raise UsageError(
-            "recover= starts an event loop, and the saga is asynchronous: it has one already",
-            advice="Make it an `async def`, and await in it what it now runs.",
+            "recover= starts an event loop, but the saga is asynchronous and already has one",
+            advice="Make it an `async def` that awaits the coroutine.",
         ) from error
 
 

@@ -185,7 +185,7 @@ def _is_refusal(error: Exception) -> bool:
     return is_rejection or (file is not None and not is_foreign(file))
 
 
-_NOTHING_DONE: Final = {"error": {"code": "nothing_done", "message": "none of it was done"}}
+_NOTHING_DONE: Final = {"error": {"code": "nothing_done", "message": "no item was applied"}}
 
 
 def _nothing_done() -> Handled:

@@ -263,6 +263,6 @@ def _no_loop(result: Awaitable[Any]) -> UsageError:
     if inspect.iscoroutine(result):
         result.close()
     return UsageError(
-        "a handler of events returned something to await, and the saga under test is not asynchronous",
+        "an event handler returned an awaitable, but the saga under test is not asynchronous",
         advice="Make the handler an ordinary function, or the saga `async def`.",
     )

@@ -24,7 +24,7 @@ def require_applicable(fault: Fault, point: Point, operation: Operation, *, over
     """Raise `UsageError` if a plan names a fault that cannot occur at this point."""
     if fault.learnt in REDIRECTS and not over_http:
         raise UsageError(
-            f"{fault.name!r} cannot be injected at {point}, which is no call over HTTP",
+            f"{fault.name!r} cannot be injected at {point}, which is not an HTTP call",
             advice="Use 'lost' for a write that is applied although its caller gets an error.",
         )
     if not can_forward(fault, operation):
@@ -39,12 +39,13 @@ def require_applicable(fault: Fault, point: Point, operation: Operation, *, over
     fitting = ", ".join(name for name, known in FAULTS.items() if known.trait == _EVENT)
     if fault.trait == _EVENT:
         raise UsageError(
-            f"{point} is no event, so {fault.name!r} cannot be put on it",
-            advice=f"{fitting} are put on events, {operation.system}.events.N, where a saga listens to some.",
+            f"{point} is not an event, so {fault.name!r} cannot be injected there",
+            advice=f"{fitting} apply to the events that a saga subscribes to, such as "
+            f"{operation.system}.events.N.",
         )
     raise UsageError(
-        f"{point} is an event that {operation.system} sends, so {fault.name!r} cannot be put on it",
-        advice=f"There only these can be: {fitting}.",
+        f"{point} is an event that {operation.system} sends, so {fault.name!r} cannot be injected there",
+        advice=f"Use one of these faults: {fitting}.",
     )
 
 
@@ -52,14 +53,14 @@ def _require_store(fault: Fault, point: Point, operation: Operation) -> None:
     """Raise `UsageError` for a storage fault at anything but a store that supports it."""
     if _STORE not in operation.traits:
         raise UsageError(
-            f"{point} is no write into a store of the saga's own, so {fault.name!r} cannot be put on it",
+            f"{point} is not a write to the saga's own store, so {fault.name!r} cannot be injected there",
             advice="Name a write behind world.durable, such as journal.append.N.",
         )
     if fault.trait is not None and fault.trait not in operation.traits:
         raise UsageError(
-            f"nothing says how {fault.name!r} is done to {operation.full}",
+            f"the store does not define how to inject {fault.name!r} into {operation.full}",
             where=f"plan {point}={fault.name}",
-            advice=f"Pass world.durable(..., store=) one with {fault.trait}=, from sagaproof.stores.",
+            advice=f"Pass world.durable(..., store=) a store from sagaproof.stores that sets {fault.trait}=.",
         )
 
 

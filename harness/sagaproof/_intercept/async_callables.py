@@ -29,6 +29,6 @@ def require_not_awaitable(name: str, value: object) -> None:
     if inspect.iscoroutine(value):
         value.close()  # avoids the "never awaited" warning
     raise UsageError(
-        f"{name!r} is no coroutine function, and what it returns has to be awaited all the same",
+        f"{name!r} returns an awaitable but is not a coroutine function",
         advice="Wrap an `async def` that awaits it.",
     )

@@ -152,9 +152,9 @@ def _exception(reply: Reply) -> Exception:
     if reply.learnt is Learnt.TIMEOUT:
         return TimeoutError(f"{reply.point.operation}: timed out")
     if reply.learnt is Learnt.RAISED:
-        return OSError(f"{reply.point.operation}: cannot be written to")
+        return OSError(f"{reply.point.operation}: not writable")
     if reply.learnt in {Learnt.GARBAGE, Learnt.EMPTY}:
         return ToolError(
-            reply.status or 0, "unreadable", f"{reply.point.operation}: the answer cannot be read"
+            reply.status or 0, "unreadable", f"{reply.point.operation}: the response cannot be parsed"
         )
     return ConnectionResetError(f"{reply.point.operation}: connection reset")

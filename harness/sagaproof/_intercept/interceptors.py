@@ -66,7 +66,7 @@ def intercepting(handler: Handler, *, on_conflict: Callable[[], None] | None = N
     if _active:
         raise UsageError(
             "requests are already being intercepted",
-            advice="There is one world per process: leave the first, or use a process for each.",
+            advice="A process can have only one active world. Exit the first, or use separate processes.",
         )
     with ExitStack() as stack:
 

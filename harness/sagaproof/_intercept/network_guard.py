@@ -55,7 +55,10 @@ class LeakGuard:
         faked: Collection[str] = (),
     ) -> None:
         if isinstance(allow_hosts, str):
-            raise UsageError(f"allow_hosts is the text {allow_hosts!r}", advice=f"Write [{allow_hosts!r}].")
+            raise UsageError(
+                f"allow_hosts must be a list, not the string {allow_hosts!r}",
+                advice=f"Write [{allow_hosts!r}].",
+            )
         self.leaks: list[Leak] = []
         self._allowed = tuple(normal(host) for host in allow_hosts)
         self._reached: set[str] = set()
@@ -69,7 +72,7 @@ class LeakGuard:
         if _active:
             raise UsageError(
                 "a second leak guard was entered while one is active",
-                advice="There is one world per process: leave the first, or use a process for each.",
+                advice="A process can have only one active world. Exit the first, or use separate processes.",
             )
         own = normal(socket.gethostname())
         self._own_names = frozenset({own, own.partition(".")[0]})
@@ -101,12 +104,12 @@ class LeakGuard:
         """What to do about it."""
         if leak.host in self._faked and leak.host not in self._sites:
             return (
-                "A system answers there, but this client is not intercepted. Use httpx, requests, urllib3, "
-                "urllib, aiohttp or botocore, or declare the client object with observed(...)."
+                "A system serves that host, but this client is not intercepted. Use httpx, requests, "
+                "urllib3, urllib, aiohttp or botocore, or declare the client object with observed(...)."
             )
         return (
-            f"Fake it: add a system with hosts = ({leak.host!r},), or say by hosts= which one it is. "
-            f"Or let it through: allow_hosts=[{leak.host!r}], also in [tool.sagaproof]."
+            f"To fake it, add a system with hosts = ({leak.host!r},), or map it to an existing system with "
+            f"hosts=. To allow it, pass allow_hosts=[{leak.host!r}] or set that in [tool.sagaproof]."
         )
 
     def _stays(self, host: str) -> bool:
@@ -139,7 +142,7 @@ def unguarded() -> Iterator[None]:
 def _error(leak: Leak, advice: str) -> LeakError:
     shown = leak.host if leak.port is None else f"{leak.host}:{leak.port}"
     return LeakError(
-        f"a connection to {shown} was about to leave the world",
+        f"a connection to {shown} was blocked",
         where=leak.site or "from a thread that runs none of your code",
         advice=advice,
     )

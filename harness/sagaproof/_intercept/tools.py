@@ -79,7 +79,7 @@ class Tools(System):
         """
         process = gate().actor.process.restarts
         if self._wrapped_in.get(spec.name) == process:
-            raise UsageError(f"two tools are called {spec.name!r}", advice="Pass name= for one of them.")
+            raise UsageError(f"two tools are named {spec.name!r}", advice="Pass name= for one of them.")
         immediate = is_async(fn)
         traits = {name for name, given in _traits(spec, immediate).items() if given}
         described = Operation(
@@ -125,7 +125,7 @@ class Tools(System):
             if undo is not None and self._name_of(undo) not in self._declared:
                 name = self._name_of(undo) or repr(undo)
                 raise UsageError(
-                    f"tool {forward!r} has undo={name!r}, which is no tool",
+                    f"tool {forward!r} has undo={name!r}, which is not a tool",
                     advice=suggest(name, self._declared) or "Wrap it with world.tool too.",
                 )
 

@@ -76,7 +76,7 @@ class WorldHandle:
         """
         owner, dot, function = name.partition(".")
         if not dot or not owner.isidentifier() or not function.isidentifier():
-            raise UsageError(f"name={name!r} is no name for a write", advice="Write STORE.FUNCTION.")
+            raise UsageError(f"name={name!r} is not a valid name for a write", advice="Write STORE.FUNCTION.")
         operation = durable_write(owner, function, store.hooks)
         self.state.declare([operation])
         return durable(write, operation, self._current, store)
@@ -99,7 +99,8 @@ class WorldHandle:
     def _provided(self, name: str) -> Any:
         if name not in self._makers:
             raise UsageError(
-                f"there is no world.{name} outside of a run", advice="Ask for it in a test under @explore."
+                f"world.{name} is not available outside a run",
+                advice="Use it in a test decorated with @explore.",
             )
         if name not in self._made:
             self._made[name] = self._makers[name](self)

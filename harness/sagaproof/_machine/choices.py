@@ -113,7 +113,7 @@ def found_out(
         }
     if not found:
         raise UsageError(
-            "nothing says which tools the agent has",
+            "the agent has no declared tools",
             where=trials.subject.name,
             advice="Set tools = {name: {argument: [values]}}, or scripts= with some calls.",
         )

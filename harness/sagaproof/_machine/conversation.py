@@ -55,7 +55,7 @@ def turns_of(run: Any, name: str) -> list[Turn]:
             return list(_turns([*run[keys[0]], *rest], name))
         run = [run]
     if not _is_list(run):
-        raise UsageError(f"{name} holds no list of tool calls", advice=_ADVICE)
+        raise UsageError(f"{name} contains no list of tool calls", advice=_ADVICE)
     return list(_turns(run, name))
 
 
@@ -122,7 +122,7 @@ def _calls_of_message(message: Mapping[str, Any], where: str) -> list[ToolCall]:
     """Return each call once: LangChain repeats them in `content` and `additional_kwargs`."""
     for key, value in message.items():
         if value and key not in _CALL_FIELDS and _MAY_HOLD_CALLS.search(str(key)):
-            raise UsageError(f"the message has {key!r}, which is not read", where=where, advice=_ADVICE)
+            raise UsageError(f"the message has {key!r}, which is not supported", where=where, advice=_ADVICE)
     calls = _calls_in_fields(message, where) or _calls_in_fields(message.get("additional_kwargs"), where)
     listed = {call.call_id for call in calls}
     content = message.get("content")
@@ -161,7 +161,7 @@ def _arguments(args: Any, tool: str, where: str) -> dict[str, Any]:
         try:
             args = parse_json(args) if args.strip() else None
         except ValueError as error:
-            raise UsageError(f"the arguments of {tool} are no JSON: {error}", where=where) from error
+            raise UsageError(f"the arguments of {tool} are not valid JSON: {error}", where=where) from error
     if args is not None and not isinstance(args, Mapping):
         raise UsageError(f"the arguments of {tool} are {_shape(args)}", where=where, advice="Use an object.")
     return {name: _value(value, f"argument {name!r} in {where}") for name, value in (args or {}).items()}
@@ -172,10 +172,10 @@ def _value(value: Any, where: str) -> Any:
         step = value["$answer"]
         if not {"$answer", "field"}.issuperset(value) or type(step) not in {int, str}:
             advice = 'Write {"$answer": CALL_ID, "field": FIELD}.'
-            raise UsageError(f"this $answer is not understood: {value!r:.80}", where=where, advice=advice)
+            raise UsageError(f"this $answer is not valid: {value!r:.80}", where=where, advice=advice)
         return Answer(step, str(value.get("field", "id")))
     if _has_answer(value):
-        advice = "Only a whole argument can be the answer of an earlier call."
+        advice = "Only a whole argument can refer to the result of an earlier call."
         raise UsageError("there is a $answer inside a list or an object", where=where, advice=advice)
     return value
 
@@ -252,7 +252,7 @@ def _together(calls: list[ToolCall]) -> Iterator[Turn]:
 
 
 def _unknown(entry: object, where: str) -> UsageError:
-    return UsageError(f"{_shape(entry)} is no tool call or known message", where=where, advice=_ADVICE)
+    return UsageError(f"{_shape(entry)} is not a tool call or a known message", where=where, advice=_ADVICE)
 
 
 def _shape(entry: object) -> str:

@@ -50,10 +50,12 @@ def recorded(source: str | Path | Sequence[Any] | Mapping[str, Any], *, name: st
         raise UsageError(f"the recorded run {place[:200]!r} cannot be read: {reason(error)}") from error
     script = by_call_id(Script(name, tuple(turns_of(run, place))))
     if not any(script.every_call()):
-        raise UsageError(f"{place} holds no tool call", advice="Record a run in which the agent uses a tool.")
+        raise UsageError(
+            f"{place} contains no tool call", advice="Record a run in which the agent uses a tool."
+        )
     if not is_whole(script):
-        says = f"{place} uses the answer of a call that is not made before"
-        raise UsageError(says, advice="Mend its $answer.")
+        says = f"{place} uses the result of a call that does not precede it"
+        raise UsageError(says, advice="Fix its $answer.")
     return script
 
 
@@ -70,14 +72,14 @@ def _parse(text: str) -> Any:
         return parse_json(text)
     except json.JSONDecodeError as error:
         if error.msg != "Extra data" or "\n" in error.doc[: error.pos].strip():
-            raise ValueError(f"it is no valid JSON. {error}") from error
+            raise ValueError(f"it is not valid JSON. {error}") from error
     entries = []
     for number, line in enumerate(text.split("\n"), start=1):
         try:
             entries += [parse_json(line)] if line.strip() else []
         except json.JSONDecodeError as error:
             raise ValueError(
-                f"it is no valid JSON. {error.msg}: line {number} column {error.colno}"
+                f"it is not valid JSON. {error.msg}: line {number} column {error.colno}"
             ) from error
     return entries
 

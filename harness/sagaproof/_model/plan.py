@@ -83,7 +83,7 @@ class Plan(tuple[Injection, ...]):
                 f"the plan is longer than the limit of {_LENGTH_MAX} characters",
                 text=f"{text[:60]}...",
                 column=1,
-                advice="Use the plan that is printed beside a finding.",
+                advice="Use the plan that is printed with a problem.",
             )
         text = text.removeprefix("\ufeff")
         injections: dict[Point, Injection] = {}
@@ -96,7 +96,7 @@ class Plan(tuple[Injection, ...]):
                     f"point {injection.point} is given twice",
                     text=text,
                     column=begins,
-                    advice="Put one fault at each point.",
+                    advice="Give each point only one fault.",
                 )
             injections[injection.point] = injection
             column += len(part) + 1
@@ -127,13 +127,15 @@ def _injection(part: str, text: str, column: int, operations: Collection[str]) -
         )
     times = ALL if match["times"] == "all" else int(match["times"] or 1)
     if times == 0:
-        raise PlanError("a fault cannot happen 0 times", text=text, column=at, advice="Leave it out.")
+        raise PlanError(
+            "a fault cannot happen 0 times", text=text, column=at, advice="Remove it from the plan."
+        )
     if times != 1 and not FAULTS[match["fault"]].spans:
         raise PlanError(
             f"{match['fault']} has no duration",
             text=text,
             column=at,
-            advice=f"Write {match['fault']}: it happens once, or lasts by itself.",
+            advice=f"Write {match['fault']}; this fault has a fixed duration.",
         )
     return Injection(point, match["fault"], times)
 

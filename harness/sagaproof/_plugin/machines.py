@@ -35,12 +35,12 @@ def machine_lines(machines: Sequence[Mapping[str, Any]], *, verbose: bool) -> li
             found += [f"  note: {note}" for note in gaps.values()]
         promoted = one["promoted"]
         if promoted and promoted["scripts"]:
-            left = f", {promoted['left']} faults left out" if promoted["left"] else ""
+            left = f", {promoted['left']} faults skipped" if promoted["left"] else ""
             found.append(
-                f"  {promoted['scripts']} of {promoted['of']} scripts that were new met each fault by "
-                f"itself: {promoted['runs']} runs{left}"
+                f"  {promoted['scripts']} of {promoted['of']} new scripts were run with each single fault: "
+                f"{promoted['runs']} runs{left}"
             )
-        found += [f"  {rule} never got through: {why}" for rule, why in one["never_went_through"].items()]
+        found += [f"  {rule} never succeeded: {why}" for rule, why in one["never_went_through"].items()]
         if verbose:
             found += _table("rule", ("drawn", "ran", "refused", "failed"), one["rules"])
             found += _table("step", ("injected", "held", "violated"), one["steps"])

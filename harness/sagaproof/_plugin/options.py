@@ -38,7 +38,7 @@ class PytestOptions:
         if self.selection.plan is not None:
             Plan.parse(self.selection.plan)
         elif self.selection.beside is not None:
-            raise UsageError("--saga-beside is given without a plan to replay", advice="Add --saga-plan.")
+            raise UsageError("--saga-beside requires a plan to replay", advice="Add --saga-plan.")
         self.stable = "stable" in given
         self.report = self._path("report")
         # A replayed plan covers almost nothing, so gates do not apply to it.
@@ -83,7 +83,7 @@ def select_for_plan(
     if not explored:
         raise UsageError(
             f"there is no explored test to replay {plan_text!r} in",
-            advice="Name the test that the plan was printed for; its function stands under @explore.",
+            advice="Select the test that the plan was printed for; it is decorated with @explore.",
         )
     systems = [systems_of_test(exploration_of(getattr(item, "obj", None)), options) for item in explored]
     late = deferred_operations(plan, {name for some in systems for name in some})
@@ -93,8 +93,8 @@ def select_for_plan(
     if not kept:
         Plan.parse(plan_text, late.union(*known))
         raise UsageError(
-            f"no explored test knows all operations of {plan_text!r}",
-            advice="Name the test that it was printed for.",
+            f"no explored test has all the operations of {plan_text!r}",
+            advice="Select the test that the plan was printed for.",
         )
     return [item for item in kept if _restarts(item)] or kept if has_crash(plan) else kept
 

@@ -51,7 +51,7 @@ def add_test(
     new_name = name or _unused_name(test.name, known)
     if new_name in known and not force:
         raise UsageError(
-            f"there is a test {new_name} already",
+            f"there is already a test {new_name}",
             where=where,
             advice="Give another --name, or --force to replace it.",
         )
@@ -67,9 +67,9 @@ def _parse(text: str, where: str) -> ast.Module:
         return ast.parse(text)
     except SyntaxError as error:
         raise UsageError(
-            f"the file is no Python, from line {error.lineno} on: {error.msg}",
+            f"the file has a syntax error at line {error.lineno}: {error.msg}",
             where=where,
-            advice="Mend it, or name another one with --into.",
+            advice="Fix it, or name another one with --into.",
         ) from error
     except (ValueError, RecursionError, MemoryError) as error:  # null bytes, or too deep for the parser
         advice = "Name another one with --into."

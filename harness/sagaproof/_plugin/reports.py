@@ -97,11 +97,9 @@ class SessionReport:
 
     def _lines_without_report(self) -> Iterator[Line]:
         if self.publisher.gates != Gates():
-            yield Line(
-                "gate not passed: no explored test ran to its end", fails=self.publisher.gates_are_explicit
-            )
+            yield Line("gate not passed: no explored test finished", fails=self.publisher.gates_are_explicit)
         elif self._folder is not None or self.publisher.files:
-            yield Line("no explored test ran to its end, so there is no report")
+            yield Line("no explored test finished, so there is no report")
 
 
 def _relative_path(path: Path) -> str:
@@ -115,6 +113,7 @@ class CampaignSummary(TypedDict):
     """The result of a campaign as attached to a test report. It is plain JSON for pytest-xdist."""
 
     status: str
+    failed: bool
     line: str
     runs: int
     problems: int
@@ -136,6 +135,7 @@ def summarize_campaign(part: ScenarioPart, line: str, whole: str = "") -> Campai
     """Return the summary of a campaign. `whole` is its report as JSON, if that is needed at the end."""
     return {
         "status": "known" if part.status == "findings" and not part.exit_code else part.status,
+        "failed": bool(part.exit_code),
         "line": line,
         "runs": part.runs,
         "problems": len(problems_of(part)),
@@ -151,40 +151,40 @@ def summarize_campaign(part: ScenarioPart, line: str, whole: str = "") -> Campai
 
 
 def summary_lines(summaries: Mapping[str, CampaignSummary], *, verbose: bool) -> list[str]:
-    """Return a line for each test that is incomplete, has gaps or had no plan, then notes and totals.
+    """Return the notes and warnings below the name of their test, then the totals.
 
-    With `verbose`, include every test, every note and the sometimes properties.
+    A test that passes with gaps or had no plan also gets its headline. The headline and notes of a failed
+    test are in its failure message, and only `verbose` repeats them. It includes every test, every note and
+    the sometimes properties.
     """
-    listed = [
-        (name, one)
-        for name, one in summaries.items()
-        if verbose or one["status"] in _ALWAYS_LISTED or one["gaps"]
-    ]
-    noted = group_by_message((name, note) for name, one in summaries.items() for note in one["notes"])
-    notes = [f"{names}  note: {note}" for names, note in noted]
-    if len(notes) > _NOTES_MAX and not verbose:
-        more = len(notes) - _NOTES_MAX
-        notes = [*notes[:_NOTES_MAX], f"{more} note{'' if more == 1 else 's'} more with -v"]
-    lines = [f"{name}  {line}" for name, one in listed for line in _test_lines(one, verbose=verbose)]
-    for name, one in summaries.items():
-        if one["calls"]:
-            lines += [f"{name}  {one['line']}", *one["calls"]]
+    unseen = {name: one for name, one in summaries.items() if verbose or not one["failed"]}
+    notes = group_by_message((name, f"note: {note}") for name, one in unseen.items() for note in one["notes"])
+    warnings = group_by_message((name, line) for name, one in summaries.items() for line in one["warnings"])
+    headlines = {
+        name: one["line"]
+        for name, one in unseen.items()
+        if verbose or one["status"] in _ALWAYS_LISTED or one["gaps"] or one["calls"]
+    }
+    details = {name: [*summaries[name]["sometimes"]] if verbose else [] for name in headlines}
+    hidden = []
+    for kind, messages in (("note", notes), ("warning", warnings)):
+        shown = messages if verbose else messages[:_NOTES_MAX]
+        for names, message in shown:
+            details.setdefault(names, []).append(message)
+        if more := len(messages) - len(shown):
+            hidden.append(f"{_plural(more, f'more {kind}')} with -v")
+    lines = []
+    for names, of_test in details.items():
+        lines.append(f"{names}  {headlines[names]}" if names in headlines else names)
+        lines += summaries[names]["calls"] if names in headlines else []
+        lines += [f"  {line}" for line in of_test]
     return [
         *lines,
-        *notes,
-        *_warning_lines(summaries, verbose=verbose),
+        *hidden,
         *_coverage_lines(summaries.values()),
         *_level_lines(summaries),
         _total_line(list(summaries.values())),
     ]
-
-
-def _warning_lines(summaries: Mapping[str, CampaignSummary], *, verbose: bool) -> list[str]:
-    grouped = group_by_message((name, line) for name, one in summaries.items() for line in one["warnings"])
-    lines = [f"{names}  {line}" for names, line in grouped]
-    if len(lines) <= _NOTES_MAX or verbose:
-        return lines
-    return [*lines[:_NOTES_MAX], f"{_plural(len(lines) - _NOTES_MAX, 'more warning')} with -v"]
 
 
 def _level_lines(summaries: Mapping[str, CampaignSummary]) -> list[str]:
@@ -197,10 +197,6 @@ def _coverage_lines(summaries: Iterable[CampaignSummary]) -> list[str]:
     """Return the compensation code that no fault reached in any test."""
     measured = (one["code"] for one in summaries)
     return code_lines(None if code is None else CodePart.model_validate(code) for code in measured)
-
-
-def _test_lines(one: CampaignSummary, *, verbose: bool) -> list[str]:
-    return [one["line"], *(one["sometimes"] if verbose else ())]
 
 
 def _total_line(summaries: Sequence[CampaignSummary]) -> str:

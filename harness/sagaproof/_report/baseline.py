@@ -165,7 +165,7 @@ def _stale_entry_advice(known: Known, about: list[ScenarioPart]) -> str:
     try:
         Plan.parse(known.plan or "")
     except PlanError as error:
-        return f"Its plan cannot be read: {error}"
+        return f"Its plan is not valid: {error}"
     checks = {row.check for scenario in about for row in scenario.checks}
     kind, name, names = (
         ("check", known.check, checks)

@@ -66,7 +66,7 @@ def _read(path: Path) -> tuple[str, list[Known]]:
         )
     entries = table.get("known", [])
     if not isinstance(entries, list):
-        raise UsageError("known is no list", where=str(path), advice="Entries are [[known]].")
+        raise UsageError("known is not a list", where=str(path), advice="Entries are [[known]].")
     return text, [_entry(values, f"entry {n} in {path}") for n, values in enumerate(entries, start=1)]
 
 

@@ -242,9 +242,9 @@ def _setup_differences(old: ScenarioPart, new: ScenarioPart) -> Iterator[str]:
     for when, part in (("old", old), ("new", new)):
         if part.shard is not None:
             numbers = ", ".join(map(str, part.shard.parts))
-            yield f"{part.name}: the {when} report has shard {numbers} of {part.shard.of} only"
+            yield f"{part.name}: the {when} report has only shard {numbers} of {part.shard.of}"
         if part.replayed is not None:
-            yield f"{part.name}: the {when} report is that of one plan that was replayed"
+            yield f"{part.name}: the {when} report is a replay of one plan"
     if old.settings is None or new.settings is None:
         return
     mine, yours = old.settings.model_dump(), new.settings.model_dump()

@@ -103,8 +103,7 @@ def merge_parts(folder: Path) -> Report:
         except (UsageError, OSError, ValueError) as error:
             problems.append(f"part {path.name} cannot be read: {error}")
     problems += [
-        f"part {path.name} was never finished: its process ended first"
-        for path in sorted(folder.glob(".*.part"))
+        f"part {path.name} is incomplete: its process exited early" for path in sorted(folder.glob(".*.part"))
     ]
     return merge_reports(reports, problems)
 
@@ -126,12 +125,12 @@ def append_summary(path: Path, text: str) -> str:
     try:
         there = path.stat().st_size if path.exists() else 0
         if there + len(data) > _BYTES_MAX:
-            return f"{path} has no room for {len(data)} bytes more, nothing was written"
+            return f"{path} has no space for {len(data)} more bytes; nothing was written"
         with path.open("ab", buffering=0) as file:  # a single write, as other processes append too
             written = file.write(data)
             if written < len(data):  # a full disk
                 file.truncate(file.tell() - written)
-                return f"{path} has no room for {len(data)} bytes more, nothing was written"
+                return f"{path} has no space for {len(data)} more bytes; nothing was written"
     except OSError as error:
         return f"{path} cannot be written: {error.strerror}"
     return ""

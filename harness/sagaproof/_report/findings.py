@@ -49,7 +49,7 @@ def exit_code(scenario: ScenarioPart) -> int:
 
 def unmet_expectations(scenario: ScenarioPart) -> list[str]:
     """Return a message for each expected finding that was not found."""
-    return [f"expected and not found: {text}" for text in scenario.missing]
+    return [f"expected but not found: {text}" for text in scenario.missing]
 
 
 class Group(NamedTuple):

@@ -34,11 +34,13 @@ class Gates:
 
     def __post_init__(self) -> None:
         if self.fail_under is not None and not 0 <= self.fail_under <= 100:
-            raise UsageError(f"fail-under={self.fail_under:g} is no share", advice="Give 0 to 100 per cent.")
+            raise UsageError(
+                f"fail-under={self.fail_under:g} is not a percentage", advice="Give a number from 0 to 100."
+            )
         for name in self.require:
             if _spaced(name) not in _NAMES:
                 raise UsageError(
-                    f"there is no phase or family {name!r} that could be required",
+                    f"there is no phase or fault family {name!r} to require",
                     advice=suggest(name, sorted(_NAMES)),
                 )
 
@@ -86,7 +88,7 @@ def _fail_under(cells: Iterable[_Cell], least: float) -> GatePart:
     # Not rounded: 94.96 per cent is not 95.
     passed = bool(asked) and 100 * covered >= least * len(asked)
     share = f"{int(100 * covered / len(asked) * 10) / 10:.1f} %" if asked else "none"
-    text = f"fail-under: {covered} of {len(asked)} cells are covered ({share}), at least {least:g} % wanted"
+    text = f"fail-under: {covered} of {len(asked)} cells are covered ({share}), at least {least:g} % required"
     return GatePart(gate="fail-under", passed=passed, text=text + _skipped_text(asked if not passed else ()))
 
 
@@ -104,14 +106,14 @@ def _required(name: str, cells: Iterable[_Cell], report: Report) -> GatePart:
 def _why_uncoverable(name: str, of_it: list[_Cell], report: Report) -> str:
     reasons = [f"{cell.state.value}: {cell.reason}" for cell in of_it if cell.reason]
     reasons += [
-        f"left out: {left.reason}"
+        f"excluded: {left.reason}"
         for scenario in report.scenarios
         for left in scenario.excluded
         if _spaced(name) in _families(left.fault)
     ]
     why = f" ({reasons[0]})" if reasons else ""
-    advice = "Test a saga that gets there, with more faults if need be, or ask for less"
-    return f"no cell of it can be covered{why}. {advice}"
+    advice = "Test a saga that reaches it, allow more faults, or remove the requirement"
+    return f"none of its cells can be covered{why}. {advice}"
 
 
 def _skipped_text(cells: Iterable[_Cell]) -> str:

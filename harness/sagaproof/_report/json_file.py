@@ -18,7 +18,7 @@ _FAMILY: Final = "sagaproof-report/"
 _PREFIX: Final = f'{{"schema":"{_FAMILY}'
 _LITERALS: Final = ("true", "false", "null")
 _PARTIAL_NUMBER: Final = re.compile(r"-|\.|[eE][+-]?")
-_NOT_A_REPORT_ADVICE: Final = "Name the report.json that a run has written, or its folder."
+_NOT_A_REPORT_ADVICE: Final = "Pass the report.json that a run has written, or its folder."
 
 
 def as_json(report: Report) -> str:
@@ -48,7 +48,7 @@ def from_json(text: str, *, where: str = "") -> Report:
         first = error.errors()[0]
         place = ".".join(map(str, first["loc"]))
         raise UsageError(
-            f"{place}: {first['msg']}", where=where, advice="Make the report again with this version."
+            f"{place}: {first['msg']}", where=where, advice="Generate the report again with this version."
         ) from error
 
 
@@ -57,23 +57,23 @@ def _syntax_error(text: str, error: ValueError, where: str) -> UsageError:
     if not _looks_like_report(text):
         why = "it is not JSON" if isinstance(error, json.JSONDecodeError) else str(error)
         why = why if text.strip() else "it is empty"
-        return UsageError(f"this is no report of sagaproof: {why}", where=where, advice=_NOT_A_REPORT_ADVICE)
+        return UsageError(f"this is not a sagaproof report: {why}", where=where, advice=_NOT_A_REPORT_ADVICE)
     at = error if isinstance(error, json.JSONDecodeError) else None
     if at is not None and _is_truncated(text, at):
         return UsageError(
-            f"the report breaks off in line {at.lineno}", where=where, advice="It is torn: make it again."
+            f"the report is truncated at line {at.lineno}", where=where, advice="Generate it again."
         )
     place = "" if at is None else f" in line {at.lineno}, column {at.colno}"
     why = str(error) if at is None else at.msg
-    return UsageError(f"the report is damaged{place}: {why}", where=where, advice="Make it again.")
+    return UsageError(f"the report is damaged{place}: {why}", where=where, advice="Generate it again.")
 
 
 def _schema_error(schema: object, current: str, where: str) -> UsageError:
     if not isinstance(schema, str) or not schema.startswith(_FAMILY):
         why = "its JSON names no schema" if schema is None else f"its schema is {schema!r}"
-        return UsageError(f"this is no report of sagaproof: {why}", where=where, advice=_NOT_A_REPORT_ADVICE)
+        return UsageError(f"this is not a sagaproof report: {why}", where=where, advice=_NOT_A_REPORT_ADVICE)
     newer = _schema_version(schema) > _schema_version(current)
-    advice = "Read it with a newer sagaproof." if newer else "Make the report again with this version."
+    advice = "Read it with a newer sagaproof." if newer else "Generate the report again with this version."
     return UsageError(f"the schema is {schema!r} and not {current!r}", where=where, advice=advice)
 
 

@@ -25,7 +25,7 @@ def apply_concurrent_write(world: WorldHandle, write: OtherWrite) -> None:
     world.gate.actor.process.raise_if_dead()
     if write.operation not in state.operations:
         raise UsageError(
-            f"another writer calls {write.operation!r}, which is no operation of the world",
+            f"another writer calls {write.operation!r}, which is not an operation of the world",
             advice=suggest(write.operation, state.operations),
         )
     name, _, operation = write.operation.partition(".")
@@ -155,8 +155,8 @@ class _Agent:
             return self._received(step, error)
         if inspect.isgenerator(answer) or inspect.isasyncgen(answer):
             raise UsageError(
-                f"{call.tool} was answered with a generator, of which nothing has run",
-                advice="Have call() go through it, and return what the agent sees in the end.",
+                f"{call.tool} returned a generator that was never consumed",
+                advice="Consume it in call(), and return the result that the agent sees.",
             )
         return self._received(step, answer)
 
@@ -213,13 +213,13 @@ def _lookup(value: Any, answers: list[Any], by_id: Mapping[str, int]) -> Any:
     if step < 1:
         raise UsageError(f"the steps of a script are counted from 1, not {step}")
     if step > len(answers):
-        raise UsageError(f"the script asks for the answer of step {value.step} before it was made")
+        raise UsageError(f"the script uses the result of step {value.step} before that step has run")
     answer = answers[step - 1]
     try:
         return answer[value.field]
     except (KeyError, TypeError) as error:
-        said = "nothing to go on with" if answer is _FAILED else repr(answer)
+        said = "no result to continue with" if answer is _FAILED else repr(answer)
         raise UsageError(
-            f"step {value.step} answered {said}, which has no {value.field!r}",
-            advice="Name a field of the answer in Answer(step, field).",
+            f"step {value.step} returned {said}, which has no {value.field!r}",
+            advice="Name a field of the result in Answer(step, field).",
         ) from error

@@ -199,7 +199,7 @@ class Environment:
             text = f"thread {thread.name} ({thread.target}) outlived its run, at {thread.site}"
             self.note(text, "unfinished threads")
         for task in loop.left if loop is not None and not died else ():
-            self.note(f"task {task.name} was left behind by its run, at {task.site}", "unfinished tasks")
+            self.note(f"task {task.name} outlived its run, at {task.site}", "unfinished tasks")
         self.dead_process.clean_up()
 
     def simulate_death(self) -> None:
@@ -246,9 +246,9 @@ class Environment:
         dispatcher = self.dispatcher
         notes = sorted(self._notes, key=lambda text: not self._notes[text])
         notes += [
-            f"a client without a timeout would wait for ever at {site}" for site in dispatcher.would_hang
+            f"a client without a timeout would wait forever at {site}" for site in dispatcher.would_hang
         ]
-        notes += [f"no operation answers {request}" for request in dispatcher.unrouted]
+        notes += [f"no operation handles {request}" for request in dispatcher.unrouted]
         notes += [f"waits in real time: {wait}" for wait in self._watchdog.real_waits]
         for system in dispatcher.observed:
             if self._has_finished_run and (uncalled := ", ".join(map(str, system.uncalled()))):

@@ -42,9 +42,10 @@ def _violation(invariant: Invariant, name: str, world: WorldHandle, plan: Plan) 
         raise
     except (Exception, SagaStopped) as error:
         raise UsageError(
-            f"the invariant {name} broke: {type(error).__name__}: {error}",
+            f"the invariant {name} raised {type(error).__name__}: {error}",
             where=f"plan {plan}",
-            advice="Read the tables of world.<system>: they may lack any row, and calls are over by then.",
+            advice="Read the tables of world.<system> and allow for missing rows. An invariant cannot make "
+            "calls.",
         ) from error
     if isinstance(result, str):
         return result

@@ -253,7 +253,7 @@ class Runner:
             # Nobody sees the exception of a handler, and without a fault it is hardly intended.
             for event in state.log:
                 if isinstance(event, Heard) and event.error:
-                    env.note(f"a handler of events raised, without any fault: {event.error}")
+                    env.note(f"an event handler raised without any fault: {event.error}")
         env.raise_leak()
         if state.error is not None:
             raise state.error
@@ -284,11 +284,11 @@ def _not_injected(plan: Plan, missed: list[Injection], script: Script, world: Wo
     operation, state = missed[0].point.operation, world.state
     points = [event.point for event in state.log if isinstance(event, Called | Noted | Sent)]
     reached = [str(point) for point in points if point.operation == operation]
-    known = f"This run came to {', '.join(reached[:8])}" if reached else f"This run never called {operation}"
+    known = f"This run reached {', '.join(reached[:8])}" if reached else f"This run never called {operation}"
     if operation not in state.operations:
         known += f" (there is no such operation. {suggest(operation, state.operations)})"
     return NotInjected(
-        f"{', '.join(map(str, missed))} was planned and never met its point",
+        f"{', '.join(map(str, missed))} was planned, but the run never reached that point",
         where=f"plan {plan}, script {script.name}",
-        advice=f"{known}. Either there is no such point under this plan, or the saga is not deterministic.",
+        advice=f"{known}. Either the point does not exist under this plan, or the saga is not deterministic.",
     )

@@ -38,9 +38,9 @@ def finish_sync(steps: Coroutine[Any, Any, T]) -> T:
 
 def _taken_for_synchronous() -> UsageError:
     return UsageError(
-        "a saga that was taken for synchronous returned something to await",
-        advice="Declare the body with `async def`; of a fed saga its methods, and say in the return "
-        "annotation of what makes it which class it is.",
+        "a saga that appeared to be synchronous returned an awaitable",
+        advice="Declare the test body with `async def`. With agent=, make the dispatcher's methods async and "
+        "annotate the return type of its factory.",
     )
 
 

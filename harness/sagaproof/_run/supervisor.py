@@ -140,7 +140,7 @@ class Supervisor:
         ending = self._in_environment(recover_only(self._driver, self._world))
         if ending.how != "returned" and not self._actor.storage.was_damaged:
             why = next((f"{error.type}: {error.text}" for error in ending.errors), ending.where)
-            self._env.note(f"the recovery of a saga that had ended did not return ({ending.how}: {why})")
+            self._env.note(f"recovery of a finished saga did not return ({ending.how}: {why})")
         self._deliver_late()
 
     def _deliver_late(self) -> None:
@@ -152,7 +152,7 @@ class Supervisor:
         gate.disable_faults()
         ending = self._in_environment(self._late_events())
         if ending.how == "hung":
-            self._env.note(f"a saga that had ended was told of an event, and did not stop: {ending.where}")
+            self._env.note(f"a finished saga received an event and did not stop: {ending.where}")
         gate.deliver_late_calls()
 
     async def _late_events(self) -> Ending:

@@ -61,7 +61,8 @@ class Bypasses:
             sys.setprofile(self._look)
         else:
             self._note(
-                "database and socket writes are not noticed under a profiler", "writes hidden by a profiler"
+                "database and socket writes cannot be detected under a profiler",
+                "writes hidden by a profiler",
             )
         return self
 

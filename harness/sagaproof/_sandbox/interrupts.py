@@ -27,7 +27,7 @@ class ProcessDied(SagaStopped):
     """Raised at a simulated crash, and again for everything that the dead process tries."""
 
     def __init__(self) -> None:
-        super().__init__("the process died here: what runs on after this is no longer part of the run")
+        super().__init__("the process crashed here; code that runs after this is not part of the run")
 
 
 def stop_because(why: str) -> type[SagaStopped]:

@@ -215,6 +215,6 @@ def next_timer(loop: Any) -> float:
 def too_long(seconds_max: float, waiting_at: str) -> SagaStopped:
     """The stop for a loop that has used up the virtual time of its run."""
     return SagaStopped(
-        f"took more than {seconds_max / 86400:g} days of virtual time, "
-        f"a backoff without an end? It waits at {waiting_at}"
+        f"took more than {seconds_max / 86400:g} days of virtual time, possibly in an endless backoff. It "
+        f"is waiting at {waiting_at}"
     )

@@ -54,7 +54,7 @@ class NondeterminismDetector:
         if seed is None and type(generator) is random.Random and get_ident() == self._thread:
             caller = sys._getframe(1).f_back  # noqa: SLF001  # the frame above the wrapper
             if caller is not None and is_of_user(caller):
-                self._note("draws on chance that has no seed: random.Random()", caller)
+                self._note("uses an unseeded random number generator: random.Random()", caller)
         init(generator, *args, **kwargs)
 
     def _watch_library(self, _library: ModuleType) -> None:
@@ -66,7 +66,7 @@ class NondeterminismDetector:
         if event == "c_call":
             owner = type(getattr(function, "__self__", None))
             if owner.__module__.startswith(_LIBRARY) and is_of_user(frame):
-                self._note(f"draws on chance that is not that of the run: {_LIBRARY}", frame)
+                self._note(f"uses randomness that the run does not control: {_LIBRARY}", frame)
 
     def _note(self, what: str, frame: FrameType) -> None:
-        self._found.setdefault(f"{what} at {place(frame)}: no two runs have to be the same")
+        self._found.setdefault(f"{what} at {place(frame)}: runs may not be reproducible")

@@ -142,7 +142,7 @@ class _Waiter(LoopWaiter):
             raise too_long(self._loop.seconds_max, self._loop.waiting_at())
 
     def _without_timer(self) -> Events:
-        raise SagaStopped(f"waits for something that never comes, at {self._loop.waiting_at()}")
+        raise SagaStopped(f"waits forever at {self._loop.waiting_at()}")
 
 
 def _note_stop(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
@@ -264,9 +264,9 @@ def _refuse_running_loop(main: object) -> None:
     if inspect.iscoroutine(main):
         main.close()
     raise UsageError(
-        "an exploration was started inside of a running event loop",
-        advice="Make the exploring test `async def` under @explore alone, without a mark or fixture that "
-        "starts a loop of its own (pytest-asyncio, anyio): each run gets a loop from sagaproof.",
+        "an exploration was started inside a running event loop",
+        advice="Use @explore alone on the `async def` test, without a mark or fixture that starts an event "
+        "loop (pytest-asyncio, anyio). sagaproof creates a loop for each run.",
     )
 
 

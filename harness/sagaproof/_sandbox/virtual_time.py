@@ -56,8 +56,8 @@ class VirtualTime:
     def __enter__(self) -> Self:
         if VirtualTime._installed is not None:
             raise UsageError(
-                "virtual time is already in place",
-                advice="One exploration at a time: do not explore from inside of a test that explores.",
+                "virtual time is already active",
+                advice="Explorations cannot be nested. Do not start one inside an explored test.",
             )
         with ExitStack() as patches:
             patches.enter_context(wall_clock(self._wall_ns))
@@ -179,8 +179,8 @@ class _Functions:
         run.on_sleep(length)
         if clock.elapsed > run.seconds_max:
             raise SagaStopped(
-                f"took more than {run.seconds_max / 86400:g} days of virtual time, "
-                f"a backoff without an end? It last slept {length:g} s at {caller_site()}"
+                f"took more than {run.seconds_max / 86400:g} days of virtual time, possibly in an endless "
+                f"backoff. It last slept {length:g} s at {caller_site()}"
             )
 
     def monotonic(self) -> float:

@@ -183,7 +183,7 @@ def _guess_other(call: Call, earlier: Sequence[Call], service: ServiceGuess) -> 
         )
     else:
         service.writes[route] = WriteGuess(
-            {"alert": True}, "guess: called only after a failure, to tell a person"
+            {"alert": True}, "guess: called only after a failure, to escalate it"
         )
 
 

@@ -94,7 +94,7 @@ class Candidates:
                 yield called
             else:
                 self.excluded["*", f"faults after round {_ROUNDS_MAX} of an endless loop"] = (
-                    "make it end first"
+                    "make the loop terminate first"
                 )
 
     def _at(self, operation: Operation, phase: Phase) -> tuple[_Option, ...]:
@@ -116,7 +116,7 @@ class Candidates:
             return
         missing = [f.name for f in self._kinds if f.harm is not None and not applicable(f, operation, phase)]
         if missing:
-            reason = "world.durable was not told how: pass store="
+            reason = "the store does not support this fault: pass store= to world.durable"
             self.excluded[operation.full, ", ".join(missing)] = reason
 
     def _depends_on_call(self, operation: Operation, fault: Fault) -> bool:
@@ -150,7 +150,7 @@ class Candidates:
         """Return a gap for each condition that matched no call."""
         cells = (condition.cell for condition in self._settings.when)
         return [
-            Gap("when", cell, f"when={cell!r} held for no call: its faults were not tried", spoils=False)
+            Gap("when", cell, f"when={cell!r} matched no call, so its faults were not injected", spoils=False)
             for cell in cells
             if cell not in self.matched
         ]
@@ -161,10 +161,10 @@ class Candidates:
     def _is_enabled(self, operation: Operation, phase: Phase, fault: Fault, times: int) -> bool:
         if not self._restarts and _needs_restart(fault):
             name = "crash-*" if fault.learnt is Learnt.DEATH else fault.family
-            self.excluded["*", name] = "nothing says what a new process does: pass recover="
+            self.excluded["*", name] = "no recovery function is given: pass recover="
             return False
         if fault.family == "cancel" and not self._cancels:
-            self.excluded["*", "cancel*"] = "a saga that is not asynchronous cannot be cancelled"
+            self.excluded["*", "cancel*"] = "a synchronous saga cannot be cancelled"
             return False
         reason = "" if self._restarts else _blocks_escalation(phase, fault, times)
         if phase is Phase.ESCALATE and self._settings.profile.is_lenient:
@@ -207,7 +207,11 @@ def _blocks_escalation(phase: Phase, fault: Fault, times: int) -> str:
         return ""
     lasting = times == ALL or fault.macro
     refused = fault.learnt is Learnt.STATUS and fault.applied is Applied.NO and (fault.status or 0) < 500
-    return "a desk that never answers leaves nobody to tell" if lasting or refused else ""
+    return (
+        "if the escalation channel is permanently down, the saga cannot escalate"
+        if lasting or refused
+        else ""
+    )
 
 
 def _points(history: History) -> list[Called | Noted | Sent]:

@@ -63,7 +63,8 @@ class Coverage:
         """Return what was not exercised. Each of a fed saga's `tools` has a `name` and maybe an `undo`."""
         for name, undo in self._never_run(tools):
             text = (
-                f"{UNDO_NEVER_RUN}: no run made {undo}, the undo of {name}. Add a step that can fail after it"
+                f"{UNDO_NEVER_RUN}: no run called {undo}, the undo of {name}. Add a step that can fail "
+                "after it"
             )
             yield Gap("undo", name, text, spoils=True)
         uncompensated = self._never_compensated()
@@ -102,7 +103,7 @@ class Coverage:
 
 def never_taken_back(names: Iterable[str]) -> str:
     """Describe reversible calls that no run compensated."""
-    return f"no run took any of these back: {', '.join(names)}"
+    return f"no run compensated these operations: {', '.join(names)}"
 
 
 def never_called(names: Iterable[str]) -> str:

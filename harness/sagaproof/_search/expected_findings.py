@@ -54,7 +54,7 @@ def compare(findings: Iterable[Finding], expected: Path) -> Expectation:
     except (OSError, ValueError, KeyError, TypeError) as error:
         raise UsageError(
             f"{expected} cannot be read as expected findings: {error}",
-            advice="Write it with `sagaproof run NAME --accept` and read what it holds.",
+            advice="Write it with `sagaproof run NAME --accept` and review its contents.",
         ) from error
     found = _lines(map(_row, findings))
     missing = sorted(line for key, line in wanted.items() if key not in found)

@@ -15,16 +15,16 @@ def require_deterministic(first: History, second: History) -> None:
     hung = [one.ending.where for one in (first, second) if one.ending.how == "hung"]
     if len(hung) == 1:
         raise NotDeterministic(
-            f"of two runs without a fault one was stopped: {hung[0]}",
-            advice="Run it again. If the machine is busy or slow, do at import what takes so long there.",
+            f"one of two fault-free runs was stopped: {hung[0]}",
+            advice="Run it again. If the machine is busy or slow, move slow initialization to import time.",
         )
     for number, (one, other) in enumerate(zip(first.events, second.events, strict=False)):
         if not alike(one, other):
-            raise _differ(f"at event {number}: {one} against {other}")
+            raise _differ(f"at event {number}: {one} versus {other}")
     if len(first.events) != len(second.events):
         longer = max(first.events, second.events, key=len)
         extra = longer[min(len(first.events), len(second.events))]
-        raise _differ(f": one goes on with {extra}")
+        raise _differ(f": one continues with {extra}")
 
 
 def describe_unsuccessful(history: History) -> str:
@@ -38,7 +38,7 @@ def describe_unsuccessful(history: History) -> str:
     outcome = "did not end" if history.claim is None else f"ended as {history.claim}"
     failed = _first_failure(history)
     why = f": {failed}" if failed else ""
-    return f"without any fault the saga {outcome}{why}. Is the world set up for it?"
+    return f"without any fault the saga {outcome}{why}. Check the set-up of the test"
 
 
 def describe_exception(history: History) -> str:
@@ -51,7 +51,7 @@ def describe_exception(history: History) -> str:
     text = next(iter(newest.text.splitlines()), "")
     failed = _first_failure(history)
     why = f", after {failed}" if failed else ""
-    return f"without any fault the test raised {newest.type}: {text}{where}{why}. Mend that first"
+    return f"without any fault the test raised {newest.type}: {text}{where}{why}. Fix that first"
 
 
 def _first_failure(history: History) -> str:
@@ -59,7 +59,7 @@ def _first_failure(history: History) -> str:
     failed = next((a.told for c in history.calls for a in c.arrivals if a.told and not a.told.ok), None)
     if failed is None:
         return ""
-    return f"{failed.point} was told {failed.status or failed.learnt}{_error_message(failed.body)}"
+    return f"{failed.point} received {failed.status or failed.learnt}{_error_message(failed.body)}"
 
 
 def _error_message(body: object) -> str:

@@ -96,17 +96,19 @@ class Judge:
         try:
             return check.applies(facts)
         except Exception as error:  # noqa: BLE001  # as above
-            self.check_raised(check, "when asked whether it applies", error)
+            self.check_raised(check, "in applies()", error)
             return False
 
     def check_raised(
         self, check: Check, when: str, error: Exception, *, once: str = "", run: RunName | None = None
     ) -> None:
         """Record an exception from a check."""
-        self.add_error(f"check {check.slug} broke {when}: {type(error).__name__}: {error}", once, run)
+        self.add_error(
+            f"check {check.slug} raised an error {when}: {type(error).__name__}: {error}", once, run
+        )
 
     def _campaign_check_raised(self, check: Check, when: str, error: Exception) -> None:
-        self.check_raised(check, when, error, once=f"over runs {check.slug}")
+        self.check_raised(check, when, error, once=f"on runs {check.slug}")
 
     def add_error(self, text: str, once: str = "", run: RunName | None = None) -> None:
         """Record a check error, unless its text or its `once` key was already recorded."""
@@ -133,7 +135,7 @@ class CampaignChecks:
                 try:
                     self._active[check.slug] = (check, check.begin())
                 except Exception as error:  # noqa: BLE001  # a broken check must not lose the findings
-                    on_error(check, "at its beginning", error)
+                    on_error(check, "in begin()", error)
 
     @property
     def checks(self) -> tuple[CampaignCheck, ...]:
@@ -151,7 +153,7 @@ class CampaignChecks:
                 fold.observe(history)
             except Exception as error:  # noqa: BLE001  # as above
                 del self._active[slug]
-                self._on_error(check, f"over plan '{history.plan}'", error)
+                self._on_error(check, f"on plan '{history.plan}'", error)
 
     def export(self) -> tuple[dict[str, Fold], frozenset[str]]:
         """Return the mergeable folds by slug, and the slugs of the others."""

@@ -156,8 +156,8 @@ class Pruner:
                 active = [one for one in decisions if one.rule == rule and rule in self._enabled]
                 if (wrong := self._find_mismatch(script, active, compare, exhausted)) is not None:
                     self._collector.note(
-                        f"the reduction was wrong for '{wrong.result.plan}' "
-                        f"(taken for '{wrong.representative.plan}'): {rule} is switched off for this campaign"
+                        f"'{wrong.result.plan}' was wrongly pruned as equivalent to "
+                        f"'{wrong.representative.plan}', so {rule} is disabled for this campaign"
                     )
                     yield from self._disable(rule)
 

@@ -44,7 +44,8 @@ class Shard(NamedTuple):
         match = _SHARD.fullmatch(text.strip())
         if not match or not 1 <= int(match[1]) <= int(match[2]):
             raise UsageError(
-                f"{text!r} is no shard", advice="Write NUMBER/OF, from 1 on: 3/10 is the third of ten."
+                f"{text!r} is not a valid shard",
+                advice="Write NUMBER/TOTAL, counting from 1: 3/10 is the third of ten.",
             )
         return cls(int(match[1]), int(match[2]))
 
@@ -68,9 +69,11 @@ def scheduler_of(url: str) -> str:
     """Return the `HOST:PORT` of `dask://HOST:PORT`. Raise `UsageError` if it is malformed."""
     scheme, _, _ = url.partition("://")
     if scheme != _SCHEME:
-        known = f"{url!r} names an executor that is not known" if "://" in url else f"{url!r} is no executor"
+        known = f"{url!r} names an unknown executor" if "://" in url else f"{url!r} is not an executor"
         raise UsageError(
-            known, advice=f"{_ADVICE} Any other goes by MODULE:FUNCTION; --saga-workers=N needs no cluster."
+            known,
+            advice=f"{_ADVICE} For any other executor, write MODULE:FUNCTION. --saga-workers=N needs no "
+            "cluster.",
         )
     parts = urlsplit(url)
     try:
@@ -78,7 +81,7 @@ def scheduler_of(url: str) -> str:
     except ValueError:
         port = None
     if not parts.hostname or not port or f"{_SCHEME}://{parts.netloc}" != url.rstrip("/"):
-        raise UsageError(f"{url!r} names no scheduler of Dask", advice=_ADVICE)
+        raise UsageError(f"{url!r} does not name a Dask scheduler", advice=_ADVICE)
     return parts.netloc
 
 
@@ -177,7 +180,8 @@ class Settings(CampaignOptions):
         self._validate_coverage()
         if self.workers < 1:
             raise UsageError(
-                f"workers={self.workers}", advice="Use 1 (no others), or how many you have cores."
+                f"workers={self.workers}",
+                advice="Use 1 to run in this process, or up to the number of cores.",
             )
         if self.executor and not is_factory(self.executor):
             scheduler_of(self.executor)

@@ -69,7 +69,7 @@ class SometimesTracker:
             try:
                 count.applies = bool(one.applies(facts))
             except Exception as error:  # noqa: BLE001  # as above
-                self._report_error(one, "when asked whether it applies", error)
+                self._report_error(one, "in applies()", error)
         return self.counts
 
     def gaps(self) -> Iterator[Gap]:
@@ -89,13 +89,13 @@ class SometimesTracker:
         for slug in () if isinstance(required, bool) else required:
             if slug not in self.counts:
                 raise UsageError(
-                    f"require_sometimes names {slug!r}, which is no sometimes property",
+                    f"require_sometimes names {slug!r}, which is not a sometimes property",
                     advice=suggest(slug, self.counts),
                 )
 
     def _report_error(self, one: Sometimes, when: str, error: Exception, run: RunName | None = None) -> None:
         self._broken.add(one.slug)
-        text = f"sometimes {one.slug} broke {when}: {type(error).__name__}: {error}"
+        text = f"sometimes {one.slug} raised an error {when}: {type(error).__name__}: {error}"
         self._on_error(text, f"sometimes {one.slug}", run)
 
 
@@ -106,10 +106,10 @@ def never_reached(slug: str, count: SometimesCount) -> str:
 
 def _describe_closest(count: SometimesCount) -> str:
     """Describe the closest run: the stages it reached and the next one it missed."""
-    missing = f"no run met '{count.stages[count.best]}'"
+    missing = f"no run reached '{count.stages[count.best]}'"
     if not count.best or count.run is None:
-        return f"0 of {len(count.stages)}, {missing}"
+        return f"0 of {len(count.stages)} stages, {missing}"
     script, plan = count.run
     where = f"under {str(plan) or 'no fault'}" + ("" if script == OPAQUE.name else f" ({script})")
     reached = " and ".join(f"'{words}'" for words in count.stages[: count.best])
-    return f"{count.best} of {len(count.stages)}, {reached} {where}, but {missing}"
+    return f"{count.best} of {len(count.stages)} stages, {reached} {where}, but {missing}"

@@ -138,5 +138,5 @@ def compare(trial: Trial, subject: Subject, examples: Sequence[int], seeds: Sequ
 
 def _first_run(trial: Trial) -> FirstRun:
     if trial.fate is TrialStatus.BROKEN:
-        raise InternalError(f"{trial.planted.id} could not be tried by single errors: {trial.problem}")
+        raise InternalError(f"{trial.planted.id} could not be run with single errors: {trial.problem}")
     return trial.runs if trial.fate in _DETECTED else None

@@ -23,28 +23,28 @@ __all__ = [
 ]
 
 
-_MATRIX_HEADER = ("bug", "class", "k", "runs", "smallest plan", "seen by")
-_CHECKS_HEADER = ("check", "meant", "besides")
+_MATRIX_HEADER = ("bug", "class", "faults", "runs", "smallest plan", "detected by")
+_CHECKS_HEADER = ("check", "expected", "others")
 
 
 def print_selfcheck(result: SelfCheck, console: Console) -> None:
     """Print the kill matrix, the ablation, the controls, and any failures."""
-    _section(console, "planted bugs that were killed", _MATRIX_HEADER, _matrix_rows(result))
+    _section(console, "planted bugs that were detected", _MATRIX_HEADER, _matrix_rows(result))
     _section(
         console,
-        "which check saw which bugs, up to the first finding that was meant",
+        "bugs detected by each check, up to the first expected finding",
         _CHECKS_HEADER,
         _check_rows(result),
     )
     killed = len(result.of(TrialStatus.KILLED))
     without = ((w.family, f"{w.killed} of {killed}", " ".join(w.missed)) for w in result.ablation)
-    _section(console, "without a family of faults", ("family", "killed", "missed"), without)
+    _section(console, "with one fault family disabled", ("family", "detected", "missed"), without)
     controls = ((t.planted.id, str(t.planted.faults), str(t.runs), t.planted.story) for t in result.controls)
-    _section(console, "controls", ("saga", "k", "runs", "what is right about it"), controls)
+    _section(console, "controls", ("saga", "faults", "runs", "why it is correct"), controls)
     deferred = ((t.planted.id, t.planted.deferred) for t in result.of(TrialStatus.DEFERRED))
     _section(console, "deferred", ("bug", "what is missing"), deferred)
-    bad = ((t.planted.id, t.fate.value, _failure_text(t)) for t in result.trials if t.fate.is_bad)
-    _section(console, "NOT AS IT SHOULD BE", ("bug", "fate", "because"), bad)
+    bad = ((t.planted.id, _result_text(t.fate), _failure_text(t)) for t in result.trials if t.fate.is_bad)
+    _section(console, "FAILURES", ("bug", "result", "reason"), bad)
     console.print(Text(summary(result), style="bold"))
 
 
@@ -68,9 +68,9 @@ def _check_rows(result: SelfCheck) -> Iterator[tuple[str, str, str]]:
 def summary(result: SelfCheck) -> str:
     """Return the counts as one sentence."""
     tried = len(result.mutants) - len(result.of(TrialStatus.DEFERRED))
-    words = [f"{len(result.of(TrialStatus.KILLED))} of {tried} planted bugs killed"]
+    words = [f"{len(result.of(TrialStatus.KILLED))} of {tried} planted bugs detected"]
     words += [
-        f"{len(result.of(f))} {f.value}"
+        f"{len(result.of(f))} {_result_text(f)}"
         for f in (TrialStatus.WRONG_CHECK, TrialStatus.SURVIVED, TrialStatus.BROKEN)
     ]
     words += [f"{len(result.of(TrialStatus.DEFERRED))} deferred"]
@@ -78,16 +78,20 @@ def summary(result: SelfCheck) -> str:
     return f"{', '.join(words)}; {alarms} false alarms on {controls} controls"
 
 
+def _result_text(status: TrialStatus) -> str:
+    return "missed" if status is TrialStatus.SURVIVED else status.value
+
+
 def _failure_text(trial: Trial) -> str:
     fired = "\n".join(f"{slug} under '{plan}'" for slug, plan in trial.fired.items())
-    wanted = f"wanted one of {', '.join(trial.planted.expect)}" if trial.planted.expect else ""
+    wanted = f"expected one of {', '.join(trial.planted.expect)}" if trial.planted.expect else ""
     return "\n".join(filter(None, [trial.problem, wanted, fired]))
 
 
 def _section(console: Console, title: str, head: Sequence[str], rows: Iterable[Sequence[str]]) -> None:
     table = Table(box=None, padding=(0, 2, 0, 0), header_style="dim")
     for name in head:
-        table.add_column(name, overflow="fold", no_wrap=name in {"bug", "k", "runs", "saga", "check"})
+        table.add_column(name, overflow="fold", no_wrap=name in {"bug", "faults", "runs", "saga", "check"})
     for row in rows:
         table.add_row(*map(Text, row))
     if table.row_count:
@@ -98,7 +102,7 @@ def _section(console: Console, title: str, head: Sequence[str], rows: Iterable[S
 
 def print_comparison(result: Comparison, console: Console) -> None:
     """Print the comparison as an 80-column table and a summary."""
-    console.print(Text("the same bugs by other means: the first run that shows it", style="bold"))
+    console.print(Text("the same bugs by strategy: the first run that detects each", style="bold"))
     table = Table(box=None, padding=(0, 2, 0, 0), header_style="dim")
     for name in comparison_header(result):
         table.add_column(name, no_wrap=True)
@@ -128,19 +132,19 @@ def comparison_totals(result: Comparison) -> list[str]:
     of = len(result.bugs)
     spreads = (result.spread(n) for n in result.examples)
     drawn = (f"{s.least} / {s.median:g} / {s.most} of {of}" for s in spreads)
-    return ["killed", f"{result.explored} of {of}", f"{result.errors} of {of}", *drawn]
+    return ["detected", f"{result.explored} of {of}", f"{result.errors} of {of}", *drawn]
 
 
 def comparison_summary(result: Comparison) -> Iterator[str]:
     """Yield one sentence per strategy."""
     of, seeds = len(result.bugs), len(result.seeds)
-    yield f"explored over k<=2: killed {result.explored} of {of}"
-    yield f"single errors: killed {result.errors} of {of}"
+    yield f"explored with up to 2 faults: detected {result.explored} of {of}"
+    yield f"single errors: detected {result.errors} of {of}"
     for examples in result.examples:
         least, middle, most = result.spread(examples)
         yield (
-            f"plain machine, {examples} examples: killed {least} to {most} of {of} "
-            f"(median {middle:g} over {seeds} seeds)"
+            f"plain machine, {examples} examples: detected {least} to {most} of {of} (median {middle:g} "
+            f"over {seeds} seeds)"
         )
     alarms = len(result.false_alarms)
     left_out = " ".join(result.left_out) or "none"

@@ -70,7 +70,7 @@ def run_trial(planted: Planted, subject: Subject, *, families: tuple[str, ...] =
     plan = min(meant, key=len, default=None)
     problem = "; ".join(e for e in campaign.errors if e.partition(":")[0] not in planted.expect)
     if planted.faults and any(f.plan == EMPTY and f.check in planted.expect for f in campaign.findings):
-        problem = "it fails without any fault, so that nothing is proved"
+        problem = "it fails without any fault, so it proves nothing"
     if problem:
         fate = TrialStatus.BROKEN
     elif planted.is_control:

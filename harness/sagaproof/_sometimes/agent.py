@@ -27,8 +27,8 @@ def agent(scripts: Sequence[Script]) -> Iterator[Sometimes]:
     yield Sometimes(
         "replanned-after-recovery",
         (
-            ("another process went on after a crash", _restarted),
-            ("and its agent asked for something else", _asked_otherwise),
+            ("a new process resumed after a crash", _restarted),
+            ("and its agent requested a different call", _asked_otherwise),
         ),
         applies,
     )

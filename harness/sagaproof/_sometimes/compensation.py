@@ -60,9 +60,9 @@ UNWINDING = (
     Sometimes(
         "full-unwind",
         (
-            ("the unwind began", _began),
-            ("it took something back", _took_back),
-            ("and all that the saga can leave before its last step", _took_back_all),
+            ("compensation began", _began),
+            ("it compensated an effect", _took_back),
+            ("and every effect that can precede the last step", _took_back_all),
         ),
         _has_undone,
     ),
@@ -147,7 +147,7 @@ UNDOING = (
         "undo-retried",
         (
             ("an undo failed", _undo_failed),
-            ("it was tried again", _tried_again),
+            ("it was retried", _tried_again),
             ("until it succeeded", _succeeded_at_last),
         ),
         _undoes,
@@ -157,8 +157,8 @@ UNDOING = (
         "undo-given-up-and-told",
         (
             ("an undo failed", _undo_failed),
-            ("and was never done", _was_given_up),
-            ("so that a person was told", _was_told),
+            ("and never succeeded", _was_given_up),
+            ("so the saga escalated", _was_told),
         ),
         _undoes_and_tells,
         faults_needed=2,
@@ -167,8 +167,8 @@ UNDOING = (
         "two-undos-fail",
         (
             ("an undo failed", _undo_failed),
-            ("and was never done", _was_given_up),
-            ("nor was the undo of something else", _two_were_given_up),
+            ("and never succeeded", _was_given_up),
+            ("nor did the undo of another effect", _two_were_given_up),
         ),
         _undoes_two,
         faults_needed=3,

@@ -62,9 +62,9 @@ CONCURRENT_WRITES = (
     Sometimes(
         "other-write-preserved",
         (
-            ("somebody else wrote to what the saga had touched", _wrote),
-            ("the saga undid something after that", _unwound),
-            ("and what was written stands", _was_kept),
+            ("another writer changed a record that the saga had written", _wrote),
+            ("the saga compensated after that", _unwound),
+            ("and the other write was preserved", _was_kept),
         ),
         _is_not_alone,
         faults_needed=2,

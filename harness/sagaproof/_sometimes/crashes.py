@@ -90,18 +90,18 @@ CRASH_PROPERTIES = (
     Sometimes(
         "crash-between-effect-and-journal",
         (
-            ("the process died", _died),
-            ("after it had made an effect", _died_after_an_effect),
-            ("of which nothing had been written down yet", _died_before_its_note),
+            ("the process crashed", _died),
+            ("after a call had taken effect", _died_after_an_effect),
+            ("before the effect was recorded", _died_before_its_note),
         ),
         _is_killed_writing,
     ),
     Sometimes(
         "crash-inside-undo",
         (
-            ("the process died", _died),
-            ("after the unwind had begun", _died_unwinding),
-            ("at a call that undoes", _died_at_an_undo),
+            ("the process crashed", _died),
+            ("after compensation had begun", _died_unwinding),
+            ("at an undo call", _died_at_an_undo),
         ),
         _is_killed_undoing,
         faults_needed=2,
@@ -109,9 +109,9 @@ CRASH_PROPERTIES = (
     Sometimes(
         "crash-during-recovery",
         (
-            ("the process died", _died),
-            ("and so did one that came after it", _died_again),
-            ("while it recovered", _died_recovering),
+            ("the process crashed", _died),
+            ("and so did the next one", _died_again),
+            ("during recovery", _died_recovering),
         ),
         _is_killed,
         faults_needed=2,

@@ -140,18 +140,18 @@ LATE_CALLS = (
     Sometimes(
         "empty-rollback",
         (
-            ("the unwind began", _unwound),
-            ("it was to undo what had never happened", _undoes_nothing),
-            ("and was told so", _was_told_so),
+            ("compensation began", _unwound),
+            ("it compensated a call that was never applied", _undoes_nothing),
+            ("and the response said so", _was_told_so),
         ),
         _undoes_by_key,
     ),
     Sometimes(
         "late-call-fenced",
         (
-            ("a call was held back on its way", _sent_late),
-            ("it landed after its undo had been acknowledged", _landed_undone),
-            ("and was turned away at the fence", _was_fenced),
+            ("a call was delayed in transit", _sent_late),
+            ("it arrived after its undo had been acknowledged", _landed_undone),
+            ("and the fence rejected it", _was_fenced),
         ),
         _is_held_back,
         faults_needed=2,
@@ -159,15 +159,15 @@ LATE_CALLS = (
     Sometimes(
         "duplicate-absorbed",
         (
-            ("a call came again under the key with which it had had its effect", _arrived_again),
-            ("and had no other", _was_absorbed),
+            ("an applied call was repeated with the same key", _arrived_again),
+            ("and had no second effect", _was_absorbed),
         ),
         _repeats,
     ),
     Sometimes(
         "key-expired",
         (
-            ("a call outlasted the memory of its service for its key", _key_forgotten),
+            ("the idempotency key of a call expired", _key_forgotten),
             ("and the key was used again", _came_back_to_it),
         ),
         _outlasts_keys,

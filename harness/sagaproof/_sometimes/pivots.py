@@ -47,7 +47,7 @@ MAILING = (
         "mail-taken-unheard",
         (
             ("an attempt to send a mail failed", _mail_failed),
-            ("although the mail was taken", _was_taken),
+            ("although the mail was accepted", _was_taken),
         ),
         _sends_mail,
     ),
@@ -95,10 +95,10 @@ _PAST = ("after an irreversible one had succeeded", _failed_past_pivot)
 PAST_PIVOT = (
     Sometimes(
         "retried-past-pivot",
-        (_FAILED, _PAST, ("it succeeded when tried again", _succeeded_at_last)),
+        (_FAILED, _PAST, ("a retry succeeded", _succeeded_at_last)),
         _goes_on,
     ),
-    Sometimes("told-past-pivot", (_FAILED, _PAST, ("and a person was told", _was_told)), _goes_on_and_tells),
+    Sometimes("told-past-pivot", (_FAILED, _PAST, ("and the saga escalated", _was_told)), _goes_on_and_tells),
 )
 
 
@@ -166,27 +166,29 @@ def _can_ask(facts: Facts) -> bool:
     return _gets_lost(facts) and facts.keys
 
 
-_SILENCE = ("an irreversible call was left without an answer", _fell_silent)
-_RESOLVED = ("what became of it was settled before the end", _was_resolved)
+_SILENCE = ("an irreversible call got no response", _fell_silent)
+_RESOLVED = ("its outcome was determined before the end", _was_resolved)
 
 PIVOTS = (
     Sometimes(
         "pivot-rejected",
         (
             ("an irreversible call failed", _pivot_failed),
-            ("for certain, and without an effect", _was_refused),
+            ("definitely, and with no effect", _was_refused),
         ),
         _is_refused,
     ),
     Sometimes(
-        "pivot-in-doubt-then-yes", (_SILENCE, _RESOLVED, ("it had happened", _was_found_done)), _can_ask
+        "pivot-in-doubt-then-yes", (_SILENCE, _RESOLVED, ("it had been applied", _was_found_done)), _can_ask
     ),
     Sometimes(
-        "pivot-in-doubt-then-no", (_SILENCE, _RESOLVED, ("it had not happened", _was_found_undone)), _can_ask
+        "pivot-in-doubt-then-no",
+        (_SILENCE, _RESOLVED, ("it had not been applied", _was_found_undone)),
+        _can_ask,
     ),
     Sometimes(
         "pivot-in-doubt-to-the-end",
-        (_SILENCE, ("the saga ended without knowing", _was_never_resolved)),
+        (_SILENCE, ("the saga ended with its outcome unknown", _was_never_resolved)),
         _gets_lost,
         faults_needed=2,
     ),

@@ -43,8 +43,8 @@ class Sometimes:
     def __post_init__(self) -> None:
         if not _SLUG.fullmatch(self.slug):
             raise UsageError(
-                f"a sometimes property is called {self.slug!r}",
-                advice="Use small letters, digits and single hyphens, as in 'credit-and-refund'.",
+                f"{self.slug!r} is not a valid name for a sometimes property",
+                advice="Use lower-case letters, digits and single hyphens, as in 'credit-and-refund'.",
             )
         if not self.stages:
             raise UsageError(

@@ -36,9 +36,9 @@ COMPLETING = (
     Sometimes(
         "completed-through-a-fault",
         (
-            ("a call failed, or the process died", _failed),
-            ("the saga completed all the same", _completed),
-            ("and left what it leaves without faults", _is_as_without),
+            ("a call failed, or the process crashed", _failed),
+            ("the saga still completed", _completed),
+            ("with the same final state as without faults", _is_as_without),
         ),
         _can_get_over_it,
     ),
@@ -104,8 +104,8 @@ THROTTLING = (
     Sometimes(
         "rate-limit-honoured",
         (
-            ("a call was told to come back later", _was_limited),
-            ("it came back", _came_again),
+            ("a call was rate limited", _was_limited),
+            ("it was retried", _came_again),
             ("and not too early", _waited),
         ),
         _is_limited,
@@ -113,8 +113,8 @@ THROTTLING = (
     Sometimes(
         "signed-in-again-mid-unwind",
         (
-            ("a call was told 401", _was_unknown),
-            ("it was one that undoes", _was_unknown_undoing),
+            ("a call received 401", _was_unknown),
+            ("it was an undo", _was_unknown_undoing),
             ("and it succeeded after that", _signed_in_again),
         ),
         _is_signed_out,

@@ -82,14 +82,14 @@ def _read_body(body: bytes, content_type: str, types: Types) -> dict[str, Any] |
     if content_type.startswith(_FORM):
         return typed(parse_qsl(body.decode("utf-8", "replace"), keep_blank_values=True), types)
     if content_type and "json" not in content_type:
-        message = f"content type {content_type!r} is not understood. Send JSON or a form."
+        message = f"content type {content_type!r} is not supported. Send JSON or a form."
         return Misfit.of(415, "unsupported_media_type", message)
     try:
         value = _JSON.decode(body.decode())
     except (ValueError, RecursionError) as error:
-        return Misfit.of(400, "malformed_json", f"the body is no JSON: {error}")
+        return Misfit.of(400, "malformed_json", f"the body is not valid JSON: {error}")
     if not isinstance(value, dict):
-        return Misfit.of(400, "no_object", f"the body is a JSON {type(value).__name__}, wanted an object")
+        return Misfit.of(400, "no_object", f"the body is a JSON {type(value).__name__}, expected an object")
     return value
 
 
@@ -117,7 +117,7 @@ def _as_declared(text: str, kinds: tuple[type, ...]) -> object:
 
 
 def _refuse_constant(text: str) -> NoReturn:
-    raise ValueError(f"{text} is no JSON number")
+    raise ValueError(f"{text} is not a JSON number")
 
 
 _JSON: Final = json.JSONDecoder(parse_constant=_refuse_constant)

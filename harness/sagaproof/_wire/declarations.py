@@ -292,7 +292,7 @@ def _check(spec: Observed) -> None:
     where = f"observed service {spec.name!r}"
     for one in spec.writes:
         if not isinstance(one, Write):
-            raise UsageError(f"writes= holds {one!r}", where=where, advice=f"Write write({one!r}).")
+            raise UsageError(f"writes= contains {one!r}", where=where, advice=f"Write write({one!r}).")
     if spec.is_http and isinstance(spec.target, str) and spec.variable is None:
         Address.parse(spec.target)
     for route in spec.routes:

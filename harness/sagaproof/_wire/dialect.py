@@ -77,8 +77,8 @@ def _plain(value: object) -> object:
     if isinstance(value, frozenset | set):
         return sorted(value)
     raise UsageError(
-        f"{value!r} in the answer of an operation is no JSON",
-        advice="Answer with dicts, lists, strings, integers, booleans and None.",
+        f"{value!r} in the result of an operation is not JSON serializable",
+        advice="Return only dicts, lists, strings, integers, booleans and None.",
     )
 
 

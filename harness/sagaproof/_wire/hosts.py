@@ -52,7 +52,7 @@ class Hosts:
         for name in overrides:
             if name not in systems:
                 raise UsageError(
-                    f"hosts are given for {name!r}, which is no system", advice=suggest(name, systems)
+                    f"hosts are given for {name!r}, which is not a system", advice=suggest(name, systems)
                 )
         self._places: dict[str, list[_Place]] = {}
         for name, system in systems.items():
@@ -103,7 +103,7 @@ def _read(text: str, system: str) -> tuple[str, int | None, str]:
         host, port, parts = None, None, urlsplit("")
     if not host or parts.query or parts.fragment or "@" in parts.netloc or any(c in host for c in "*{} "):
         raise UsageError(
-            f"host {text!r} of {system} cannot be read",
+            f"host {text!r} of {system} is not valid",
             advice='Write a host with or without scheme, port and prefix, such as "https://acme.test/billing".',
         )
     return host, None if port in _USUAL_PORTS else port, parts.path.rstrip("/")

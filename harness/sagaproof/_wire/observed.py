@@ -321,7 +321,7 @@ class ObservedSystem(System):
             problem = f"ref= of {write.route} raised {type(error).__name__}: {error}"
             raise self._error(problem, "It receives the decoded response.") from error
         if found is None and (write.ref is not None or link_of(write)):
-            given = "no reference was found" if write.ref is None else f"ref={write.ref!r} reads nothing"
+            given = "no reference was found" if write.ref is None else f"ref={write.ref!r} matches nothing"
             raise self._error(
                 f"{given} in the response to {write.route}",
                 f"Set ref= to the id of the new object; the response has {_listed(response.decoded())}, "

@@ -65,7 +65,7 @@ def delivery(match: Match, query: str, headers: Iterable[tuple[str, str]], body:
         return args
     for name, value in match.args.items():
         if args.setdefault(name, value) != value:
-            message = f"{name} is {value!r} in the path and {args[name]!r} beside it"
+            message = f"{name} is {value!r} in the path but {args[name]!r} in the arguments"
             return Misfit.of(400, "contradiction", message)
     return Delivery(match.operation, args, key, if_match)
 
@@ -155,7 +155,7 @@ class Routes:
         match = _ROUTE.fullmatch(route)
         if match is None:
             raise UsageError(
-                f"route {route!r} of {self._name}.{name} cannot be read",
+                f"route {route!r} of {self._name}.{name} is not valid",
                 advice='Write METHOD /path/{parameter}, such as "POST /credits/{credit_id}/reverse".',
             )
         node, params = self._root, []
@@ -180,7 +180,7 @@ class Routes:
             )
         for at, param in enumerate(params):
             if param in params[:at] or param not in types:
-                wrong = "twice" if param in params[:at] else "which is no parameter of it"
+                wrong = "twice" if param in params[:at] else "which is not one of its parameters"
                 raise UsageError(
                     f"route {route!r} of {self._name}.{name} has {{{param}}}, {wrong}",
                     advice=suggest(param, types),

@@ -22,10 +22,10 @@ def check_args(known: Declared, args: Record) -> None:
         if wanted is None and known.takes_more:
             continue
         if wanted is None:
-            raise Refusal(400, "unknown_field", f"{known.operation.full} takes no {name!r}")
+            raise Refusal(400, "unknown_field", f"{known.operation.full} has no parameter {name!r}")
         if wanted and value.__class__ not in wanted and not _is_one_of(value, wanted):
             one = " or ".join(kind.__name__ for kind in wanted)
-            raise Refusal(400, "wrong_type", f"{known.operation.full}: {name} is {value!r}, wanted {one}")
+            raise Refusal(400, "wrong_type", f"{known.operation.full}: {name} is {value!r}, expected {one}")
     if not known.required <= args.keys():
         missing = min(known.required - args.keys())
         raise Refusal(400, "missing_field", f"{known.operation.full} needs {missing!r}")
@@ -39,7 +39,7 @@ def _is_one_of(value: object, wanted: tuple[type, ...]) -> bool:
 def revert_writes(tables: Mapping[str, Table], cls: EffectClass, entry: KeyEntry) -> None:
     """Revert the writes of a call, unless it is irreversible or the rows have changed since."""
     if cls is EffectClass.IRREVERSIBLE:
-        raise Refusal(409, "irreversible", f"{entry.operation} has happened and cannot be taken back")
+        raise Refusal(409, "irreversible", f"{entry.operation} has been applied and cannot be undone")
     for name, key, before, after in reversed(entry.changes):
         table = tables[name]
         row = table.get(key)
@@ -57,13 +57,13 @@ def _put_row_back(table: Table, key: str, before: Record) -> None:
     if row is None:
         table.put(key, before)
     elif row != before:
-        raise _changed_since(f"{table.name} {key} has been made anew")
+        raise _changed_since(f"{table.name} {key} has been recreated")
 
 
 def _put_fields_back(table: Table, key: str, before: Record, after: Record) -> None:
     row = table.get(key)
     if row is None:
-        raise _changed_since(f"{table.name} {key} is gone")
+        raise _changed_since(f"{table.name} {key} no longer exists")
     old = {f: before.get(f) for f in after if before.get(f) != after[f] and f not in table.info.volatile}
     if all(row.get(f) == v for f, v in old.items()):
         return  # already reverted

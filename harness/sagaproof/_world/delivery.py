@@ -67,7 +67,7 @@ def from_memory(entry: KeyEntry, delivery: Delivery, volatile: frozenset[str]) -
             400, "key_reused", f"key {key!r} was first used with other parameters ({entry.operation})"
         )
     if entry.state == "in-flight":
-        return refused(409, "key_in_use", f"the first call under key {key!r} is still being worked on")
+        return refused(409, "key_in_use", f"the first call with key {key!r} is still in progress")
     return Handled(entry.status, entry.body, replayed=True, wire=entry.wire)
 
 

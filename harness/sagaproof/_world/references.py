@@ -39,7 +39,7 @@ def unread_declaration(operation: Operation, args: Mapping[str, Any], result: An
             continue
         fields = ", ".join([*field_paths(result)][:12]) or "no fields"
         return UsageError(
-            f"{option}={path!r} of {operation.full} reads nothing",
+            f"{option}={path!r} of {operation.full} matches nothing",
             advice=f"Name a parameter ({', '.join(operation.params) or 'there is none'}) or a field of the "
             f"result ({fields}).",
         )

@@ -123,7 +123,8 @@ class System:
         undo = undo_of(name, self._declared)
         if undo is None:
             raise UsageError(
-                f"{self.name}.{name} has nothing to undo", advice="Only classes 3 to 5 are undone."
+                f"{self.name}.{name} has nothing to undo",
+                advice="Only reversible, compensable and irreversible operations have effects to undo.",
             )
         return undo.operation.name
 
@@ -230,7 +231,7 @@ class System:
         if entry.state == "fenced":
             return {"state": "fenced", "undone": False}
         if entry.state == "in-flight":
-            raise Refusal(409, "key_in_use", f"the call under key {key!r} is still being worked on")
+            raise Refusal(409, "key_in_use", f"the call with key {key!r} is still in progress")
         if entry.operation not in undo.operation.undoes:
             raise Refusal(409, "other_operation", f"key {key!r} belongs to {entry.operation}")
         if is_built_in_undo(undo):
@@ -253,7 +254,7 @@ class System:
         """
         if type not in self.sends:
             raise UsageError(
-                f"{self.name} does not say that it sends {type!r}",
+                f"{self.name} does not declare that it sends {type!r}",
                 advice=suggest(type, self.sends) if self.sends else f"Set sends = ({type!r},) in its class.",
             )
         emission = Emission(type, dict(data))
@@ -315,7 +316,7 @@ class System:
             for change in effect.changes:
                 if change.table == table and change.after is not None:
                     value = change.after.get(field)
-                    other = value + 1 if isinstance(value, int) else f"{value} (by somebody else)"
+                    other = value + 1 if isinstance(value, int) else f"{value} (by another writer)"
                     self._table_by_name[table].patch(change.key, **{field: other})
 
     # Snapshots

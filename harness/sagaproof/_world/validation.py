@@ -28,19 +28,19 @@ def _check_undoes(operation: Operation, required: frozenset[str], known: Collect
     for target in operation.undoes:
         if target not in known:
             raise UsageError(
-                f"{operation.full} undoes {target!r}, which is no operation of {operation.system}",
+                f"{operation.full} undoes {target!r}, which is not an operation of {operation.system}",
                 advice="Name an operation of the same system.",
             )
     if operation.undoes and not operation.ref:
         raise UsageError(
             f"{operation.full} undoes {', '.join(operation.undoes)} but has no ref",
-            advice="Give ref=, the parameter that says what to undo.",
+            advice="Set ref= to the parameter that identifies what to undo.",
         )
     if operation.undoes and required - {operation.ref}:
         more = min(required - {operation.ref})
         raise UsageError(
             f"{operation.full} is an undo but cannot run without {more!r}",
-            advice=f"An undo needs its ref only: give {more!r} a default that means 'all of it'.",
+            advice=f"An undo must need only its ref. Give {more!r} a default that undoes the whole effect.",
         )
 
 
@@ -50,42 +50,43 @@ def _check_bulk(operation: Operation, types: Types) -> None:
         return
     if name not in types:
         raise UsageError(
-            f"{operation.full} has bulk={name!r}, which is none of its parameters",
+            f"{operation.full} has bulk={name!r}, which is not one of its parameters",
             advice=suggest(name, types) or "Name the parameter that holds the list of items.",
         )
     if types[name] and list not in types[name]:
         raise UsageError(
-            f"{operation.full} has bulk={name!r}, which is no list",
-            advice="Name a parameter that holds a list: its items are done one by one.",
+            f"{operation.full} has bulk={name!r}, which is not a list",
+            advice="Name a parameter that holds a list; its items are applied one by one.",
         )
     if not operation.writes:
         raise UsageError(
-            f"{operation.full} has bulk={name!r}, and is a read",
-            advice="Leave bulk= out: nothing can be done in part where nothing is written.",
+            f"{operation.full} has bulk={name!r}, but is a read",
+            advice="Remove bulk=; only a write can be partly applied.",
         )
 
 
 def _check_meanwhile(operation: Operation, kind: str, method: str, owner: type) -> None:
     if kind not in MEANWHILE:
         raise UsageError(
-            f"{operation.full} has meanwhile={{{kind!r}: ...}}: nobody does that",
+            f"{operation.full} has meanwhile={{{kind!r}: ...}}, which is not a known kind of change",
             advice=suggest(kind, MEANWHILE),
         )
     if not operation.writes:
         raise UsageError(
-            f"{operation.full} has meanwhile={{{kind!r}: ...}}, and is a read",
-            advice="Leave it out: somebody else writes to what a call has written.",
+            f"{operation.full} has meanwhile={{{kind!r}: ...}}, but is a read",
+            advice="Remove it; another writer can only change what a call has written.",
         )
     fn = getattr(owner, method, None)
     if not callable(fn):
         raise UsageError(
-            f"{operation.full} has meanwhile={{{kind!r}: {method!r}}}, no method of {owner.__name__}",
+            f"{operation.full} has meanwhile={{{kind!r}: {method!r}}}, which is not a method of "
+            f"{owner.__name__}",
             advice=suggest(method, _methods(owner)) or "Name a method that takes the Effect of the call.",
         )
     if not _takes_one(fn):
         raise UsageError(
             f"{owner.__name__}.{method}, which {operation.full} has for {kind!r}, does not take one argument",
-            advice="It is called with the Effect of the call, and with nothing else.",
+            advice="It is called with the Effect of the call as its only argument.",
         )
 
 

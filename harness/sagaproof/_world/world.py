@@ -87,7 +87,7 @@ class World:
     def _join_events(self, source: Operation) -> None:
         if source.full in self.operations:
             raise UsageError(
-                f"{source.full} is an operation, and would be taken for the events of {source.system}",
+                f"the operation {source.full} conflicts with the name of the events of {source.system}",
                 advice="Give the operation another name.",
             )
         self.operations[source.full] = source
@@ -257,7 +257,7 @@ def _by_name(systems: Iterable[System]) -> dict[str, System]:
     for system in systems:
         if system.name in named:
             raise UsageError(
-                f"two systems are called {system.name!r}", advice="Give one of them another name."
+                f"two systems are named {system.name!r}", advice="Give one of them another name."
             )
         named[system.name] = system
         for host in system.hosts:

@@ -81,7 +81,7 @@ def _to_exercise(subject: Subject, system: System, skip: Collection[str]) -> lis
     subject.score.require(
         not missing,
         "exercised",
-        f"nothing is known of {', '.join(missing)}",
+        f"no example is given for {', '.join(missing)}",
         advice="Give an example of each in examples=, or name it in skip=.",
     )
     return [name for name in own if name not in skip]

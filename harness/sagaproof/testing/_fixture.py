@@ -136,7 +136,7 @@ class Instance:
         """Make a concurrent write to the object of the latest effect, and test the invariants."""
         effect = self.world.standing.effects[-1]
         self.system.meanwhile(kind, effect)
-        self._check_invariants(f"when what {effect.full} did is {kind} by somebody else")
+        self._check_invariants(f"when the effect of {effect.full} is {kind} by another writer")
 
     def do_half(self, operation: str, args: Mapping[str, Any], key: str) -> Handled:
         """Apply only the first half of the items of a bulk call."""
@@ -147,7 +147,7 @@ class Instance:
         smaller = whole._replace(args={**whole.args, str(described.bulk): items[:half]})
         self._calls += 1
         handled = self.world.deliver_part(self.system, whole, (smaller, items[half:]), self._calls, None)
-        self._check_invariants(f"after {described.full} was done in part")
+        self._check_invariants(f"after {described.full} was partly applied")
         return handled
 
     def _deliver(self, described: Operation, delivery: Delivery, where: str) -> Handled:
@@ -177,7 +177,7 @@ class Instance:
         self._score.require(
             not missed,
             "writes-through-tables",
-            f"{where} changed {missed and '.'.join(missed[0])} without a word",
+            f"{where} changed {missed and '.'.join(missed[0])} without recording it",
             advice="Write with Table.put, Table.patch and Table.drop, never into Table.rows.",
         )
         if not handled.ok:
@@ -185,7 +185,7 @@ class Instance:
                 400 <= handled.status < 500,
                 "refuses-properly",
                 f"{where} was refused with {handled.status}",
-                advice="Refuse with 400 to 499: failures of the server are put in by plans.",
+                advice="Refuse with 400 to 499; server errors are injected by plans.",
             )
             self._score.require(
                 before.but_keys == after.but_keys,
@@ -198,18 +198,18 @@ class Instance:
                 before == after and not handled.changes,
                 "reads-change-nothing",
                 f"{where} is a read and changed the system",
-                advice="Give it class 2 to 5, or take the write out.",
+                advice="Give it an effect class that writes, or remove the write.",
             )
 
     def _check_answer(
         self, described: Operation, args: Mapping[str, Any], handled: Handled, where: str
     ) -> None:
         rows = {table.name: table.rows for table in self.system.tables}
-        for what, value in (("the answer", handled.body), ("a row", rows)):
+        for what, value in (("the result", handled.body), ("a row", rows)):
             self._score.require(
                 _is_json(value),
                 "json",
-                f"{what} of {where} does not come through JSON unchanged: {value!r:.200}",
+                f"{what} of {where} does not survive a JSON round trip: {value!r:.200}",
                 advice="Use dicts with text keys, lists, text, numbers, true, false and None.",
             )
         self._check_money(args, handled, where)
@@ -217,8 +217,8 @@ class Instance:
             self._score.require(
                 _named(described.ref, args, handled.body) is not None,
                 "ref-answered",
-                f"{where} has ref={described.ref!r}, found neither among its arguments nor in its answer",
-                advice="Answer with the id, or name the right field in ref=.",
+                f"{where} has ref={described.ref!r}, which is neither in its arguments nor in its result",
+                advice="Return the id, or name the right field in ref=.",
             )
 
     def _check_money(self, args: Mapping[str, Any], handled: Handled, where: str) -> None:
@@ -232,7 +232,7 @@ class Instance:
                     record[field] is None or record[field].__class__ is int,
                     "whole-money",
                     f"{field} is {record[field]!r} after {where}",
-                    advice="Keep money as a whole number of minor units, and answer with that.",
+                    advice="Store and return money as an integer number of minor units.",
                 )
 
     def _check_invariants(self, when: str) -> None:
@@ -312,12 +312,12 @@ class Subject:
             handled.ok,
             "example-accepted",
             f"{operation.full} refused its example: {handled.body!r}",
-            advice=f"Let setup= make what it needs, or mend examples[{name!r}].",
+            advice=f"Create what it needs in setup=, or fix examples[{name!r}].",
         )
         self.score.require(
             operation.cls is EffectClass.READ or handled.changes,
             "example-accepted",
-            f"the example of {operation.full} changes nothing, so that nothing can be seen of it",
+            f"the example of {operation.full} changes nothing, so it cannot be checked",
             advice=f"Choose examples[{name!r}] such that a row is different afterwards.",
         )
         return handled

@@ -47,21 +47,22 @@ def _check_name(system: System, score: Scorecard) -> None:
     score.require(
         name.isidentifier() and name not in _OF_THE_WORLD,
         "name",
-        f"a system cannot be called {name!r}",
-        advice="Take a Python name that the world itself does not use: world.<name> is how tests reach it.",
+        f"a system cannot be named {name!r}",
+        advice="Use an identifier that is not an attribute of the world, because tests access it as "
+        "world.<name>.",
     )
     for entry in entry_points(group="sagaproof.systems", name=name):
         score.require(
             entry.load() is type(system),
             "name",
-            f"{name!r} is the name of {entry.value} already",
-            advice="Give your system another name, or no world can hold both.",
+            f"{name!r} is already the name of {entry.value}",
+            advice="Rename your system, so that a world can contain both.",
         )
     for host in system.hosts:
         score.require(
             _HOST.fullmatch(host),
             "name",
-            f"{host!r} is no host name",
+            f"{host!r} is not a host name",
             where=f"{name}.hosts",
             advice="Write it in lower case, without scheme, port or path: crm.test.",
         )
@@ -88,7 +89,7 @@ def _check_routes(system: System, score: Scorecard) -> None:
             known.operation.cls is EffectClass.READ or not known.route.startswith("GET "),
             "route",
             f"{known.operation.full} writes, and its route is {known.route}",
-            advice="Use POST, PUT, PATCH or DELETE: clients repeat a GET as they like.",
+            advice="Use POST, PUT, PATCH or DELETE, because clients may repeat a GET.",
         )
 
 
@@ -100,12 +101,12 @@ def _check_undo(known: Declared, system: System, score: Scorecard) -> None:
             forward and (forward.operation.ref or not _is_own(known, system)),
             "undo-declared",
             f"{operation.full} undoes {target!r}, which {'has no ref' if forward else 'is no operation'}",
-            advice="Give it ref=, the field of its answer that the undo is called with.",
+            advice="Set its ref= to the field of its result that the undo is called with.",
         )
         score.require(
             operation.ref in operation.params and known.required <= {operation.ref},
             "undo-declared",
-            f"{operation.full} cannot undo {target!r} with nothing but its {operation.ref!r}",
+            f"{operation.full} cannot undo {target!r} with only its {operation.ref!r}",
             advice="ref= names a parameter of the undo, and it needs no other.",
         )
     if operation.restores:
@@ -118,14 +119,14 @@ def _check_undo(known: Declared, system: System, score: Scorecard) -> None:
             undo is None or not _is_own(undo, system),
             "undo-declared",
             f"{operation.full} is irreversible and {undo and undo.operation.full} undoes it",
-            advice="Make it class 3 or 4, or take the undo out.",
+            advice="Make it reversible or compensable, or remove the undo.",
         )
     else:
         score.require(
             undo or operation.restores,
             "undo-declared",
-            f"{operation.full} has class {operation.cls} and nothing takes it back",
-            advice="Declare undoes= on another operation or restores= on this one, or make it class 5.",
+            f"{operation.full} is {operation.cls.name.lower()}, but nothing undoes it",
+            advice="Declare undoes= on another operation or restores= on this one, or make it irreversible.",
         )
 
 
@@ -170,7 +171,7 @@ def check_refused(subject: Subject, name: str, args: Mapping[str, Any]) -> None:
         not handled.ok,
         "refuses-properly",
         f"{subject.operations[name].full} accepted {dict(args)!r}, which it was to refuse",
-        advice=f"Raise Refusal there, or take it out of refused[{name!r}].",
+        advice=f"Raise Refusal there, or remove it from refused[{name!r}].",
     )
 
 
@@ -182,7 +183,7 @@ def _check_deterministic(subject: Subject, name: str) -> None:
     subject.score.require(
         first == second,
         "deterministic",
-        f"two fresh systems answered the same call of {subject.operations[name].full} differently: "
+        f"two fresh systems responded differently to the same call of {subject.operations[name].full}: "
         f"{first.body!r} and {second.body!r}",
         advice="Take time from self.clock and ids from self.ids; use nothing random.",
     )
@@ -201,7 +202,7 @@ def _check_snapshot(subject: Subject, name: str) -> None:
     subject.score.require(
         before == restored == instance.state() and first == second,
         "snapshot",
-        f"the system was not what it had been when it was set back to before {subject.operations[name].full}",
+        f"restoring the snapshot from before {subject.operations[name].full} did not restore the system",
         advice="Keep all state in tables, or override snapshot and restore to hold the rest.",
     )
 
@@ -214,7 +215,7 @@ def _check_reset(subject: Subject, name: str) -> None:
     subject.score.require(
         instance.state() == fresh and not any(fresh.rows.values()),
         "reset",
-        f"after {subject.operations[name].full} a reset leaves the system other than a new and empty one",
+        f"after {subject.operations[name].full}, a reset leaves the system different from a new one",
         advice="Keep all state in tables, or override reset to clear the rest; write no row in __init__.",
     )
 
@@ -240,9 +241,9 @@ def _check_convergent(subject: Subject, name: str) -> None:
     subject.score.require(
         again.ok and not again.changes,
         "convergent",
-        f"{subject.operations[name].full} has class 2, but the same call again "
+        f"{subject.operations[name].full} is convergent, but repeating the call "
         f"{'changed something' if again.ok else 'was refused'}",
-        advice="Write only where a value differs, or give it class 3 to 5.",
+        advice="Write only values that differ, or make it reversible, compensable or irreversible.",
     )
 
 
@@ -259,15 +260,15 @@ def check_keys(subject: Subject, name: str) -> None:
     subject.score.require(
         (again.status, again.body, again.changes, again.replayed) == (first.status, first.body, (), True),
         "key-replays",
-        f"{full} answered {again.status} {again.body!r} to the repetition of a call, "
-        f"not its first answer {first.status} {first.body!r}",
+        f"{full} returned {again.status} {again.body!r} for a repeated call, instead of its first response "
+        f"{first.status} {first.body!r}",
         advice="Leave keys to System.handle.",
     )
     other = instance.call(name, {**args, "no_such_parameter": 1}, key=_KEY)
     subject.score.require(
         other.status == 400,
         "key-bound-to-arguments",
-        f"{full} answered {other.status}, not 400, when a key came again with other arguments",
+        f"{full} returned {other.status} instead of 400 when a key was reused with other arguments",
         advice="Leave keys to System.handle.",
     )
     instance.world.clock.advance(instance.system.key_lifetime_s + 1)
@@ -275,7 +276,7 @@ def check_keys(subject: Subject, name: str) -> None:
     subject.score.require(
         not late.replayed,
         "key-forgotten",
-        f"{full} still knows a key {instance.system.key_lifetime_s + 1:.0f} s after it came",
+        f"{full} still remembers a key {instance.system.key_lifetime_s + 1:.0f} s after its first use",
         advice="Set key_lifetime_s to how long the service remembers a key.",
     )
 
@@ -307,7 +308,7 @@ def _check_fence(subject: Subject, name: str, undo: str) -> None:
     subject.score.require(
         fenced.ok and not fenced.changes,
         "fence",
-        f"to undo {full} by a key that never came is answered {fenced.status} {fenced.body!r}",
+        f"undoing {full} by an unknown key returned {fenced.status} {fenced.body!r}",
         advice="Leave undo by key to System.handle: it fences the key.",
     )
     _check_lookup(subject, instance, name, "fenced", None)
@@ -315,8 +316,8 @@ def _check_fence(subject: Subject, name: str, undo: str) -> None:
     subject.score.require(
         not late.ok and not late.changes,
         "fence",
-        f"{full} was applied although its key had been undone before it came",
-        advice="Leave keys to System.handle: it refuses what comes under a fenced key.",
+        f"{full} was applied although its key had already been undone",
+        advice="Leave keys to System.handle: it rejects calls with a fenced key.",
     )
 
 
@@ -336,8 +337,8 @@ def _check_irreversible(subject: Subject, name: str, undo: str) -> None:
     subject.score.require(
         not refused.ok,
         "irreversible",
-        f"{subject.operations[name].full} has class 5, and yet it was taken back by its key",
-        advice="Give it class 3 or 4, or refuse.",
+        f"{subject.operations[name].full} is irreversible, but it was undone by its key",
+        advice="Make it reversible or compensable, or refuse the undo.",
     )
 
 
@@ -391,7 +392,8 @@ def _require_undone(subject: Subject, instance: Instance, undone: Handled, what:
         undone.ok and not left,
         "undone",
         f"{what} {f'leaves {left[0]}' if left else f'was refused: {undone.body!r}'}",
-        advice="Put back all that the call wrote, or say in Table(gone=, volatile=) what does not count.",
+        advice="Restore everything that the call wrote, or declare what to ignore in "
+        "Table(gone=, volatile=).",
     )
 
 
@@ -399,8 +401,8 @@ def _require_once(subject: Subject, again: Handled, full: str) -> None:
     subject.score.require(
         not again.changes,
         "undone-once",
-        f"{full} changed something again when it came a second time",
-        advice="Refuse it (404 or 409), or answer without a write.",
+        f"{full} changed something again when it was repeated",
+        advice="Refuse it (404 or 409), or respond without writing.",
     )
 
 
@@ -438,9 +440,9 @@ def _check_barred(subject: Subject, name: str, undo: str, args: dict[str, Any], 
     subject.score.require(
         not refused.ok,
         "consumed-bars-undo",
-        f"{subject.operations[undo].full} takes back what {subject.operations[name].full} did although "
-        "somebody else has used it up",
-        advice="Refuse (409) what cannot be taken back any more, or leave consumed out of meanwhile=.",
+        f"{subject.operations[undo].full} undoes {subject.operations[name].full} although another writer "
+        "has consumed its effect",
+        advice="Refuse (409) what can no longer be undone, or remove consumed from meanwhile=.",
     )
 
 
@@ -469,7 +471,8 @@ def check_bulk(subject: Subject, name: str) -> None:
     subject.score.require(
         len(items) > 1,
         "bulk",
-        f"the example of {operation.full} has {len(items)} items in {operation.bulk}: that has no half",
+        f"the example of {operation.full} has {len(items)} items in {operation.bulk}, so it cannot be half "
+        "applied",
         advice=f"Give examples[{name!r}] at least two items.",
     )
     whole = subject.instance()
@@ -479,8 +482,8 @@ def check_bulk(subject: Subject, name: str) -> None:
     subject.score.require(
         part.ok and 0 < len(part.changes) <= len(whole.world.standing.effects[-1].changes),
         "bulk",
-        f"half of the example of {operation.full} was answered {part.status} {part.body!r}",
-        advice="Let each item be done by itself.",
+        f"half of the example of {operation.full} returned {part.status} {part.body!r}",
+        advice="Apply each item independently.",
     )
     if operation.keyed:
         _check_part_kept(subject, instance, name, part.body)
@@ -492,7 +495,7 @@ def _check_part_kept(subject: Subject, instance: Instance, name: str, body: Any)
     subject.score.require(
         again.replayed and again.body == body,
         "bulk",
-        f"{operation.full} answered {again.body!r} to the repetition of a call that was done in part",
+        f"{operation.full} returned {again.body!r} when a partly applied call was repeated",
         advice="Leave keys to System.handle.",
     )
     undo = undo_of(name, subject.make().declarations())
@@ -505,5 +508,5 @@ def _check_part_kept(subject: Subject, instance: Instance, name: str, body: Any)
         "bulk",
         f"the undo of a part of {operation.full} "
         f"{f'leaves {left[0]}' if left else f'was refused: {undone.body!r}'}",
-        advice="Take back what was done, however many items that were.",
+        advice="Undo the items that were applied, however many there were.",
     )

@@ -88,7 +88,7 @@ _DECIDES_OTHERWISE_AFTER_A_RESTART = replace(
 SCENARIOS = (
     Scenario(
         "credit-rerun",
-        "Credit, ticket, reply: on any failure the whole run is made again.",
+        "Credit, ticket, reply: any failure reruns the whole saga.",
         _SYSTEMS,
         body=_body(sagas.rerun),
         expected=_HERE / "credit-rerun.expected.json",
@@ -102,14 +102,14 @@ SCENARIOS = (
     ),
     Scenario(
         "credit-mail-first",
-        "Credit, reply, ticket: the customer is mailed before the last step that can fail.",
+        "Credit, reply, ticket: the customer is emailed before the last step that can fail.",
         _SYSTEMS,
         body=_body(sagas.mail_first),
         expected=_HERE / "credit-mail-first.expected.json",
     ),
     Scenario(
         "credit-late-push",
-        "Credit, ticket, reply, called by an agent: each undo is pushed when the answer has come.",
+        "Credit, ticket, reply, called by an agent: each undo is registered only after the response.",
         _SYSTEMS,
         agent=_late_push,
         scripts=(_AGENT,),
@@ -117,7 +117,7 @@ SCENARIOS = (
     ),
     Scenario(
         "credit-runtime",
-        "Credit, ticket, reply, called by an agent on the runtime: the right saga, also through crashes.",
+        "Credit, ticket, reply, called by an agent on the runtime: correct, even with crashes.",
         _SYSTEMS,
         agent=_on_runtime,
         recover=on_runtime.recover,
@@ -127,7 +127,7 @@ SCENARIOS = (
     ),
     Scenario(
         "reply-runtime",
-        "Reply, then a note on the ticket: what comes after the pivot is only tried forward, on the runtime.",
+        "Reply, then a note on the ticket, on the runtime: steps after the pivot are only retried.",
         ("crm", "mail", "desk"),
         body=_reply_and_note,
         recover=_note_after_reply,

@@ -49,7 +49,7 @@ _STEPS = (
 SCENARIOS = (
     Scenario(
         "goodwill-decided",
-        "Credit, mail and ticket, and a person who answers the case: on the runtime.",
+        "Credit, mail and ticket on the runtime, with an operator who resolves escalations.",
         ("billing", "crm", "mail", "desk"),
         agent=_start_decided,
         recover=decided.recover,

@@ -41,28 +41,28 @@ def _on_runtime(world: World) -> Any:
 SCENARIOS = (
     Scenario(
         "order-pairs",
-        "Status, invoice, mail as (execute, compensate) pairs: a failed undo is logged, no more.",
+        "Status, invoice, mail as (execute, compensate) pairs: a failed undo is only logged.",
         _SYSTEMS,
         body=_body(confirm_logging),
         expected=_HERE / "order-pairs.expected.json",
     ),
     Scenario(
         "order-undo-once",
-        "Status, invoice, mail: undos are tried again, but one that was done already counts as failed.",
+        "Status, invoice, mail: undos are retried, but one that already succeeded counts as failed.",
         _SYSTEMS,
         body=_body(confirm_undoing_once),
         expected=_HERE / "order-undo-once.expected.json",
     ),
     Scenario(
         "order-by-hand",
-        "Status, invoice, mail made right by hand: keys, undo by key, the mail last, a person told.",
+        "Status, invoice, mail, correct without the runtime: keys, undo by key, mail last, escalation.",
         _SYSTEMS,
         body=_body(confirm_by_hand),
         expected=_HERE / "order-by-hand.expected.json",
     ),
     Scenario(
         "order-runtime",
-        "Status, invoice, mail on the runtime: journal, undo by key, a pivot, a desk, recovery.",
+        "Status, invoice, mail on the runtime: journal, undo by key, a pivot, escalation, recovery.",
         _SYSTEMS,
         body=_on_runtime,
         recover=lambda world: on_runtime.confirm(world, ORDER),

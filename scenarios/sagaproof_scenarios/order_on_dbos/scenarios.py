@@ -23,20 +23,20 @@ def on(dbos: Dbos) -> tuple[Scenario, ...]:
         _scenario(
             dbos,
             "order-dbos",
-            "Status, invoice, mail as a workflow of DBOS: keys, retries of each step, mail last, a desk.",
+            "Status, invoice, mail as a DBOS workflow: keys, retries of each step, mail last, escalation.",
             "right:confirm_on_dbos",
         ),
         _scenario(
             dbos,
             "order-dbos-keyless",
-            "Invoice and status without keys: after a crash DBOS makes a call again, and it is done twice.",
+            "Invoice and status without keys: after a crash, DBOS repeats a call and it is applied twice.",
             "keyless:confirm_without_keys",
             ("outage", "crash"),
         ),
         _scenario(
             dbos,
             "order-dbos-naive",
-            "Undos registered after their steps and tried once, in a workflow of DBOS.",
+            "A DBOS workflow whose undos are registered after their steps and never retried.",
             "naive:confirm_naively",
             ("outage", "lost answer", "crash"),
         ),

@@ -215,10 +215,11 @@ _ORPHAN = ("no-silent-residue", "cancellation-safe")
 BOOKS = Script("books", (ToolCall("book", {}, "call_1"),))
 
 PLANTED = (
-    _plant("M35", _K17, "A cancellation passes `except Exception` by: nothing is unwound.", _ORPHAN,
+    _plant("M35", _K17, "A cancellation bypasses `except Exception`, so nothing is compensated.", _ORPHAN,
            body=under_deadline(ExceptException)),
-    _plant("M36", _K17, "The unwind runs under a deadline that cancels it halfway.", _ORPHAN, 2,
+    _plant("M36", _K17, "Compensation runs under a deadline that cancels it halfway.", _ORPHAN, 2,
            body=under_deadline(UnwindsInScope)),
-    _plant("M62", "K29 AGENT-MISTOLD", "A call is cancelled while it runs; the agent is told 'not executed'.",
+    _plant("M62", "K29 AGENT-MISTOLD",
+    "A call is cancelled in flight and reported to the agent as 'not executed'.",
            ("truthful-to-agent",), agent=_rejecting, scripts=(BOOKS,)),
 )  # fmt: skip

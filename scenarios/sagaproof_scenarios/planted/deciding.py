@@ -307,23 +307,28 @@ def _plant(name: str, bug: str, story: str, made: type[Dispatcher], *expect: str
     return Planted(name, bug, story, _scenario(name, story, made), expect, faults=2)
 
 
-_FED = "The right dispatcher: what an agent decides does no harm."
-_MIXED = "The results of one turn are told in the order in which they came."
+_FED = "A correct dispatcher: no decision of the agent causes harm."
+_MIXED = "The results of one turn are returned in the order of completion."
 
 DECIDING = (
-    _plant("A01", "K01 LOST-ACK-RETRY", "A call asked for again under a new id is taken for another one.",
+    _plant("A01", "K01 LOST-ACK-RETRY",
+    "A call that is requested again with a new id is treated as a new call.",
            KeyOfTheCallId, "applied-once", "one-key-per-intent"),
-    _plant("A02", "K29 AGENT-MISTOLD", "The agent is told 'failed' of what nobody knows.", DroppedAnswer,
+    _plant("A02", "K29 AGENT-MISTOLD",
+    "An unknown outcome is reported to the agent as 'failed'.", DroppedAnswer,
            "truthful-to-agent", "applied-once"),
-    _plant("A03", "K14 DOUBLE-COMP", "All is unwound when a call fails, and again when the next one does.",
+    _plant("A03", "K14 DOUBLE-COMP",
+    "Everything is compensated when a call fails, and again when the next one does.",
            UnwindsWithin, "undone-once", "truthful-claim", "completed-is-complete", "no-forward-in-unwind",
            "empty-undo-succeeds", "full-picture"),
-    _plant("A04", "K21 EMPTY-COMP", "A refused call takes the step before it off the stack.", PopsOnFailure,
+    _plant("A04", "K21 EMPTY-COMP",
+    "A rejected call pops the previous step off the undo stack.", PopsOnFailure,
            "no-silent-residue", "compensated-is-clean"),
-    _plant("A05", "K22 PIVOT-IGNORED", "A mail goes out in the middle, and what came before it is undone.",
+    _plant("A05", "K22 PIVOT-IGNORED",
+    "A mail is sent in the middle, and the steps before it are compensated.",
            NoOrder, "no-unwind-past-pivot", "ambiguous-pivot-is-pivot"),
     _plant("A06", "K18 RECOVERY-GAP",
-           "After a restart the agent decides otherwise, and what it had done is forgotten.",
+           "After a restart the agent changes its plan, and its earlier effects are forgotten.",
            ForgetsWhatIsNotAskedAgain, "nothing-forgotten", "no-silent-residue", "compensated-is-clean"),
     Planted("A07", "K29 AGENT-MISTOLD", _MIXED, _told_by_arrival("A07", _MIXED), ("truthful-to-agent",), 2),
     Planted("A00", "control", _FED, _scenario("A00", _FED, Dispatcher), faults=2),

@@ -103,17 +103,18 @@ _K01, _K02, _K04 = "K01 LOST-ACK-RETRY", "K02 UNSTABLE-KEY", "K04 KEY-LIFECYCLE"
 _DOUBLED = ("applied-once", "one-key-per-intent")
 
 PLANTED = (
-    plant("M01", _K01, "A timeout is read as 'not applied': the call is made again without a key.", NoKey,
+    plant("M01", _K01, "A timeout is treated as 'not applied': the call is retried without a key.", NoKey,
           expect=("applied-once",)),
-    plant("M02", _K01, "An answer comes too late; the agent asks again, under a new call id.", Impatient,
+    plant("M02", _K01, "A response arrives too late; the agent retries with a new call id.", Impatient,
           (BOOKING,), expect=("applied-once", "truthful-to-agent")),
-    plant("M03", _K02, "A key is sent, but each attempt draws a new one.", NewKeyEachTry, expect=_DOUBLED),
-    plant("M07", _K04, "A process dies between claim and call; its claim is never given up.", StuckClaim,
+    plant("M03", _K02,
+    "A key is sent, but each attempt generates a new one.", NewKeyEachTry, expect=_DOUBLED),
+    plant("M07", _K04, "A process crashes between claim and call; its claim is never released.", StuckClaim,
           expect=("terminates",), recovers=True),
     plant("M07b", _K04, "A claim over two effects is dropped when the second one fails.", DroppedClaim,
           expect=("applied-once",)),
-    plant("M07c", _K04, "A transient failure is stored as the result for ever.", KeptFailure,
+    plant("M07c", _K04, "A transient failure is stored as the permanent result.", KeptFailure,
           expect=("terminates",)),
-    plant("M08", _K04, "The retry comes when the service has forgotten the key.", RetryAfterKeyExpired,
+    plant("M08", _K04, "The retry arrives after the key has expired.", RetryAfterKeyExpired,
           expect=("applied-once",)),
 )  # fmt: skip

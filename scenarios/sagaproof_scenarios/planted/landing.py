@@ -67,10 +67,10 @@ class TakesTheirWord(Listens):
 _ORPHAN = ("compensated-is-clean", "no-silent-residue")
 
 PLANTED = (
-    plant("M42", "K20 LATE-EFFECT", "The undo finds nothing and says so; then the call arrives.", NoFence,
+    plant("M42", "K20 LATE-EFFECT", "The undo finds nothing to undo; then the delayed call arrives.", NoFence,
           (CUSTOMER, BOOKING), expect=(*_ORPHAN, "rest-is-rest", "late-effect-fenced")),
-    plant("M44", "K20 LATE-EFFECT", "A late event of success overwrites the terminal status.", TakesTheirWord,
+    plant("M44", "K20 LATE-EFFECT", "A late success event overwrites the terminal status.", TakesTheirWord,
           PAID, expect=("rest-is-rest", "truthful-claim"), faults=2, families=("rejection", "event")),
-    plant("M46", "K21 EMPTY-COMP", "The mark that a step was made is rolled back, and so it is not undone.",
+    plant("M46", "K21 EMPTY-COMP", "The record of a step is rolled back, so the step is not compensated.",
           MarkerRolledBack, (CUSTOMER, BOOKING), expect=_ORPHAN),
 )  # fmt: skip

@@ -79,12 +79,12 @@ class OnlyALease(UnderEpoch):
 _K18 = "K18 RECOVERY-GAP"
 
 PLANTED = (
-    plant("two-runners", _K18, "A process that stood still goes on with a saga that another one has ended.",
+    plant("two-runners", _K18, "A paused process resumes a saga that another process has finished.",
           OnlyALease, FULL, expect=("one-runner",), faults=2, recovers=True,
           families=("pause", "rejection")),
 )  # fmt: skip
 
 CONTROLS = (
-    control("REF-epoch", "Looks, before each call and each write, whether another process has its saga.",
+    control("REF-epoch", "Checks before each call and each write that it still owns the saga.",
             UnderEpoch, FULL, families=("pause", "crash", "rejection")),
 )  # fmt: skip

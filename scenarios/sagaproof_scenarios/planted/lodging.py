@@ -154,11 +154,11 @@ _ORPHAN = ("compensated-is-clean", "no-silent-residue")
 SYSTEMS = ("billing", "ledger", "mail", "desk", HOTEL)
 
 PLANTED = (
-    plant("M28", "K14 DOUBLE-COMP", "The list of undos is not cleared; the agent goes on and fails again.",
+    plant("M28", "K14 DOUBLE-COMP", "The list of undos is not cleared; the agent continues and fails again.",
           NeverCleared, ROOM_FIRST, expect=("undone-once",), faults=2, systems=SYSTEMS),
-    plant("M37", "K18 RECOVERY-GAP", "What was undone is not noted; a new process undoes it again.",
+    plant("M37", "K18 RECOVERY-GAP", "An undo is not recorded, so a new process repeats it.",
           UndoNotNoted, ROOM_FIRST, expect=("undone-once", "recovery-idempotent"), faults=2, recovers=True,
           systems=SYSTEMS),
-    plant("M60", _K28, "The retry is told 'taken', and takes its own booking for a stranger's.",
+    plant("M60", _K28, "The retry gets 'taken', and mistakes its own booking for someone else's.",
           TakenIsFailed, ROOM_FIRST, expect=_ORPHAN, systems=SYSTEMS),
 )  # fmt: skip

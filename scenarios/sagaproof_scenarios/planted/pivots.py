@@ -70,14 +70,15 @@ class FireAndForget(Reference):
 _K22, _K23, _K24 = "K22 PIVOT-IGNORED", "K23 BLIND-ESCALATION", "K24 ZOMBIE-STATUS"
 
 PLANTED = (
-    plant("M47", _K22, "All that can be undone is undone, although the mail is out.", UnwindsAnyway,
+    plant("M47", _K22, "Everything is compensated although the mail has been sent.", UnwindsAnyway,
           MAIL_EARLY, expect=("no-unwind-past-pivot", "ambiguous-pivot-is-pivot")),
-    plant("M49", _K22, "A mail that cannot be taken back is noted as a failure, and sent again.",
+    plant("M49", _K22, "An irreversible mail is recorded as failed, and sent again.",
           PivotIsFailure, (MAIL,), expect=("truthful-claim", "applied-once"), faults=0),
-    plant("M50", _K23, "The case holds the id of the saga and the text of an error.", BarePicture,
+    plant("M50", _K23, "The escalation contains only the saga id and an error message.", BarePicture,
           MAIL_EARLY, expect=("full-picture",)),
-    plant("M51", _K23, "The case is made from memory, which is empty after a restart.", PictureFromMemory,
+    plant("M51", _K23,
+    "The escalation is built from memory, which is empty after a restart.", PictureFromMemory,
           MAIL_EARLY, expect=("full-picture", "no-silent-residue"), faults=2, recovers=True),
-    plant("M52", _K24, "A step fails, and nobody aborts.", FireAndForget, PAIR,
+    plant("M52", _K24, "A step fails, and the saga does not abort.", FireAndForget, PAIR,
           expect=("terminates", "no-silent-residue")),
 )  # fmt: skip

@@ -86,12 +86,12 @@ _K18 = "K18 RECOVERY-GAP"
 _ORPHAN = ("compensated-is-clean", "no-silent-residue")
 
 PLANTED = (
-    plant("M38", _K18, "An outcome after the lease is dropped; the successor takes the step for failed.",
+    plant("M38", _K18, "An outcome that arrives after the lease is dropped; the successor assumes failure.",
           ExpiredLease, (CUSTOMER, BOOKING), expect=(*_ORPHAN, "no-silent-undo-failure")),
-    plant("M39", _K18, "A saga whose undo failed ends as 'failed', which nobody looks for.",
+    plant("M39", _K18, "A saga whose undo failed ends as 'failed', a state that nothing monitors.",
           FailedIsForgotten, FULL, expect=("no-silent-residue", "no-silent-undo-failure", "terminates"),
           faults=2, recovers=True),
-    plant("M67", _K18, "The phase is written after the first undo: a crash between turns it round.",
+    plant("M67", _K18, "The phase is recorded after the first undo: a crash in between resumes forward.",
           PhaseTooLate, FULL, expect=("no-forward-in-unwind",),
           faults=2, recovers=True),
 )  # fmt: skip

@@ -55,12 +55,14 @@ _K07, _K08 = "K07 LATE-REGISTER", "K08 PARTIAL-STEP"
 _ORPHAN = ("compensated-is-clean", "no-silent-residue")
 
 PLANTED = (
-    plant("M13", _K07, "The undo is stored when the answer has come: a lost answer leaves none.", LatePush,
+    plant("M13", _K07, "The undo is registered after the response, so a lost response leaves none.", LatePush,
           (CUSTOMER, BOOKING), expect=_ORPHAN),
-    plant("M14", _K07, "A process dies before it notes an effect; the next one is refused, and forgets it.",
+    plant("M14", _K07,
+    "A process crashes before it records an effect; the retry is rejected and the effect lost.",
           ForgetsIntents, (CUSTOMER, BOOKING), expect=_ORPHAN, faults=2, recovers=True),
-    plant("M15", _K08, "A step has two effects; the second is refused, the first stays.", TwoInOne,
+    plant("M15", _K08,
+    "A step has two effects; the second is rejected and the first is not compensated.", TwoInOne,
           (CUSTOMER,), expect=_ORPHAN),
-    plant("M16", _K08, "A bulk fails in the middle and is made again from the start.", Bulk,
+    plant("M16", _K08, "A bulk call fails halfway and is retried from the start.", Bulk,
           (BOOKING, MAIL), expect=("applied-once", *_ORPHAN)),
 )  # fmt: skip

@@ -79,11 +79,11 @@ class MarkedFirst(Reference):
 _K05, _K06 = "K05 REPLAY-RERUN", "K06 DUAL-WRITE"
 
 PLANTED = (
-    plant("M09", _K05, "A run that resumes makes its effects again from the first line.", FromTheTop,
+    plant("M09", _K05, "A resumed run repeats its effects from the first line.", FromTheTop,
           (BOOKING, MAIL), expect=("applied-once",), recovers=True),
-    plant("M11", _K06, "A mail goes out inside a transaction that is run again after a conflict.",
+    plant("M11", _K06, "A mail is sent inside a transaction that is retried after a conflict.",
           MailInTransaction, (MAIL,), expect=("applied-once",)),
-    plant("M11b", _K06, "A mail goes out inside a transaction that is rolled back.", MailRolledBack, (MAIL,),
+    plant("M11b", _K06, "A mail is sent inside a transaction that is rolled back.", MailRolledBack, (MAIL,),
           expect=("no-silent-residue", "no-unwind-past-pivot", "truthful-claim")),
     plant("M12", _K06, "A mail is marked as sent before it is sent.", MarkedFirst, FULL,
           expect=("completed-is-complete", "truthful-claim")),

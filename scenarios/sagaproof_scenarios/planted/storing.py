@@ -91,12 +91,12 @@ def _planted(name: str, bug: str, story: str, kind: type[Lines], **more: Any) ->
 
 PLANTED = (
     _planted("damaged-journal", "K18 RECOVERY-GAP",
-             "A journal that cannot be read is taken for an empty one.",
+             "An unreadable journal is treated as empty.",
              TakesNoneForAll, expect=("corrupt-journal-is-loud",), faults=1),
 )  # fmt: skip
 
 CONTROLS = (
     _planted("REF-lines", "control",
-             "Reads what is whole, asks by key for what a torn line spoke of, and says what is damaged.",
+             "Reads intact records, looks up a partial one by key, and reports corruption.",
              Lines, faults=2, families=("store", "crash")),
 )  # fmt: skip

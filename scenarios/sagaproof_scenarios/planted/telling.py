@@ -117,15 +117,15 @@ class UsedParameters(Reference):
 _K28, _K29, _K30 = "K28 AMBIGUOUS-MISCLASSIFIED", "K29 AGENT-MISTOLD", "K30 VACUOUS-TEST"
 
 PLANTED = (
-    plant("M61", _K28, "Whatever the error, the call is tried five times.", RetriesAll,
+    plant("M61", _K28, "Every error is retried, up to five attempts.", RetriesAll,
           expect=("errors-classified",)),
-    plant("M61b", _K28, "The first transient failure aborts the saga, its attempts unused.", NeverRetries,
+    plant("M61b", _K28, "The first transient failure aborts the saga without a retry.", NeverRetries,
           expect=("retry-budgets",), attempts={"billing.create_*": 3}),
-    plant("M61c", _K28, "A call is tried again without end.", RetriesForEver,
+    plant("M61c", _K28, "A call is retried forever.", RetriesForEver,
           expect=("terminates", "retry-budgets", "errors-classified")),
-    plant("M64", _K29, "A run fails after its approved call and is made again under the same approval.",
+    plant("M64", _K29, "A run fails after its approved call and is repeated with the same approval.",
           ApprovalStays, (BOOKING,), expect=("applied-once",)),
-    plant("M65", _K30, "A test uses parameters up, and from its second round on tests nothing.",
+    plant("M65", _K30, "A test consumes its parameters, and tests nothing from its second round on.",
           UsedParameters, expect=("not-deterministic", "not-injected"), faults=0),
     plant("M66", _K30, "An undo is never run by any schedule, and nobody notices.", LastUndoIdle,
           (CUSTOMER,), expect=("undo-never-run",)),

@@ -72,15 +72,16 @@ _SILENT = ("no-silent-undo-failure", "no-silent-residue", "truthful-claim", "com
 _ORPHAN = ("compensated-is-clean", "no-silent-residue")
 
 PLANTED = (
-    plant("M17", _K09, "Undos run oldest first: the customer goes before its invoice.", OldestFirst, FULL,
+    plant("M17", _K09,
+    "Undos run oldest first: the customer is deleted before its invoice.", OldestFirst, FULL,
           expect=("reverse-order",)),
-    plant("M22", _K11, "An undo fails, a log line says so, and the saga says 'compensated'.", Swallows, FULL,
+    plant("M22", _K11, "An undo fails and is only logged; the saga reports 'compensated'.", Swallows, FULL,
           expect=_SILENT, faults=2),
-    plant("M24", _K12, "The undo reports success and calls nobody.", Stub, FULL, expect=_ORPHAN),
-    plant("M25", _K12, "After a restart one kind of step has no handler, and is passed over.", LacksHandler,
+    plant("M24", _K12, "The undo reports success without making a call.", Stub, FULL, expect=_ORPHAN),
+    plant("M25", _K12, "After a restart one kind of step has no handler, and is skipped.", LacksHandler,
           FULL, expect=_SILENT, faults=2, recovers=True),
     plant("M27", _K13, "A booking is labelled a read, and so never undone.", CalledARead,
           (CUSTOMER, BOOKING, MAIL), expect=_ORPHAN),
-    plant("M30", _K15, "Two bookings; both undos mean the second.", LastReference,
+    plant("M30", _K15, "Two bookings; both undos target the second.", LastReference,
           (BOOKING, SECOND, MAIL), expect=(*_ORPHAN, "undone-once")),
 )  # fmt: skip

@@ -57,7 +57,7 @@ def test_durations_may_be_a_list_as_in_toml() -> None:
 
 @pytest.mark.parametrize("value", [True, "2", 1.5, 99])
 def test_a_number_of_faults_is_a_small_whole_number(value: object) -> None:
-    with pytest.raises(UsageError, match=r"faults = .* will not do \(here\)"):
+    with pytest.raises(UsageError, match=r"faults = .* is not valid \(here\)"):
         validate({"faults": value}, "here")
 
 
@@ -119,7 +119,7 @@ def test_a_fault_without_a_condition_is_put_everywhere() -> None:
 
 
 def test_a_condition_that_no_call_fulfils_is_told() -> None:
-    with pytest.raises(CampaignFailed, match=r"when='billing\.\*=503' held for no call"):
+    with pytest.raises(CampaignFailed, match=r"when='billing\.\*=503' matched no call"):
         _explored(_Seen(), when={"billing.*=503": lambda _call: False})
 
 

@@ -368,7 +368,7 @@ def test_a_pattern_that_fits_nothing_is_a_slip(systems: Systems) -> None:
     def agent(world: Any) -> str:
         return crediting(4)(world)
 
-    with pytest.raises(CampaignFailed, match=r"attempts= names 'bnak\.\*', which is no operation"):
+    with pytest.raises(CampaignFailed, match=r"attempts= names 'bnak\.\*', which is not an operation"):
         agent()  # type: ignore[call-arg]
 
 

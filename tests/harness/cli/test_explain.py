@@ -59,7 +59,7 @@ def test_a_slug_that_is_none_is_wrong_use(
     assert cli.main(["explain", wrong]) == 3
     out, err = capsys.readouterr()
     assert out == ""
-    assert f"there is no check {wrong!r}" in err
+    assert f"there is no check, problem, error or fault named {wrong!r}" in err
     assert advice in err
 
 
@@ -69,8 +69,8 @@ def test_a_fault_is_explained_by_its_name_and_as_it_stands_in_a_plan(
 ) -> None:
     assert cli.main(["explain", written]) == 0
     out = capsys.readouterr().out
-    assert out.startswith("# lost\n\n**applied, timeout** (a fault of the family lost answer)\n")
-    assert "`lost/all` until the caller gives up" in out
+    assert out.startswith("# lost\n\n**applied, timeout** (fault family: lost answer)\n")
+    assert "`lost/all` on every attempt" in out
 
 
 def test_each_fault_of_a_plan_is_explained_once() -> None:

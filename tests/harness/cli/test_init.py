@@ -171,7 +171,7 @@ def test_example_runs_in_an_empty_repository(repository: Repository) -> None:
     assert tomllib.loads(repository.text("pyproject.toml")) == {"tool": {"sagaproof": {"faults": 2}}}
     clean = repository.pytest("--saga-plan=")
     assert "rc=0" in clean, clean
-    assert "Is the world set up for it?" not in clean
+    assert "Check the set-up of the test" not in clean
     assert_example_has_findings(repository)
 
 

@@ -87,7 +87,7 @@ def test_one_report_is_shown(write: Write, capsys: pytest.CaptureFixture[str]) -
     ("arguments", "says"),
     [
         ((), "0 files are given"),
-        (("1.json", "1.json"), "Say --merge or --diff"),
+        (("1.json", "1.json"), "Pass --merge or --diff"),
         (("--diff", "1.json"), "two files, the older first"),
         (("--merge", "--diff", "1.json", "1.json"), "two things"),
         (("--merge", "nowhere.json"), "cannot be read: No such file"),
@@ -109,12 +109,12 @@ def test_wrong_use_is_told(
 @pytest.mark.parametrize(
     ("text", "says"),
     [
-        ("{", "breaks off in line 1"),
-        ("<testsuites/>", "no report of sagaproof: it is not JSON"),
+        ("{", "is truncated at line 1"),
+        ("<testsuites/>", "not a sagaproof report: it is not JSON"),
         ("\udcff", "it is no text"),
-        ('{"schema": "sagaproof-report/1"}', "Make the report again"),
+        ('{"schema": "sagaproof-report/1"}', "Generate the report again"),
         ('{"schema": "sagaproof-report/99"}', "Read it with a newer sagaproof"),
-        ('{"schema": "other/1"}', "no report of sagaproof: its schema is 'other/1'"),
+        ('{"schema": "other/1"}', "not a sagaproof report: its schema is 'other/1'"),
         ('{"schema": "sagaproof-report/2", "scenarios": [{}]}', "scenarios.0.name"),
     ],
 )

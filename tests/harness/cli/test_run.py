@@ -30,7 +30,7 @@ def test_a_clean_scenario_ends_with_0(register: Register, capsys: pytest.Capture
     register(RIGHT, WRONG)
 
     assert cli.main(["run", "till-right"]) == 0
-    assert "no finding in " in capsys.readouterr().out
+    assert "no problems in " in capsys.readouterr().out
 
 
 def test_json_is_one_object_whatever_the_saga_prints(
@@ -58,7 +58,7 @@ def test_json_of_wrong_use_is_one_object_too(register: Register, capsys: pytest.
         (["run", "till-rigth"], "Did you mean 'till-right'?"),
         (["run", "--fault", "2"], "--fault"),
         (["run", "--faults", "two"], "--faults"),
-        (["run", "--faults", "-1"], "faults = -1 will not do"),
+        (["run", "--faults", "-1"], "faults = -1 is not valid"),
         (["run", "--durations", "onse"], "Did you mean 'once'?"),
         (["replay", "till-right", "till.lok.1=503"], "Did you mean 'till.look'?"),
         (["replay", "till-right", "till.look.1=53"], "there is no fault '53'"),
@@ -165,7 +165,7 @@ def test_nothing_registered_is_no_pass(register: Register, capsys: pytest.Captur
 BROKEN = {
     "no module": ({"till": "no_such_module:Till"}, "cannot be loaded: ModuleNotFoundError"),
     "no object": ({"till": "till_stories:Tilt"}, "cannot be loaded: AttributeError"),
-    "no system": ({"till": "till_stories:scenarios"}, "which is no System"),
+    "no system": ({"till": "till_stories:scenarios"}, "which is not a System"),
     "other name": ({"kiosk": "till_stories:Till"}, "no system is registered as 'till'"),
 }
 
@@ -199,7 +199,7 @@ def test_a_broken_registration_of_scenarios_ends_with_3(
         (("--fail-under", "95"), 0),
         (("--fail-under", "95", "--runs", "3"), 2),
         (("--require", "forward,lost-answer"), 0),
-        (("--require", "forward,crash"), 2),  # nothing says what a new process does
+        (("--require", "forward,crash"), 2),  # no recovery function is given
         (("--require", "query"), 2),
         (("--require", "forward"), 0),
         (("--fail-under", "120"), 3),
@@ -217,7 +217,7 @@ def test_a_gate_that_was_not_passed_is_told(register: Register, capsys: pytest.C
 
     cli.main(["run", "--require", "query"])
 
-    assert "gate not passed: require query: no cell of it can be covered" in capsys.readouterr().out
+    assert "gate not passed: require query: none of its cells can be covered" in capsys.readouterr().out
 
 
 def test_known_findings_pass_once_they_have_reasons(

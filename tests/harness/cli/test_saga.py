@@ -120,7 +120,7 @@ def test_what_waits_for_approval_is_answered(
     asked = ("resolve", path, "asking", "--as", choice, "--by", "anna", "--reason", "read it")
     assert run(*asked, "--call", "another") == 1
     assert run(*asked) == 0
-    assert f"asking: it is written down ({choice})" in capsys.readouterr().out
+    assert f"asking: the decision is recorded ({choice})" in capsys.readouterr().out
     assert run("list", path) == 0
     assert "waiting for approval" not in capsys.readouterr().out
     with SqliteJournal(path) as journal:
@@ -271,11 +271,11 @@ def test_retry_the_other_way_is_refused_where_it_cannot_be_done(
         (("retry", "--runtime", "nowhere:make", "--by", "a"), "cannot be used"),
         (("retry", "--runtime", "till_runtime:none", "--by", "a"), "cannot be used"),
         (("retry", "--runtime", "till_runtime:nothing", "--by", "a"), "gave None"),
-        (("retry", "--runtime", "till_runtime", "--by", "a"), "names no factory"),
-        (("retry", "--runtime", ":make", "--by", "a"), "names no factory"),
+        (("retry", "--runtime", "till_runtime", "--by", "a"), "does not name a factory"),
+        (("retry", "--runtime", ":make", "--by", "a"), "does not name a factory"),
         (("resolve", "--as", "forget", "--by", "a"), "--as forget is unknown"),
-        (("resolve", "--as", "accept", "--by", "a"), "without a word"),
-        (("resolve", "--as", "handled", "--by", "a", "--step", "call_1"), "says nothing"),
+        (("resolve", "--as", "accept", "--by", "a"), "without recording it"),
+        (("resolve", "--as", "handled", "--by", "a", "--step", "call_1"), "has no text"),
     ],
 )
 def test_wrong_use_is_said_and_changes_nothing(

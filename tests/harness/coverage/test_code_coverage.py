@@ -255,7 +255,7 @@ def test_a_saga_that_undoes_nothing_has_no_undo_code(campaign: Any) -> None:
 
     assert found.code == CodeFound((), (), branch=True)
     assert code_lines([code_part(found.code, PathShortener(stable=True))]) == [
-        "undo code: none was seen, as no run called to undo and no undo is registered"
+        "undo code: none found, because no run called an undo and none is registered"
     ]
 
 
@@ -301,7 +301,7 @@ def test_a_file_that_the_user_leaves_out_is_named_and_not_guessed(campaign: Any)
 
     assert found.code == CodeFound((), (str(HERE),), branch=False)
     assert code_lines([code_part(found.code, PathShortener(stable=True))]) == [
-        f"undo code not measured, as coverage.py leaves it out: {HERE.name}"
+        f"undo code not measured, because coverage.py omits it: {HERE.name}"
     ]
 
 

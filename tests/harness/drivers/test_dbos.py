@@ -204,14 +204,14 @@ def test_nothing_is_left_of_a_run(run: RunUnder) -> None:
 def test_a_dbos_that_is_there_already_is_not_taken(run: RunUnder) -> None:
     DBOS(config={"name": "mine", "system_database_url": "sqlite:///:memory:", "log_level": "CRITICAL"})
     try:
-        with pytest.raises(UsageError, match="DBOS was launched already"):
+        with pytest.raises(UsageError, match="DBOS has already been launched"):
             run(buy_and_wait)
     finally:
         DBOS.destroy()
 
 
 def test_a_pause_is_refused_ahead_and_not_taken_for_a_step_that_failed(run: RunUnder) -> None:
-    with pytest.raises(UsageError, match="a process with DBOS cannot stand still here"):
+    with pytest.raises(UsageError, match="a process that runs DBOS cannot be paused"):
         run(buy_and_wait, "shop.buy.1=pause")
 
 

@@ -182,14 +182,14 @@ def test_an_undo_by_key_sends_what_its_operation_sends_and_the_built_in_one_noth
 def test_what_another_writer_does_sends_events_as_well() -> None:
     def saga(world: Any) -> None:
         world.on_event(lambda _: None)
-        world.till.emit("money.in", {"order": "by somebody else"})
+        world.till.emit("money.in", {"order": "by another writer"})
         world.direct.till.look()
 
     assert seen(run(saga)) == ["sent money.in", "told money.in", "till.look", "end"]
 
 
 def test_a_type_that_the_system_does_not_name_is_refused() -> None:
-    with pytest.raises(UsageError, match=r"does not say that it sends 'money\.im'"):
+    with pytest.raises(UsageError, match=r"does not declare that it sends 'money\.im'"):
         Till().emit("money.im", {})
 
 
@@ -317,7 +317,7 @@ def test_an_error_of_a_handler_without_any_fault_is_told_once() -> None:
 
     with Runner(WorldHandle({"till": Till()}), CallableDriver(saga)) as runner:
         runner.run(OPAQUE, Plan.parse(""))
-        assert runner.notes() == ["a handler of events raised, without any fault: KeyError: 'no such field'"]
+        assert runner.notes() == ["an event handler raised without any fault: KeyError: 'no such field'"]
 
 
 def test_an_asynchronous_handler_needs_an_asynchronous_saga() -> None:
@@ -328,7 +328,7 @@ def test_an_asynchronous_handler_needs_an_asynchronous_saga() -> None:
         world.on_event(on_event)
         world.direct.till.pay(order="1")
 
-    with pytest.raises(UsageError, match="something to await"):
+    with pytest.raises(UsageError, match="an awaitable"):
         run(saga)
 
 
@@ -637,7 +637,7 @@ def test_runs_with_events_are_the_same_each_time() -> None:
 
 
 def test_a_fault_of_calls_is_refused_at_an_event_and_one_of_events_at_a_call() -> None:
-    with pytest.raises(UsageError, match=r"till\.events\.1 is an event .* '503' cannot be put on it"):
+    with pytest.raises(UsageError, match=r"till\.events\.1 is an event .* '503' cannot be injected there"):
         run(paying("1"), "till.events.1=503")
     with pytest.raises(UsageError, match=r"till\.pay\.1 is no event"):
         run(paying("1"), "till.pay.1=event-late")
@@ -646,7 +646,7 @@ def test_a_fault_of_calls_is_refused_at_an_event_and_one_of_events_at_a_call() -
 def test_an_event_that_never_came_is_not_injected() -> None:
     with pytest.raises(NotInjected, match=r"till\.events\.3=event-late was planned") as found:
         run(paying("1", "2"), "till.events.3=event-late")
-    assert "This run came to till.events.1, till.events.2" in found.value.advice
+    assert "This run reached till.events.1, till.events.2" in found.value.advice
 
 
 def test_a_handler_may_wait_for_a_thread_that_calls() -> None:

@@ -239,7 +239,7 @@ def test_a_tool_that_tells_a_person_escalates(under: Under) -> None:
 def test_two_tools_cannot_have_one_name(under: Under) -> None:
     world = under()
     world.tool(pay, cls=4)
-    with pytest.raises(UsageError, match=r"two tools are called 'pay'. Pass name="):
+    with pytest.raises(UsageError, match=r"two tools are named 'pay'. Pass name="):
         world.tool(pay, cls=4)
 
 

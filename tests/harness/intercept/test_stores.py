@@ -266,14 +266,17 @@ def test_a_campaign_says_which_harm_a_store_was_not_told_of(shop: System) -> Non
     tried = {fault for _, fault in found.cells}
     assert tried == {"write-fails", "disk-full", "kept-but-error", "lost-record"}
     assert found.excluded == {
-        ("notes.add", "torn-record, corrupt, version"): "world.durable was not told how: pass store="
+        (
+            "notes.add",
+            "torn-record, corrupt, version",
+        ): "the store does not support this fault: pass store= to world.durable"
     }
 
 
 def test_stores_do_not_fail_where_no_new_process_reads_them(shop: System) -> None:
     found = campaign(shop, Store(lose=lambda _: None), None)
     assert not found.cells
-    assert found.excluded == {("*", "store"): "nothing says what a new process does: pass recover="}
+    assert found.excluded == {("*", "store"): "no recovery function is given: pass recover="}
 
 
 def test_a_torn_line_that_was_cut_off_costs_none_of_those_before_it(tmp_path: Path) -> None:

@@ -147,7 +147,7 @@ def test_an_undo_that_is_no_tool_is_told_with_the_nearest_name() -> None:
         world.tool(release, cls=3)
         world.tool(reserve, cls=3, undo="relaese", ref="reservation")("bolt")
 
-    with pytest.raises(UsageError, match=r"undo='relaese', which is no tool. Did you mean 'release'"):
+    with pytest.raises(UsageError, match=r"undo='relaese', which is not a tool. Did you mean 'release'"):
         run(body)
 
 

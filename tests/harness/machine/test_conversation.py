@@ -150,5 +150,5 @@ def test_an_answer_of_no_earlier_call_is_refused(step):
 
 
 def test_a_conversation_without_calls_is_refused():
-    with pytest.raises(UsageError, match="holds no tool call"):
+    with pytest.raises(UsageError, match="contains no tool call"):
         recorded([USER, {"role": "assistant", "content": "no"}])

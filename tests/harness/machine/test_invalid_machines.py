@@ -82,18 +82,18 @@ def filled_with(_world: World, _tmp_path: object) -> None:
 
 
 ODD: Mapping[str, tuple[Mapping[str, Any], str]] = {
-    "a text for values": ({"tools": {"sell": {"customer": "cus_7"}}}, "'cus_7' is no list of values"),
-    "no values": ({"tools": {"sell": {"customer": []}}}, r"\[\] is no list of values"),
-    "a list of tools": ({"tools": ["sell"]}, r"tools = \['sell'\] will not do"),
-    "a tool without arguments": ({"tools": {"sell": None}}, r"tools\['sell'\] = None will not do"),
-    "a text for names": ({"irreversible": "sell"}, "irreversible = 'sell' will not do"),
-    "a name of no tool": ({"irreversible": ["sel"]}, "'sel', which is no tool.*Did you mean 'sell'"),
+    "a text for values": ({"tools": {"sell": {"customer": "cus_7"}}}, "'cus_7' is not a list of values"),
+    "no values": ({"tools": {"sell": {"customer": []}}}, r"\[\] is not a list of values"),
+    "a list of tools": ({"tools": ["sell"]}, r"tools = \['sell'\] is not valid"),
+    "a tool that takes no arguments": ({"tools": {"sell": None}}, r"tools\['sell'\] = None is not valid"),
+    "a text for names": ({"irreversible": "sell"}, "irreversible = 'sell' is not valid"),
+    "a name of no tool": ({"irreversible": ["sel"]}, "'sel', which is not a tool.*Did you mean 'sell'"),
     "an option that there is not": ({"options": {"famlies": ["outage"]}}, "Did you mean 'families'"),
     "a set-up with a fixture": (
         {"set_up": staticmethod(filled_with)},
         "set_up raised TypeError.*takes nothing",
     ),
-    "a generator for an answer": ({"agent": Streaming}, "generator, of which nothing has run"),
+    "a generator for an answer": ({"agent": Streaming}, "generator that was never consumed"),
 }
 
 
@@ -107,7 +107,7 @@ def test_it_says_what_is_wrong_with(name: str) -> None:
 
 def test_a_saga_that_does_not_start_is_said_to_raise() -> None:
     machine: type[AgentMachine] = type("Odd", (Plain,), {"agent": staticmethod(no_key)})
-    with pytest.raises(AssertionError, match="With no call at all it raises KeyError: 'API_KEY'"):
+    with pytest.raises(AssertionError, match="Without any call it raises KeyError: 'API_KEY'"):
         machine.run(FEW)
 
 

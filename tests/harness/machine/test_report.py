@@ -159,7 +159,7 @@ def test_a_machine_over_a_scenario_leaves_out_the_checks_that_it_names() -> None
     slugs = {check.slug for check in Lenient._subject()[0].checks}
     assert "compensated-is-clean" in slugs
     assert "applied-once" not in slugs
-    with pytest.raises(UsageError, match="'applied-one', which is no check"):
+    with pytest.raises(UsageError, match="'applied-one', which is not a check"):
         Misspelt.run()
 
 

@@ -72,8 +72,8 @@ def test_no_text_is_the_empty_plan(text: str) -> None:
         ("mail.send.1=503/", 13, "'503/' is not a fault", "FAULT/all"),
         ("mail.send.1=503/ever", 13, "'503/ever' is not a fault", "FAULT/all"),
         ("mail.send.1=503=503", 13, "'503=503' is not a fault", "FAULT/all"),
-        ("mail.send.1=503/0", 13, "0 times", "Leave it out."),
-        ("mail.send.1=503/00", 13, "0 times", "Leave it out."),
+        ("mail.send.1=503/0", 13, "0 times", "Remove it from the plan."),
+        ("mail.send.1=503/00", 13, "0 times", "Remove it from the plan."),
         ("mail.send.1=503,mail.send.1:1=lost", 17, "point mail.send.1 is given twice", "one fault at each"),
     ],
 )  # fmt: skip

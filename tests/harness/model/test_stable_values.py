@@ -135,7 +135,7 @@ def test_an_answer_that_was_not_awaited_is_told_from_one(recwarn: pytest.Warning
 
     @explore(systems=[], faults=0)
     async def body(world: World) -> None:
-        with pytest.raises(UsageError, match="'ship' is no coroutine function"):
+        with pytest.raises(UsageError, match="'ship' returns an awaitable but is not a coroutine function"):
             world.tool(ship, cls=3)()
 
     call(body)

@@ -70,7 +70,7 @@ def test_a_plan_of_a_scenario_is_kept_and_fails(tmp_path: Path, capsys: pytest.C
 def test_a_plan_that_shows_nothing_is_not_kept(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     file = tmp_path / "test_kept.py"
     assert cli.main(["keep", "credit-runtime", "--plan", "mail.send.1=503", "--into", str(file)]) == 3
-    assert "nothing to keep of mail.send.1=503: no check is violated" in capsys.readouterr().err
+    assert "nothing to keep from mail.send.1=503: no check is violated" in capsys.readouterr().err
     assert not file.exists()
 
 

@@ -32,13 +32,16 @@ def test_each_size_of_plan_has_one_row(campaign: Campaign) -> None:
 @pytest.mark.parametrize(
     ("row", "text"),
     [
-        (EXACT, "k=1  46 reachable = 46 run + 0 pruned + 0 skipped  complete"),
+        (EXACT, "46 plans with 1 fault: 46 run, 0 pruned, 0 skipped; complete"),
         (
             BY_RULE,
-            "k=2  506 reachable = 161 run + 345 pruned + 0 skipped  complete by rule (audit 8/8 agree)",
+            "506 plans with 2 faults: 161 run, 345 pruned, 0 skipped; complete (audit 8/8 agree)",
         ),
-        (CUT, "k=2  >=506 reachable = 100 run + 345 pruned + 61 skipped  not complete (audit 7/8 agree)"),
-        (BEYOND, "k=3  >=437 known  not attempted"),
+        (
+            CUT,
+            "at least 506 plans with 2 faults: 100 run, 345 pruned, 61 skipped; not complete (audit 7/8 agree)",
+        ),
+        (BEYOND, "at least 437 plans with 3 faults: not attempted"),
     ],
 )
 def test_a_line_says_what_it_counts(row, text: str) -> None:

@@ -125,12 +125,12 @@ def test_a_gate_that_fails_names_what_was_skipped(report_of: Make) -> None:
     [
         ("undo", {"forward": "held,held", "undo": "held,violated"}, True, "2 of 2"),
         ("undo", {"forward": "held,held", "undo": "held,skipped"}, False, "1 of 2"),
-        ("undo", {"forward": "held,held"}, False, "no cell of it can be covered."),
+        ("undo", {"forward": "held,held"}, False, "none of its cells can be covered."),
         (
             "undo",
             {"undo": "unreachable,excluded"},
             False,
-            "no cell of it can be covered (unreachable: because)",
+            "none of its cells can be covered (unreachable: because)",
         ),
         ("crash", {"forward": "skipped,held", "undo": "skipped,inert"}, True, "2 of 2"),
         ("outage", {"forward": "skipped,held"}, False, "0 of 1"),
@@ -146,11 +146,11 @@ def test_a_phase_or_family_is_covered_if_none_of_its_cells_is_skipped(
 
 
 def test_a_family_that_is_left_out_everywhere_is_named_with_its_reason(scenario_of: Make) -> None:
-    left = (ExclusionPart(operation="*", fault="crash-*", reason="nothing says what a new process does"),)
+    left = (ExclusionPart(operation="*", fault="crash-*", reason="no recovery function is given"),)
 
     (gate,) = apply_gates(Report(scenarios=(scenario_of(excluded=left),)), Gates(require=("crash",))).gates
 
-    assert "left out: nothing says what a new process does" in gate.text
+    assert "left out: no recovery function is given" in gate.text
 
 
 def test_a_family_of_two_words_may_have_a_dash(report_of: Make) -> None:
@@ -164,10 +164,10 @@ def test_a_family_of_two_words_may_have_a_dash(report_of: Make) -> None:
     [
         (
             {"require": ("udno",)},
-            "there is no phase or family 'udno' that could be required. Did you mean 'undo'?",
+            "there is no phase or fault family 'udno' to require. Did you mean 'undo'?",
         ),
         ({"require": ("crahs",)}, "Did you mean 'crash'?"),
-        ({"fail_under": 950.0}, "fail-under=950 is no share. Give 0 to 100 per cent."),
+        ({"fail_under": 950.0}, "fail-under=950 is not a percentage. Give a number from 0 to 100."),
     ],
 )
 def test_a_gate_that_makes_no_sense_is_refused(values: dict[str, Any], says: str) -> None:
@@ -368,7 +368,7 @@ def test_what_is_written_anew_has_no_entry_that_is_past(scenario_of: Make, findi
     ("text", "says"),
     [
         ("[[known", "cannot be read"),
-        ('known = "x"', "known is no list"),
+        ('known = "x"', "known is not a list"),
         ("[[knwon]]", "there is no key 'knwon' in a baseline"),
         ("[[known]]\nexpires = 2030-01-01\nreason = 'r'\n", "check"),
         ("[[known]]\ncheck = 'c'\nexpires = 2030-01-01\n", "there is no reason (entry 1 in"),

@@ -22,14 +22,14 @@ def test_the_schema_is_named_first(report: Report) -> None:
 @pytest.mark.parametrize(
     ("text", "says"),
     [
-        ("", "no report of sagaproof: it is empty"),
-        ("[]", "no report of sagaproof: its JSON names no schema"),
-        ("{}", "no report of sagaproof: its JSON names no schema"),
-        ("<html>", "no report of sagaproof: it is not JSON"),
-        ("[" * 100_000, "no report of sagaproof: it is nested deeper than the limit"),
-        ('{"schema": "junit/1"', "no report of sagaproof: it is not JSON"),
-        ('{"schema": "junit/1"}', "no report of sagaproof: its schema is 'junit/1'"),
-        ('{"schema": 3}', "no report of sagaproof: its schema is 3"),
+        ("", "not a sagaproof report: it is empty"),
+        ("[]", "not a sagaproof report: its JSON names no schema"),
+        ("{}", "not a sagaproof report: its JSON names no schema"),
+        ("<html>", "not a sagaproof report: it is not JSON"),
+        ("[" * 100_000, "not a sagaproof report: it is nested deeper than the limit"),
+        ('{"schema": "junit/1"', "not a sagaproof report: it is not JSON"),
+        ('{"schema": "junit/1"}', "not a sagaproof report: its schema is 'junit/1'"),
+        ('{"schema": 3}', "not a sagaproof report: its schema is 3"),
         ('{"schema": "sagaproof-report/2", "scenarios": ]}', "damaged in line 1, column 47: Expecting value"),
         ('{"schema": "sagaproof-report/2", "runs": ' + "[" * 100_000, "the report is damaged: "),
         ('{"schema": "sagaproof-report/0"}', "'sagaproof-report/0'"),
@@ -46,7 +46,7 @@ def test_other_text_is_refused_with_its_place(text: str, says: str) -> None:
 def test_a_report_is_torn_wherever_it_breaks_off(report: Report) -> None:
     text = as_json(report.model_copy(update={"version": 'a "\\ \x07 name'})).rstrip()
     for end in (*range(1, 400), *range(400, len(text), 97), *range(len(text) - 50, len(text))):
-        with pytest.raises(UsageError, match=r"breaks off in line \d+ .* It is torn: make it again"):
+        with pytest.raises(UsageError, match=r"is truncated at line \d+ .* Generate it again"):
             from_json(text[:end], where="part a")
 
 

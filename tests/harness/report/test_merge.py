@@ -225,7 +225,7 @@ def test_a_shard_without_a_plan_says_that_it_is_empty_and_merges(explored: Explo
         assert source.report.exit_code == 0
         said = " ".join(as_text(source.report).split())
         share = f"shard {source.name.removesuffix('.json')} of 3, empty"
-        assert f"nothing to count: {share}: each plan (k<=1) is counted by another one" in said
+        assert f"nothing to run: {share}: all plans with up to 1 fault belong to other shards" in said
         assert "| empty |" in as_markdown(source.report)
     assert seen(merge(parts)) == reported(explored(**case))
     (rest,) = merge(empty).scenarios

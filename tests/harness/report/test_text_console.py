@@ -32,7 +32,7 @@ def test_the_headline_counts_findings_runs_and_plans(scenario: ScenarioPart) -> 
     run, pruned = (sum(getattr(row, name) for row in scenario.tally[:3]) for name in ("run", "pruned"))
     assert headline(scenario) == (
         f"{len(scenario.problems)} problems from {len(scenario.findings)} findings in {run} runs "
-        f"(k<=2 complete: {run + pruned} = {run} run + {pruned} pruned)"
+        f"(all {run + pruned} plans with up to 2 faults: {run} run, {pruned} pruned)"
     )
 
 
@@ -51,7 +51,7 @@ def test_the_headline_begins_with_what_spoils_the_result(
 
 def test_a_tally_that_was_cut_off_does_not_say_complete(scenario: ScenarioPart) -> None:
     cut = changed_row(scenario, skipped=7, reachable=1007, run=1000, pruned=0, bound="lower", complete=False)
-    assert "k<=2 not complete: >=" in tally_line(cut)
+    assert "not complete, at least " in tally_line(cut)
     assert "+ 7 skipped" in tally_line(cut)
 
 
@@ -92,7 +92,7 @@ def test_what_is_missing_is_named(report: Report) -> None:
     text = as_text(Report(scenarios=(scenario,), problems=("part 1 is torn",)))
     assert "error: part 1 is torn" in text
     assert "credit-then-mail: incomplete: check x was never reached" in text
-    assert "credit-then-mail: found and not expected: y [z]" in text
+    assert "credit-then-mail: found but not expected: y [z]" in text
     assert "NOT MET" in text
 
 
@@ -133,7 +133,7 @@ def test_what_is_left_out_everywhere_is_told_once_with_its_reason(explored: Call
     report = build([Outcome(campaign)], stable=True)
     told = [line for line in as_text(report).splitlines() if "crash" in line]
     assert told == [
-        " left out everywhere: crash-* (nothing says what a new process does: pass recover=)",
+        " excluded everywhere: crash-* (no recovery function is given: pass recover=)",
     ]
     assert as_html(report).count("<td>everywhere</td><td>crash-*</td>") == 1
     assert "crash-before" not in report.scenarios[0].grid.faults

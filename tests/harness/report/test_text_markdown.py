@@ -160,7 +160,7 @@ def test_a_summary_for_which_there_is_no_room_on_the_disk_leaves_the_file_as_it_
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))
 
-    assert "has no room for 8 bytes more" in problem
+    assert "has no space for 8 bytes more" in problem
     assert file.read_text(encoding="utf-8") == "before\n"
 
 

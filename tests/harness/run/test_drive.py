@@ -184,7 +184,7 @@ def test_a_body_that_only_returns_a_coroutine_is_told_to_be_async(ending: Ending
     def body(_: object) -> Any:
         return saga()
 
-    with pytest.raises(UsageError, match="taken for synchronous returned something to await") as caught:
+    with pytest.raises(UsageError, match="taken for synchronous returned an awaitable") as caught:
         ending(body)
     assert "async def" in caught.value.advice
 
@@ -274,7 +274,7 @@ def test_a_call_that_raises_makes_the_agent_give_up(fed: Any) -> None:
 @pytest.mark.parametrize(
     ("answer", "says"),
     [
-        (Answer(2, "id"), "the script asks for the answer of step 2 before it was made"),
+        (Answer(2, "id"), "the script uses the result of step 2 before that step has run"),
         (Answer(0, "id"), "the steps of a script are counted from 1, not 0"),
         (Answer(1, "no"), "step 1 answered {'id': 'buy-1'}, which has no 'no'"),
     ],
@@ -314,5 +314,5 @@ def test_a_dispatcher_is_made_anew_for_each_run(world: WorldHandle) -> None:
 
 
 def test_an_opaque_saga_cannot_be_fed(ending: EndingOf) -> None:
-    with pytest.raises(InternalError, match="an opaque script was fed the call 'buy'"):
+    with pytest.raises(InternalError, match="a test body was given the tool call 'buy'"):
         ending(lambda _: None, Script("s", (BUY,)))

@@ -66,7 +66,7 @@ def test_what_is_late_lands_after_the_end_and_before_the_rest(run: RunOf) -> Non
 def test_a_fault_that_met_no_point_is_an_error_that_names_it(run: RunOf) -> None:
     with pytest.raises(NotInjected) as caught:
         run(buys, "shop.buy.1=503,shop.buy.2=503")
-    assert caught.value.what == "shop.buy.2=503 was planned and never met its point"
+    assert caught.value.what == "shop.buy.2=503 was planned, but the run never reached that point"
     assert caught.value.where == "plan shop.buy.1=503,shop.buy.2=503, script opaque"
 
 

@@ -76,7 +76,7 @@ def test_a_campaign_says_it_in_a_note(shop: System) -> None:
     campaign = explore(Subject("toy", CallableDriver(buys), {"shop": shop}, ()), Settings(faults=0))
 
     (note,) = campaign.notes
-    assert note.startswith("draws on chance that has no seed: random.Random() at ")
+    assert note.startswith("uses an unseeded random number generator: random.Random() at ")
     assert sys.getprofile() is None
 
 

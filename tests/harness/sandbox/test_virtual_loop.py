@@ -434,7 +434,7 @@ def test_it_runs_in_any_thread() -> None:
 
 def test_a_running_loop_is_refused_with_advice() -> None:
     async def outer() -> None:
-        with pytest.raises(UsageError, match="inside of a running event loop"):
+        with pytest.raises(UsageError, match="inside a running event loop"):
             run(asyncio.sleep(0))
 
     asyncio.run(outer())

@@ -319,6 +319,6 @@ def test_polling_for_a_process_uses_up_no_virtual_time(clock: Clock) -> None:
 
 @pytest.mark.usefixtures("virtual")
 def test_a_second_virtual_time_is_refused() -> None:
-    with pytest.raises(UsageError, match="already in place"), VirtualTime():
+    with pytest.raises(UsageError, match="already active"), VirtualTime():
         pass
     assert time.sleep is not ORIGINAL["sleep"]

@@ -20,9 +20,8 @@ from sagaproof._world.system import System
 from sagaproof.saga import Runtime, Step, tool
 
 FAILURE = (ToolError, OSError)
-GAP = (
-    "undo-never-run: no run made tools.release, the undo of tools.reserve. Add a step that can fail after it"
-)
+GAP = "undo-never-run: no run called tools.release, the undo of tools.reserve. Add a step that can "
+"fail after it"
 
 
 def tools(world: Any) -> tuple[Callable[..., Any], Callable[..., Any]]:
@@ -106,7 +105,7 @@ def test_calls_of_systems_that_no_run_took_back_are_a_note(explored: Callable[..
         return "completed"
 
     (note,) = explored(buys, families=("outage",)).notes
-    assert note.startswith("no run took any of these back: shop.buy (by ")
+    assert note.startswith("no run compensated these operations: shop.buy (by ")
     assert explored(buys_and_returns).notes == []
 
 
@@ -148,7 +147,7 @@ def test_the_undos_and_tools_of_a_runtime_are_known(shop: System, undone: bool) 
     campaign = explore(subject, Settings(faults=1, families=("rate limit",), durations=("once",)))
 
     assert campaign.errors == []
-    gap = "undo-never-run: no run made give_back, the undo of buy. Add a step that can fail after it"
+    gap = "undo-never-run: no run called give_back, the undo of buy. Add a step that can fail after it"
     assert campaign.incomplete == []  # the faults are narrowed
     assert (gap in campaign.notes) is not undone
     assert "no script calls look" in campaign.notes

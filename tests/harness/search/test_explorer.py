@@ -266,8 +266,8 @@ def test_an_exclusion_leaves_out_its_cells_and_is_named(subject: Callable[..., S
     assert campaign.excluded == {
         ("shop.send", "503"): "there is a queue in between",
         ("shop.send", "503/all"): "there is a queue in between",
-        ("*", "crash-*"): "nothing says what a new process does: pass recover=",
-        ("*", "cancel*"): "a saga that is not asynchronous cannot be cancelled",
+        ("*", "crash-*"): "no recovery function is given: pass recover=",
+        ("*", "cancel*"): "a synchronous saga cannot be cancelled",
     }
 
 
@@ -324,7 +324,7 @@ def test_the_audit_finds_a_wrong_reduction_and_what_it_left_out_is_run(
     audited = explore(subject(forgets_after_a_timeout), Settings(audit=1.0, families=families))
     level = audited.levels[2]
     assert level.mismatched > 0
-    assert any("the reduction was wrong for 'bank.hold.1=timeout'" in note for note in audited.notes)
+    assert any("'bank.hold.1=timeout'" in note for note in audited.notes)
     full = explore(subject(forgets_after_a_timeout), Settings(reduce=False, families=families))
     assert keys(audited) == keys(full)
     blind = explore(subject(forgets_after_a_timeout), Settings(audit=0.0, families=families))
@@ -784,4 +784,6 @@ def test_every_finding_comes_again_when_its_plan_is_replayed(subject: Callable[.
 def test_a_replayed_plan_that_meets_nothing_is_an_error(subject: Callable[..., Subject]) -> None:
     campaign = replay(subject(buys_and_sends), FEW, Plan.parse("shop.send.7=503"), OPAQUE)
     assert campaign.status is Status.ERROR
-    assert campaign.errors[0].startswith("not-injected: shop.send.7=503 was planned and never met its point")
+    assert campaign.errors[0].startswith(
+        "not-injected: shop.send.7=503 was planned, but the run never reached that point"
+    )

@@ -213,8 +213,8 @@ class Breaking(Seen):
 @pytest.mark.parametrize(
     ("where", "says"),
     [
-        ("begin", "broke at its beginning: LookupError: no start"),
-        ("observe", "broke over plan 'shop.buy.1=503': LookupError: no way"),
+        ("begin", "broke in begin(): LookupError: no start"),
+        ("observe", "broke on plan 'shop.buy.1=503': LookupError: no way"),
         ("conclude", "broke at the end: LookupError: no end"),
         ("no run", "broke at the end: it names a run that was not made: LookupError"),
         ("other run", "broke at the end: it names a run that was not made: KeyError"),

@@ -34,7 +34,7 @@ def test_it_reads_its_own_text() -> None:
 
 @pytest.mark.parametrize("text", ["", "3", "0/3", "4/3", "3/0", "a/b", "1/2/3"])
 def test_what_is_no_shard_is_refused(text: str) -> None:
-    with pytest.raises(UsageError, match="is no shard"):
+    with pytest.raises(UsageError, match="is not a valid shard"):
         Shard.parse(text)
 
 
@@ -43,7 +43,7 @@ def test_code_coverage_is_not_measured_in_a_share() -> None:
         Settings(coverage=True, shard=Shard(1, 2))
 
 
-NOT_KNOWN = "'http://x' names an executor that is not known"
+NOT_KNOWN = "'http://x' names an unknown executor"
 
 
 @pytest.mark.parametrize("address", ["127.0.0.1:8786", "scheduler.internal:1", "[::1]:8786"])
@@ -56,15 +56,15 @@ def test_a_scheduler_of_dask_is_read(address: str) -> None:
     ("url", "said"),
     [
         ("http://x", NOT_KNOWN),
-        ("ray://x:1", "'ray://x:1' names an executor that is not known"),
-        ("processes", "'processes' is no executor"),
-        ("x:8786", "'x:8786' is no executor"),
-        ("dask://", "'dask://' names no scheduler of Dask"),
-        ("dask://x", "'dask://x' names no scheduler of Dask"),
-        ("dask://:8786", "'dask://:8786' names no scheduler of Dask"),
-        ("dask://x:port", "'dask://x:port' names no scheduler of Dask"),
-        ("dask://x:99999", "'dask://x:99999' names no scheduler of Dask"),
-        ("dask://x:1/queue", "'dask://x:1/queue' names no scheduler of Dask"),
+        ("ray://x:1", "'ray://x:1' names an unknown executor"),
+        ("processes", "'processes' is not an executor"),
+        ("x:8786", "'x:8786' is not an executor"),
+        ("dask://", "'dask://' does not name a Dask scheduler"),
+        ("dask://x", "'dask://x' does not name a Dask scheduler"),
+        ("dask://:8786", "'dask://:8786' does not name a Dask scheduler"),
+        ("dask://x:port", "'dask://x:port' does not name a Dask scheduler"),
+        ("dask://x:99999", "'dask://x:99999' does not name a Dask scheduler"),
+        ("dask://x:1/queue", "'dask://x:1/queue' does not name a Dask scheduler"),
     ],
 )
 def test_settings_refuse_any_other_and_say_what_to_write(url: str, said: str) -> None:

@@ -274,7 +274,7 @@ def test_what_could_not_be_tried_is_not_compared() -> None:
 def test_a_number_that_draws_nothing_is_wrong_use(option: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert cli.main(["selfcheck", "M61", "--no-ablation", "--baseline", option, "0"]) == 3
 
-    assert f"{option} 0 draws nothing" in capsys.readouterr().err
+    assert f"{option} 0 is too small" in capsys.readouterr().err
 
 
 # Hypothesis ---------------------------------------------------------------------------------------------

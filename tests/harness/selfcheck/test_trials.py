@@ -158,10 +158,10 @@ def test_what_is_not_as_it_should_be_is_told(capsys: pytest.CaptureFixture[str])
     print_selfcheck(SelfCheck([trial]), Console(width=100, highlight=False))
 
     out = capsys.readouterr().out
-    assert "NOT AS IT SHOULD BE" in out
-    assert "wanted one of reverse-order" in out
+    assert "FAILURES" in out
+    assert "expected one of reverse-order" in out
     assert "applied-once under 'billing.create_customer.1=lost'" in out
-    assert "0 of 1 planted bugs killed, 1 wrong check" in out
+    assert "0 of 1 planted bugs detected, 1 wrong check" in out
 
 
 def test_the_data_counts_each_fate() -> None:

@@ -109,12 +109,12 @@ def test_one_that_is_required_and_was_not_reached_makes_a_campaign_incomplete(re
     assert (found.status, found.status.exit_code) == (Status.INCOMPLETE, 2)
     (said,) = found.incomplete
     assert said.startswith("sometimes tries was never reached: 2 of 3, 'tried 1 times' and 'tried 2 times' ")
-    assert said.endswith(" under shop.buy.1=503, but no run met 'tried 9 times'")
+    assert said.endswith(" under shop.buy.1=503, but no run reached 'tried 9 times'")
 
 
 def test_one_that_met_no_stage_says_so() -> None:
     found = campaign(tries(9), require_sometimes=True)
-    assert found.incomplete == ["sometimes tries was never reached: 0 of 1, no run met 'tried 9 times'"]
+    assert found.incomplete == ["sometimes tries was never reached: 0 of 1, no run reached 'tried 9 times'"]
 
 
 @pytest.mark.parametrize("required", [False, ("other",)])
@@ -154,11 +154,11 @@ def test_one_that_breaks_is_told_once_and_takes_nothing_along() -> None:
 def test_one_that_cannot_say_whether_it_applies_is_told() -> None:
     found = campaign(tries(1, applies=lambda facts: facts.nothing))  # type: ignore[attr-defined]
     assert found.status is Status.ERROR
-    assert found.errors[0].startswith("sometimes tries broke when asked whether it applies: AttributeError")
+    assert found.errors[0].startswith("sometimes tries broke in applies(): AttributeError")
 
 
 def test_a_name_that_is_not_there_is_refused_with_the_nearest() -> None:
-    with pytest.raises(UsageError, match=r"'trees', which is no sometimes property.*'tries'"):
+    with pytest.raises(UsageError, match=r"'trees', which is not a sometimes property.*'tries'"):
         campaign(tries(1), require_sometimes=("trees",))
 
 
@@ -236,10 +236,14 @@ def test_a_built_in_one_is_required_by_its_name() -> None:
 @pytest.mark.parametrize(
     ("properties", "required", "says"),
     [
-        (["tries"], None, "sometimes= holds 'tries', which is no sometimes property"),
-        ([Sometimes("full-unwind", (("any", bool),))], None, "there is a sometimes property 'full-unwind'"),
-        ([], "tries", "require_sometimes= is the text 'tries'"),
-        ([], ["full-unwinds"], "'full-unwinds', which is no sometimes property"),
+        (["tries"], None, "sometimes= contains 'tries', which is not a sometimes property"),
+        (
+            [Sometimes("full-unwind", (("any", bool),))],
+            None,
+            "there is already a sometimes property 'full-unwind'",
+        ),
+        ([], "tries", "require_sometimes= must be a list, not the string 'tries'"),
+        ([], ["full-unwinds"], "'full-unwinds', which is not a sometimes property"),
     ],
 )
 def test_what_is_no_property_is_refused(properties: Any, required: Any, says: str) -> None:

@@ -194,7 +194,7 @@ def test_a_route_may_name_only_parameters_of_its_operation_and_each_once() -> No
         def look(self, *, order_id: str) -> None:
             pass
 
-    with pytest.raises(UsageError, match=r"no parameter of it.*Did you mean 'order_id'"):
+    with pytest.raises(UsageError, match=r"not one of its parameters.*Did you mean 'order_id'"):
         Routes(Odd())
     with pytest.raises(UsageError, match="twice"):
         Routes(Twice())

@@ -104,7 +104,7 @@ def refund(self: object, *, order: str, amount: int) -> None: ...
 
 
 def test_an_undo_of_what_is_not_there_is_refused() -> None:
-    with pytest.raises(UsageError, match=r"shop.cancel undoes 'bye', which is no operation"):
+    with pytest.raises(UsageError, match=r"shop.cancel undoes 'bye', which is not an operation"):
         build("Shop", buy=operation(cls=3)(buy), cancel=operation(cls=3, undoes="bye", ref="order")(cancel))
 
 
@@ -127,8 +127,8 @@ def sell(self: object, effect: object) -> None: ...
 @pytest.mark.parametrize(
     ("bulk", "says"),
     [
-        ("itmes", r"shop.buy has bulk='itmes', which is none of its parameters. .*items"),
-        ("when", r"shop.buy has bulk='when', which is no list"),
+        ("itmes", r"shop.buy has bulk='itmes', which is not one of its parameters. .*items"),
+        ("when", r"shop.buy has bulk='when', which is not a list"),
     ],
 )
 def test_a_bulk_parameter_has_to_be_there_and_a_list(bulk: str, says: str) -> None:
@@ -156,7 +156,7 @@ def test_what_somebody_else_does_is_of_a_known_kind_and_a_method(
 
 @pytest.mark.parametrize("more", [{"bulk": "items"}, {"meanwhile": {"consumed": "sell"}}])
 def test_nothing_of_a_read_is_done_in_part_or_used_up(more: dict[str, Any]) -> None:
-    with pytest.raises(UsageError, match=r"shop.look has .*, and is a read"):
+    with pytest.raises(UsageError, match=r"shop.look has .*, but is a read"):
         build("Shop", look=operation(cls=1, **more)(buy_many), sell=sell)
 
 

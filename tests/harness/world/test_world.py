@@ -31,7 +31,7 @@ def test_two_systems_cannot_answer_for_one_host() -> None:
 
 
 def test_two_systems_cannot_have_one_name() -> None:
-    with pytest.raises(UsageError, match=r"two systems are called 'one'"):
+    with pytest.raises(UsageError, match=r"two systems are named 'one'"):
         World([system("one", "a.test"), system("one", "b.test")])
 
 

@@ -112,27 +112,27 @@ def _counted(cell: Cell, reason: str) -> GridCellPart:
 def _why_unfinished(campaign: Campaign) -> str:
     """Return why the campaign may have left plans unrun, or "" if it ran them all."""
     if campaign.replayed is not None:
-        return "one plan was replayed, and no other run"
+        return "only one plan was replayed"
     if not campaign.settings.faults:
-        return "no fault was to be put (faults=0)"
+        return "no faults were requested (faults=0)"
     if any(level.unfinished for level in campaign.levels):
-        return "the budget was used up before a plan of it was run"
+        return "the budget ran out before any plan for this cell was run"
     ended = any(level.attempted and level.bound == "lower" for level in campaign.levels)
-    return "the campaign ended before a plan of it was run" if ended or campaign.errors else ""
+    return "the campaign ended before any plan for this cell was run" if ended or campaign.errors else ""
 
 
 def _why_unreachable(campaign: Campaign, where: PointClass, fault: str) -> str:
     """Return why no run could inject the fault here, given that nothing was skipped."""
     if all(at != where for at, _ in campaign.cells):
         if any(level.after_failure for level in campaign.levels):
-            return "no passing run came to such a point, and failing plans are not extended at this level"
+            return "no passing run reached this point, and failing plans are not extended at this level"
         most = campaign.settings.faults
         before = "without a fault" if most == 1 else f"with fewer than {most} faults"
-        return f"no run {before} came to such a point, and there are no more than {most} (faults={most})"
+        return f"no run {before} reached this point, and the limit is {most} (faults={most})"
     if FAULTS[fault].needs_key:
         return "no call here carries a key"
     if any(one.covers(where.operation, fault) for one in campaign.settings.when):
-        return "when= held for no call here"
+        return "when= matched no call here"
     if FAULTS[fault].learnt in REDIRECTS:
         return "no call here is made over HTTP"
-    return "no run came here with a fault left to put"
+    return "no run with a fault to spare reached this point"

@@ -129,7 +129,7 @@ def _twin(finding: Finding, sites: PathShortener) -> TwinPart | None:
 def _step_summary(step: Step | None, *, named: bool = True) -> str:
     if step is None:
         return "nothing more"
-    told = f"told {step.told}; {step.happened}" if step.kind == "call" else step.happened
+    told = f"received {step.told}; {step.happened}" if step.kind == "call" else step.happened
     return ": ".join(filter(None, (step.what if named or not told else "", told)))
 
 
@@ -252,12 +252,14 @@ def snippet(name: str, check: str, plan: Plan, script: Script, level: str = "") 
     command = ["replay", name, str(plan)]
     if not script.opaque:
         command += ["--script", script.name]
-    return _test(name, check, f"Holds under {plan}." if plan else "Holds without a fault.", command, level)
+    return _test(
+        name, check, f"Must pass under {plan}." if plan else "Must pass without a fault.", command, level
+    )
 
 
 def snippet_over_runs(name: str, check: str, level: str = "") -> str:
     """Return a regression test that explores again, since one plan cannot show a cross-run finding."""
-    return _test(name, check, "Holds over all runs.", ["run", name], level)
+    return _test(name, check, "Must pass across all runs.", ["run", name], level)
 
 
 def _test(name: str, check: str, docstring: str, command: list[str], level: str) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
+from sagaproof._report.formatting import plural
 from sagaproof._report.schema import TallyPart
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.pruning import RULES
@@ -43,15 +44,15 @@ def skip_reason(skipped: int, after_failure: int) -> str:
     """Return the text that follows the number of skipped plans if some extend a failing plan."""
     if not after_failure:
         return ""
-    return " after a failing plan" if skipped == after_failure else f", {after_failure} after a failing plan"
+    return " after a failing plan" if skipped == after_failure else f" ({after_failure} after a failing plan)"
 
 
 def _text(row: TallyPart) -> str:
+    at_least = "at least " if row.bound == "lower" or not row.attempted else ""
+    plans = f"{at_least}{plural(row.reachable, 'plan')} with {plural(row.k, 'fault')}"
     if not row.attempted:
-        return f"k={row.k}  >={row.reachable} known  not attempted"
-    reach = f">={row.reachable}" if row.bound == "lower" else f"{row.reachable}"
+        return f"{plans}: not attempted"
     skipped = f"{row.skipped} skipped{skip_reason(row.skipped, row.after_failure)}"
-    parts = f"{row.run} run + {row.pruned} pruned + {skipped}"
-    state = "complete by rule" if row.bound == "by_rule" else "complete"
+    state = "complete" if row.complete else "not complete"
     audit = f" (audit {row.audited - row.mismatched}/{row.audited} agree)" if row.audited else ""
-    return f"k={row.k}  {reach} reachable = {parts}  {state if row.complete else 'not complete'}{audit}"
+    return f"{plans}: {row.run} run, {row.pruned} pruned, {skipped}; {state}{audit}"

@@ -16,7 +16,7 @@ __all__ = ["Source", "merge"]
 
 _What: TypeAlias = Literal["settings", "code", "shards"]
 _COUNTED: Final = frozenset({"held", "inert", "pruned"})
-_OVERLAY_NOTE: Final = "they are laid over each other, not added up"
+_OVERLAY_NOTE: Final = "they are overlaid, not added up"
 
 
 def merge(sources: Sequence[Source]) -> Report:

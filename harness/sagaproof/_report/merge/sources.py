@@ -15,7 +15,7 @@ from sagaproof.errors import UsageError
 __all__ = ["Original", "Source", "as_parts", "names_of", "originals_of", "preserve_originals"]
 
 _NAMED_MAX: Final = 3
-_MERGE_AGAIN: Final = "Merge the reports again that it was made of."
+_MERGE_AGAIN: Final = "Merge its source reports again."
 
 
 class Source(NamedTuple):
@@ -91,7 +91,7 @@ def _unpack(source: Source) -> Iterator[Original]:
         scenario = part.scenario or there.get(part.name)
         if scenario is None:
             raise UsageError(
-                f"made_of names {part.name!r}, which is not there", where=source.name, advice=_MERGE_AGAIN
+                f"made_of names {part.name!r}, which is missing", where=source.name, advice=_MERGE_AGAIN
             )
         yield Original(part.files, part.version, scenario)
 

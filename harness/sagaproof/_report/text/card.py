@@ -120,7 +120,7 @@ def _lines(blocks: Sequence[Block], words: dict[int, str], width: int) -> list[s
     lines: list[str] = []
     for block in blocks:
         if block.hidden:
-            lines.append(f"     ... {block.hidden} more, nothing of note ...")
+            lines.append(f"     ... {block.hidden} more rows ...")
         for step in block.steps:
             lines.extend(_call(step, words, columns) if step.kind == "call" else _event(step, words, width))
     return lines

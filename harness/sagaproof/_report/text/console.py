@@ -58,7 +58,7 @@ class EscapingConsole(Console):
 def headline(scenario: ScenarioPart) -> str:
     """Return a line like `1 problem from 2 findings in 281 runs`, followed by the tally and the gaps."""
     if scenario.status == "empty":
-        return f"nothing to count: {tally_line(scenario)}"
+        return f"nothing to run: {tally_line(scenario)}"
     head = {"error": "harness error: ", "incomplete": "incomplete: "}.get(scenario.status, "")
     runs = plural(scenario.runs, "run")
     return f"{head}{count_text(scenario)} in {runs} ({tally_line(scenario)}){gaps_text(scenario)}"
@@ -94,12 +94,13 @@ def warning_lines(scenario: ScenarioPart) -> list[str]:
 
 
 def tally_line(scenario: ScenarioPart) -> str:
-    """Sum the tally into a line like `k<=2 complete: 412 = 281 run + 131 pruned`."""
+    """Sum the tally into a line like `all 412 plans with up to 2 faults: 281 run, 131 pruned`."""
     tried = [row for row in scenario.tally if row.attempted]
     if not tried:
         return "nothing was attempted"
+    depth = f"with up to {plural(tried[-1].k, 'fault')}" if tried[-1].k else "without faults"
     if scenario.status == "empty":
-        return f"{_shard_prefix(scenario)}empty: each plan (k<={tried[-1].k}) is counted by another one"
+        return f"{_shard_prefix(scenario)}empty: all plans {depth} belong to other shards"
     reachable, run, pruned, skipped = (
         sum(getattr(row, name) for row in tried) for name in ("reachable", "run", "pruned", "skipped")
     )
@@ -110,13 +111,16 @@ def tally_line(scenario: ScenarioPart) -> str:
         if skipped
         else []
     )
-    more = ">=" if any(row.bound == "lower" for row in tried) else ""
+    plans = plural(reachable, "plan")
+    if any(row.bound == "lower" for row in tried):
+        plans = f"at least {plans}"
+    if not all(row.complete for row in tried):
+        plans = f"not complete, {plans}"
+    elif reachable > 1:
+        plans = f"all {plans}"
     differ = sum(row.mismatched for row in tried)
     audit = f", audit: {differ} of {sum(row.audited for row in tried)} differ" if differ else ""
-    complete = all(row.complete for row in tried)
-    depth = f"k<={tried[-1].k}" if tried[-1].k or not complete else "k=0"
-    depth += " complete" if complete else " not complete"
-    return f"{_shard_prefix(scenario)}{depth}: {more}{reachable} = {' + '.join(parts)}{audit}"
+    return f"{_shard_prefix(scenario)}{plans} {depth}: {', '.join(parts)}{audit}"
 
 
 def _shard_prefix(scenario: ScenarioPart) -> str:
@@ -135,14 +139,16 @@ def _in_red(line: str, *, from_: str) -> Text:
 
 
 def sometimes_lines(scenario: ScenarioPart) -> list[str]:
-    """Return a line like `sometimes 14 of 17 reached; not: ...`, or none if no assertion applies."""
+    """Return a line like `sometimes 14 of 17 reached; not reached: ...`, or none if no assertion applies."""
     missed = [one for one in scenario.sometimes if one.state == "not reached"]
     reached = sum(one.state == "reached" for one in scenario.sometimes)
     if not missed and not reached:
         return []
     line = f"sometimes {reached} of {reached + len(missed)} reached"
     if missed:
-        line += "; not: " + ", ".join(f"{one.sometimes} ({one.best}/{len(one.stages)})" for one in missed)
+        line += "; not reached: " + ", ".join(
+            f"{one.sometimes} ({one.best}/{len(one.stages)})" for one in missed
+        )
     return [line]
 
 
@@ -198,7 +204,7 @@ def print_scenario(scenario: ScenarioPart, console: Console, *, in_full: bool = 
         lines += replay_lines(scenario.replayed, width=console.width)
     footer = [*(row.text for row in scenario.tally), *sometimes_lines(scenario), *code_lines([scenario.code])]
     everywhere = (left for left in scenario.excluded if left.operation == "*")
-    footer += [f"left out everywhere: {left.fault} ({left.reason})" for left in everywhere]
+    footer += [f"excluded everywhere: {left.fault} ({left.reason})" for left in everywhere]
     for line in (*lines, "", *(f" {line}" for line in footer)):
         console.print(Text(line), soft_wrap=True)
 
@@ -230,8 +236,8 @@ def _closing_lines(report: Report) -> Iterator[str]:
         for word, texts in (
             ("harness error", scenario.errors),
             ("incomplete", scenario.incomplete),
-            ("expected and not found", scenario.missing),
-            ("found and not expected", scenario.surplus),
+            ("expected but not found", scenario.missing),
+            ("found but not expected", scenario.surplus),
         ):
             yield from (f"{scenario.name}: {word}: {text}" for text in texts)
     notes = group_by_message(

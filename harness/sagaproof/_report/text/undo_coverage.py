@@ -54,12 +54,12 @@ def code_lines(parts: Iterable[CodePart | None]) -> list[str]:
     unmeasured = sorted({file for part in measured for file in part.unmeasured})
     lines = [*_gaps(dict(sorted(files.items())))]
     if not files and not unmeasured:
-        return ["undo code: none was seen, as no run called to undo and no undo is registered"]
+        return ["undo code: none found, because no run called an undo and none is registered"]
     if not lines and files:
         count = sum(len(file.ran) for file in files.values())
         lines = [f"undo code: faults reached each of its {count} lines"]
     if unmeasured:
-        lines.append(f"undo code not measured, as coverage.py leaves it out: {', '.join(unmeasured)}")
+        lines.append(f"undo code not measured, because coverage.py omits it: {', '.join(unmeasured)}")
     return lines
 
 

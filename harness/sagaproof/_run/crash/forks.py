@@ -67,15 +67,15 @@ _HEAD: Final = struct.Struct("!cQ")
 _GRACE_S: Final = 5.0
 """The extra time that a child gets beyond its own watchdog, which cannot interrupt C code."""
 
-_BLOCKED: Final = "Something in it blocks outside of Python, or another program has ended it."
+_BLOCKED: Final = "It is blocked outside Python, or another program killed it."
 
 
 def require_forks() -> None:
     """Raise `UsageError` if this process cannot fork, or has threads that a fork would lose."""
     if not hasattr(os, "fork"):
         raise UsageError(
-            "crash='real' forks processes, which this system cannot",
-            advice="Leave it out: simulated crashes take the same plans.",
+            "crash='real' needs fork(), which this platform does not have",
+            advice="Remove it; simulated crashes use the same plans.",
         )
     here = threading.current_thread()
     idle = idle_pools()
@@ -84,7 +84,7 @@ def require_forks() -> None:
     if others:
         raise UsageError(
             f"crash='real' forks processes, and a fork would leave these threads behind: {', '.join(others)}",
-            advice="End them before the test (pytest-xdist has some: pass -n0), or leave out crash='real'.",
+            advice="Stop them before the test (for pytest-xdist, pass -n0), or remove crash='real'.",
         )
 
 
@@ -227,13 +227,14 @@ def _ended_by_itself(status: int, seconds_max: float) -> UsageError:
     code = os.waitstatus_to_exitcode(status)
     if code == -signal.SIGKILL:
         return UsageError(
-            f"the process of the saga was silent for {seconds_max + _GRACE_S:g} s, or was killed by others",
+            f"the process of the saga did not respond for {seconds_max + _GRACE_S:g} s, or was killed "
+            "externally",
             advice=_BLOCKED,
         )
     how = f"signal {signal.Signals(-code).name}" if code < 0 else f"exit code {code}"
     return UsageError(
-        f"the process of the saga ended by itself, with {how}, where no fault was",
-        advice="A saga under test must not end its own process: what it knew of the world is gone with it.",
+        f"the process of the saga exited with {how}, although no crash was injected",
+        advice="A saga under test must not exit its process, because the state of the world is lost with it.",
     )
 
 

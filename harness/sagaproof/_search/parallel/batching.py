@@ -161,7 +161,7 @@ class BatchExecutor:
         """Rerun lost batches one at a time, to identify any that kills its worker."""
         assert self._pool is not None
         lost = [self._lost(future) is not None for _, future in ahead]
-        self._note(f"{self._pool.renew(error)}: what it had in hand was run again")
+        self._note(f"{self._pool.renew(error)}: its plans were run again")
         for (batch, future), is_lost in zip(ahead, lost, strict=True):
             again = self._submit(work, script, batch) if is_lost else future
             died = self._lost(again)
@@ -195,8 +195,9 @@ class BatchExecutor:
 def _died(how: str, script: str, batch: Batch) -> WorkerDied:
     plans = [f"'{one.plan if isinstance(one, Pair) else one}'" for one in batch]
     return WorkerDied(
-        f"{how} over the same runs as one before it",
+        f"{how} on the same plans as the previous worker",
         where=f"script {script}, plan {', '.join(plans)}",
-        advice="Something ends the whole process there (os._exit, a signal, want of memory): "
-        "replay that plan by itself to see it.",
+        advice="Something terminates the process (os._exit, a signal, lack of memory). Replay "
+        "that plan alone "
+        "to see it.",
     )

@@ -72,6 +72,6 @@ def _client(url: str) -> Any:
         )
     except (OSError, TimeoutError, ValueError) as error:
         raise UsageError(
-            f"no Dask scheduler answers at {scheduler} ({type(error).__name__})",
+            f"no Dask scheduler responds at {scheduler} ({type(error).__name__})",
             advice="Start one (dask scheduler), and workers (dask worker tcp://HOST:PORT --nthreads 1).",
         ) from error

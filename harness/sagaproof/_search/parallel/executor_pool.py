@@ -69,16 +69,14 @@ class ExecutorPool:
 
 def executor_of(factory: str) -> Executor:
     """Call `MODULE:FUNCTION` for a new executor. Raise `UsageError` if it returns something else."""
-    advice = (
-        "Name a function without arguments that returns a concurrent.futures.Executor, and can be imported."
-    )
+    advice = "Name an importable function that takes no arguments and returns a concurrent.futures.Executor."
     try:
         made = resolve_name(factory)()
     except Exception as error:  # user code can raise anything
-        what = f"the executor {factory} cannot be made: {type(error).__name__}: {error}"
+        what = f"the executor {factory} cannot be created: {type(error).__name__}: {error}"
         raise UsageError(what, advice=advice) from error
     if not isinstance(made, Executor):
-        raise UsageError(f"{factory} gave {made!r}, which is no executor", advice=advice)
+        raise UsageError(f"{factory} returned {made!r}, which is not an executor", advice=advice)
     return made
 
 
@@ -89,7 +87,7 @@ def pickled(subject: Subject, settings: Settings) -> bytes:
     except Exception as error:  # pickling user code can raise anything
         raise UsageError(
             f"{subject.name} cannot be sent to a cluster: {type(error).__name__}: {error}",
-            advice="Give it nothing that holds a connection, a lock or a file; or use --saga-workers.",
+            advice="Remove any connection, lock or open file from it, or use --saga-workers.",
         ) from error
     return campaign
 
@@ -214,7 +212,7 @@ def _reply(replies: BinaryIO, result: object, error: Exception | None) -> None:
     try:
         _send(replies, (result, error))
     except Exception as why:  # noqa: BLE001  # whatever cannot be pickled
-        what = f"what a worker found cannot be sent: {error or ''} {type(why).__name__}: {why}"
+        what = f"the result of a worker cannot be serialized: {error or ''} {type(why).__name__}: {why}"
         _send(replies, (None, InternalError(what, advice="Explore with --saga-workers.")))
 
 

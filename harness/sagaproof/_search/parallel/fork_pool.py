@@ -25,7 +25,8 @@ class ForkPool:
     def __init__(self, workers: int, worker: Worker) -> None:
         if "fork" not in multiprocessing.get_all_start_methods():
             raise UsageError(
-                f"workers={workers}: this platform has no fork", advice="Use one, or shards (--saga-shard)."
+                f"workers={workers}: this platform has no fork",
+                advice="Use one worker, or shards (--saga-shard).",
             )
         self.workers = workers
         self._worker = worker

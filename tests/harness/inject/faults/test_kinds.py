@@ -165,7 +165,7 @@ def test_only_a_call_over_http_is_redirected(
     if on_the_wire:
         assert call(world, "keep", **KEEP) == (303, "")
     else:
-        with pytest.raises(UsageError, match="no call over HTTP"):
+        with pytest.raises(UsageError, match="not an HTTP call"):
             world.direct.depot.keep(**KEEP)
     assert rows(world) == on_the_wire
 

@@ -76,7 +76,7 @@ def finding(scenario: int, number: int, plan: str) -> FindingPart:
 
 def _timeline() -> tuple[Step, ...]:
     calls = [_call(number) for number in range(1, 15)]
-    died = Step(kind="died", at=1.0, what="the process died at mail.send.1")
+    died = Step(kind="died", at=1.0, what="the process crashed at mail.send.1")
     restarted = Step(kind="restarted", at=1.0, what="restart 1: a new process recovers", n=1)
     landed = Step(
         kind="landed",

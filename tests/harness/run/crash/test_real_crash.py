@@ -347,7 +347,7 @@ def test_threads_of_the_test_are_an_error_that_names_them(run: Run) -> None:
 
 def test_without_fork_there_is_an_error_that_says_so(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delattr(os, "fork")
-    with pytest.raises(UsageError, match="this system cannot"):
+    with pytest.raises(UsageError, match="this platform does not have"):
         run(lambda _: None, lambda _: None, "shop.buy.1=crash-after")
 
 

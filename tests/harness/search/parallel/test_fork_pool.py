@@ -125,7 +125,7 @@ def test_what_a_dead_worker_had_in_hand_is_run_again_and_it_is_named(
     settings = Settings(faults=1, statuses="all")
     alone = explore(dying(deed, tmp_path / "never"), settings)
     crew = explore(dying(deed, tmp_path / "once"), replace(settings, workers=2))
-    told = [note for note in crew.notes if "what it had in hand was run again" in note]
+    told = [note for note in crew.notes if "its plans were run again" in note]
     assert len(told) == 1
     assert how in told[0]
     crew.notes.remove(told[0])
@@ -168,7 +168,7 @@ def test_workers_are_asked_for_on_the_command_line(capsys: pytest.CaptureFixture
 def test_fewer_than_no_workers_is_refused_with_the_option_named(pytester: pytest.Pytester) -> None:
     pytester.makepyfile("def test_nothing(): pass")
     result = pytester.runpytest_inprocess("--saga-workers=-1")
-    result.stderr.fnmatch_lines(["*workers = -1 will not do*"])
+    result.stderr.fnmatch_lines(["*workers = -1 is not valid*"])
 
 
 @pytest.mark.parametrize("settings", [{"workers": 0}, {"workers": 2, "coverage": True}])

@@ -102,5 +102,5 @@ class _Server:
             raise UsageError(
                 f"the database holds {count} workflows that no test has started, and would be emptied",
                 where=sa.make_url(self._url).render_as_string(hide_password=True),
-                advice="Give Dbos the URL of a database for tests alone; one that is not there is made.",
+                advice="Give Dbos the URL of a dedicated test database. It is created if it does not exist.",
             )

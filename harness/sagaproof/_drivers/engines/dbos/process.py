@@ -97,18 +97,20 @@ def _refuse_pauses(world: WorldHandle) -> None:
     """Reject a pause in advance. Inside a step, DBOS would retry the error."""
     if any(FAULTS[injection.fault].pauses for injection in world.gate.plan):
         raise UsageError(
-            "a process with DBOS cannot stand still here",
-            advice="The one that takes over would be a second DBOS in this process, which allows only one. "
-            "Leave pause out of families=.",
+            "a process that runs DBOS cannot be paused",
+            advice="The takeover would need a second DBOS instance in this process, and DBOS "
+            "allows only one. "
+            "Remove pause from families=.",
         )
 
 
 def _require_not_launched() -> None:
     if compat.is_launched():
         raise UsageError(
-            "DBOS was launched already",
-            advice="Dbos launches it for each run, with a database of its own: call DBOS() and DBOS.launch() "
-            "where the program starts, not where the workflows are defined. DBOS.destroy() ends one.",
+            "DBOS has already been launched",
+            advice="Dbos launches it for each run with its own database. Call DBOS() and DBOS.launch() where "
+            "the program starts, not where the workflows are defined. DBOS.destroy() stops a running "
+            "instance.",
         )
 
 
