@@ -274,7 +274,7 @@ def test_retry_the_other_way_is_refused_where_it_cannot_be_done(
         (("retry", "--runtime", "till_runtime", "--by", "a"), "does not name a factory"),
         (("retry", "--runtime", ":make", "--by", "a"), "does not name a factory"),
         (("resolve", "--as", "forget", "--by", "a"), "--as forget is unknown"),
-        (("resolve", "--as", "accept", "--by", "a"), "without recording it"),
+        (("resolve", "--as", "accept", "--by", "a"), "without a word"),
         (("resolve", "--as", "handled", "--by", "a", "--step", "call_1"), "has no text"),
     ],
 )

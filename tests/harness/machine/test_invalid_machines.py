@@ -85,7 +85,7 @@ ODD: Mapping[str, tuple[Mapping[str, Any], str]] = {
     "a text for values": ({"tools": {"sell": {"customer": "cus_7"}}}, "'cus_7' is not a list of values"),
     "no values": ({"tools": {"sell": {"customer": []}}}, r"\[\] is not a list of values"),
     "a list of tools": ({"tools": ["sell"]}, r"tools = \['sell'\] is not valid"),
-    "a tool that takes no arguments": ({"tools": {"sell": None}}, r"tools\['sell'\] = None is not valid"),
+    "a tool without arguments": ({"tools": {"sell": None}}, r"tools\['sell'\] = None is not valid"),
     "a text for names": ({"irreversible": "sell"}, "irreversible = 'sell' is not valid"),
     "a name of no tool": ({"irreversible": ["sel"]}, "'sel', which is not a tool.*Did you mean 'sell'"),
     "an option that there is not": ({"options": {"famlies": ["outage"]}}, "Did you mean 'families'"),

@@ -210,7 +210,7 @@ def test_ids_of_the_run_are_masked_wherever_they_stand(value: object, masked: ob
     ("text", "plan", "named"),
     [
         ("order o_1 still stands", "", True),
-        ("see the call with key-7", "", True),
+        ("see the call under key-7", "", True),
         ("a buy is open", "", False),
         ("a buy is open", "shop.buy.1=lost", True),
         ("shop.buy is unknown", "shop.buy.1=lost", True),

@@ -324,7 +324,7 @@ def test_the_audit_finds_a_wrong_reduction_and_what_it_left_out_is_run(
     audited = explore(subject(forgets_after_a_timeout), Settings(audit=1.0, families=families))
     level = audited.levels[2]
     assert level.mismatched > 0
-    assert any("'bank.hold.1=timeout'" in note for note in audited.notes)
+    assert any("'bank.hold.1=timeout' was wrongly pruned" in note for note in audited.notes)
     full = explore(subject(forgets_after_a_timeout), Settings(reduce=False, families=families))
     assert keys(audited) == keys(full)
     blind = explore(subject(forgets_after_a_timeout), Settings(audit=0.0, families=families))

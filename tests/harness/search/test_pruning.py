@@ -102,10 +102,7 @@ def test_a_mismatch_turns_the_no_effect_rule_off(explored: Explored) -> None:
     families = ("slow", "outage")
     audited = explored(lambda world: slow_matters(world, world.clock.now), families=families, audit=1.0)
     assert audited.levels[2].mismatched > 0
-    assert any(
-        "wrong for 'shop.buy.1=slow' was wrongly pruned as equivalent to '')" in note
-        for note in audited.notes
-    )
+    assert any("'shop.buy.1=slow' was wrongly pruned as equivalent to ''" in note for note in audited.notes)
     assert "R4" not in audited.levels[2].pruned_by
 
 
@@ -302,7 +299,7 @@ def test_one_mismatch_turns_the_rule_off_in_every_script(shop):
     assert level.reachable == explore(subject, replace(settings, reduce=False)).levels[2].reachable
     (note,) = [note for note in audited.notes if "reduction" in note]
     assert note.endswith(
-        "'shop.buy.1=502' was wrongly pruned as equivalent to 'shop.buy.1=503'): R1 is disabled "
+        "'shop.buy.1=502' was wrongly pruned as equivalent to 'shop.buy.1=503', so R1 is disabled "
         "for this campaign"
     )
 
