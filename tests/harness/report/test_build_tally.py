@@ -39,7 +39,10 @@ def test_each_size_of_plan_has_one_row(campaign: Campaign) -> None:
         ),
         (
             CUT,
-            "at least 506 plans with 2 faults: 100 run, 345 pruned, 61 skipped; not complete (audit 7/8 agree)",
+            (
+                "at least 506 plans with 2 faults: 100 run, 345 pruned, 61 skipped; not complete"
+                " (audit 7/8 agree)"
+            ),
         ),
         (BEYOND, "at least 437 plans with 3 faults: not attempted"),
     ],
