@@ -106,7 +106,7 @@ def test_a_part_that_is_no_text_is_named(tmp_path: Path) -> None:
 
 def test_a_part_whose_writer_was_killed_is_named(tmp_path: Path) -> None:
     (tmp_path / ".x.part.json.42.part").write_text("{")
-    assert "never finished" in merge_parts(tmp_path).problems[0]
+    assert "is incomplete" in merge_parts(tmp_path).problems[0]
 
 
 def test_no_folder_gives_an_empty_report(tmp_path: Path) -> None:

@@ -52,7 +52,7 @@ def test_the_headline_begins_with_what_spoils_the_result(
 def test_a_tally_that_was_cut_off_does_not_say_complete(scenario: ScenarioPart) -> None:
     cut = changed_row(scenario, skipped=7, reachable=1007, run=1000, pruned=0, bound="lower", complete=False)
     assert "not complete, at least " in tally_line(cut)
-    assert "+ 7 skipped" in tally_line(cut)
+    assert ", 7 skipped" in tally_line(cut)
 
 
 def test_an_audit_that_disagrees_is_in_the_line(scenario: ScenarioPart) -> None:

@@ -42,7 +42,8 @@ def test_it_says_what_was_covered_of_what(scenario: Make) -> None:
     text = as_markdown(Report(scenarios=(scenario(),)))
 
     assert (
-        "| `shop` | strict | clean | 0 | 7 of 8 | k&lt;=1 not complete: 12 = 9 run + 2 pruned + 1 skipped |"
+        "| `shop` | strict | clean | 0 | 7 of 8 | "
+        "not complete, 12 plans with up to 1 fault: 9 run, 2 pruned, 1 skipped |"
         in text
     )
 
@@ -146,7 +147,7 @@ def test_a_summary_that_would_be_too_long_is_left_as_it_was(tmp_path: Path) -> N
     file = tmp_path / "summary.md"
     file.write_bytes(b"x" * 1024 * 1024)
 
-    assert "no room" in append_summary(file, "## one\n")
+    assert "no space" in append_summary(file, "## one\n")
     assert file.stat().st_size == 1024 * 1024
 
 
@@ -160,7 +161,7 @@ def test_a_summary_for_which_there_is_no_room_on_the_disk_leaves_the_file_as_it_
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))
 
-    assert "has no space for 8 bytes more" in problem
+    assert "has no space for 8 more bytes" in problem
     assert file.read_text(encoding="utf-8") == "before\n"
 
 
