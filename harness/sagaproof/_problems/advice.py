@@ -167,7 +167,7 @@ def _unknown_outcome(operation: Operation, _operations: Operations) -> Iterator[
     if operation.restores is not None:
         yield "Restore the previous value of {operations} whatever the outcome."
     elif _takes_key(operation):
-        yield "Retry {operations} with the same idempotency key to learn the outcome."
+        yield "Retry {operations} with the same idempotency key, also after a 409, to learn the outcome."
     else:
         yield "Do not retry {operations}, for which no idempotency key is declared."
     if operation.cls is EffectClass.IRREVERSIBLE:

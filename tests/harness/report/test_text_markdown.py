@@ -43,8 +43,7 @@ def test_it_says_what_was_covered_of_what(scenario: Make) -> None:
 
     assert (
         "| `shop` | strict | clean | 0 | 7 of 8 | "
-        "not complete, 12 plans with up to 1 fault: 9 run, 2 pruned, 1 skipped |"
-        in text
+        "not complete, 12 plans with up to 1 fault: 9 run, 2 pruned, 1 skipped |" in text
     )
 
 
