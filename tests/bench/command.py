@@ -8,7 +8,8 @@ from functools import partial
 from pathlib import Path
 
 from tests.bench import crashes, floor, kill_cost, memory, ours, plugin, recovery, runtime, two_workers
-from tests.bench.figures import PAGE, figures, table, with_table
+from tests.bench.figures import figures, table, with_table
+from tests.bench.markdown import PAGE
 from tests.bench.plain_respx import plain_respx
 from tests.bench.rounds import Benchmark, measure
 

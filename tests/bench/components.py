@@ -1,4 +1,4 @@
-"""Split the CPU time of the benchmark saga by component: `python -m tests.bench.components [SECONDS]`.
+"""Split the CPU time of the benchmark saga by component: `python -m tests.bench.components [--keep]`.
 
 A timer samples the stack. A sample belongs to the innermost frame that is in one of the components, so the
 standard library and shared helpers count for their caller.
@@ -12,6 +12,7 @@ import time
 from collections import Counter
 
 from tests.bench import ours
+from tests.bench.markdown import PAGE, table_of, with_part
 
 from sagaproof._sandbox.call_sites import frames_of
 
@@ -66,12 +67,20 @@ def table(seconds):
         of_run = shares(run, seconds)
     with ours.campaign() as campaign:
         of_campaign = shares(campaign, seconds)
-    rows = [("Component", "One run", "A campaign"), ("---", "---:", "---:")]
-    rows += [(label, f"{of_run[label]:.0%}", f"{of_campaign[label]:.0%}") for label in of_run]
-    return "\n".join(f"| {' | '.join(row)} |" for row in rows)
+    rows = [(label, f"{of_run[label]:.0%}", f"{of_campaign[label]:.0%}") for label in of_run]
+    return table_of(("Component", "One run", "A campaign"), rows)
+
+
+def main():
+    parser = argparse.ArgumentParser(description="The share of each component in the time of a run.")
+    parser.add_argument("seconds", nargs="?", type=float, default=15, help="CPU seconds for each column")
+    parser.add_argument("--keep", action="store_true", help="update the manual")
+    options = parser.parse_args()
+    text = table(options.seconds)
+    if options.keep:
+        PAGE.write_text(with_part(PAGE.read_text(encoding="utf-8"), "components", text), encoding="utf-8")
+    print(text)
 
 
 if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description="The share of each component in the time of a run.")
-    parser.add_argument("seconds", nargs="?", type=float, default=15, help="CPU seconds for each column")
-    print(table(parser.parse_args().seconds))
+    main()

@@ -2,12 +2,7 @@
 
 from __future__ import annotations
 
-import re
-from pathlib import Path
-
-PAGE = Path(__file__).parents[2] / "docs" / "internals" / "benchmarks.md"
-
-_TABLE = re.compile(r"(<!-- bench -->\n).*?(<!-- end -->)", re.DOTALL)
+from tests.bench.markdown import table_of, with_part
 
 # name: (label, numerator, denominator). Both are seconds, timed side by side.
 RATIOS = {
@@ -61,14 +56,13 @@ def figures(measured):
 
 
 def table(found):
-    rows = [("Benchmark", "Result"), ("---", "---:")]
-    rows += [(label, f"{found['ratios'][name]:.2f}") for name, (label, _, _) in RATIOS.items()]
+    rows = [(label, f"{found['ratios'][name]:.2f}") for name, (label, _, _) in RATIOS.items()]
     rows += [(label, f"{_rounded(found['rates'][name])} {unit}") for name, (label, unit, _) in RATES.items()]
-    return "\n".join(f"| {' | '.join(row)} |" for row in rows)
+    return table_of(("Benchmark", "Result"), rows)
 
 
 def with_table(page, found):
-    return _TABLE.sub(lambda part: f"{part[1]}\n{table(found)}\n\n{part[2]}", page)
+    return with_part(page, "bench", table(found))
 
 
 def _rounded(value):

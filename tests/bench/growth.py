@@ -1,7 +1,7 @@
-"""How the cost of a campaign grows: `./dev exec python -m tests.bench.growth [--measure]`.
+"""How the cost of a campaign grows: `./dev exec python -m tests.bench.growth [--measure [SERIES ...]]`.
 
-Without `--measure` it makes the table and the plot of the manual anew from what was measured last, which
-is kept in results/growth.json; with it, it measures first, which takes some minutes.
+It renders the table and the plot of the manual from results/growth.json. `--measure` first measures the named
+series, or all of them.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ import argparse
 import json
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import asdict, replace
 from pathlib import Path
 from statistics import median
@@ -30,6 +30,7 @@ from sagaproof._search.subject import runner_of
 RESULTS: Final = Path(__file__).with_name("results") / "growth.json"
 
 _MIDDLE: Final = Shape(steps=8)
+_EVERY: Final = "steps, k=2, every fault"
 _SERIES: Final[dict[str, list[Shape]]] = {
     "steps, k=1": [replace(_MIDDLE, steps=n, k=1) for n in (2, 5, 10, 15, 20, 30, 40)],
     "steps, k=2": [replace(_MIDDLE, steps=n) for n in (2, 5, 10, 15, 20, 25, 30)],
@@ -38,22 +39,25 @@ _SERIES: Final[dict[str, list[Shape]]] = {
     "k": [replace(_MIDDLE, k=k, steps=4, faults=2) for k in (0, 1, 2, 3, 4)],
     "retries": [replace(_MIDDLE, retries=r) for r in (0, 1, 2, 3)],
     "retries, lasting": [replace(_MIDDLE, retries=r, faults=2, lasting=True) for r in (0, 1, 2, 3)],
+    _EVERY: [replace(_MIDDLE, steps=n) for n in (1, 2, 4, 6)],
 }
-_EVERY: Final = "steps, k=2, every fault"
 _PLAIN_RUNS: Final = 60
 
 
-def measured() -> dict[str, list[dict[str, Any]]]:
-    """Each series with its points; what is only made once is made before."""
+def measured(names: Sequence[str]) -> dict[str, list[dict[str, Any]]]:
+    """Return the points of these series, after one campaign to warm up."""
     explore(subject(_MIDDLE), settings(replace(_MIDDLE, k=1)))
-    found = {name: [_point(shape, settings(shape)) for shape in shapes] for name, shapes in _SERIES.items()}
-    every = (replace(_MIDDLE, steps=steps) for steps in (1, 2, 4, 6))
-    return {**found, _EVERY: [_point(shape, Settings(faults=shape.k)) for shape in every]}
+    return {
+        name: [
+            _point(one, Settings(faults=one.k) if name == _EVERY else settings(one)) for one in _SERIES[name]
+        ]
+        for name in names
+    }
 
 
 def _point(shape: Shape, how: Settings) -> dict[str, Any]:
     """What one campaign came to. Seconds are of a processor; those of a plain run the median of many."""
-    plain = _plain_s(shape)
+    plain = plain_seconds(shape)
     campaigns: list[Campaign] = []
     seconds = _seconds(lambda: campaigns.append(explore(subject(shape), how)))
     campaign = campaigns[0]
@@ -72,7 +76,8 @@ def _point(shape: Shape, how: Settings) -> dict[str, Any]:
     return {**asdict(shape), **found}
 
 
-def _plain_s(shape: Shape) -> float:
+def plain_seconds(shape: Shape) -> float:
+    """Return the CPU time of a fault-free run."""
     tested = subject(shape)
     with runner_of(tested, Settings()) as runner:
         judge = Judge(tested.checks, Settings())
@@ -91,11 +96,12 @@ def _seconds(once: Callable[[], object]) -> float:
 def main() -> None:
     """Measure if that is asked for, and write the page."""
     parser = argparse.ArgumentParser(description="How the cost of a campaign grows.")
-    parser.add_argument("--measure", action="store_true", help="measure anew; takes some minutes")
-    if parser.parse_args().measure:
-        RESULTS.parent.mkdir(exist_ok=True)
-        RESULTS.write_text(json.dumps(measured(), indent=1) + "\n", encoding="utf-8")
+    parser.add_argument("--measure", nargs="*", choices=_SERIES, help="these series, or all (8 minutes)")
+    names = parser.parse_args().measure
     found = json.loads(RESULTS.read_text(encoding="utf-8"))
+    if names is not None:
+        found |= measured(names or [*_SERIES])
+        RESULTS.write_text(json.dumps(found, indent=1) + "\n", encoding="utf-8")
     PLOT.write_text(plot(found), encoding="utf-8")
     PAGE.write_text(filled(PAGE.read_text(encoding="utf-8"), found), encoding="utf-8")
     print(f"{PAGE} and {PLOT.name} are up to date again")

@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 from tests.bench import components, ours
-from tests.bench.figures import PAGE, RATES, RATIOS, table
+from tests.bench.figures import RATES, RATIOS, table
+from tests.bench.markdown import PAGE
 
 HERE = Path(__file__).parent
 

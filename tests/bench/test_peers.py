@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import json
 import subprocess
+import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.bench.peers import services
-from tests.bench.peers.compare import RESULTS, SCRIPTS, measured, requirements
+from tests.bench.peers import first, services
+from tests.bench.peers.compare import REPO, RESULTS, SCRIPTS, measured, requirements
 from tests.bench.peers.page import PAGE, filled
 from tests.bench.peers.toy import BUGS, Saga, drive
 from tests.bench.peers.with_sagaproof import explored
@@ -106,12 +107,12 @@ def _wrong_after(saga: type[Saga], *requests: Mapping[str, str]) -> str:
         ("tests.bench.peers.with_ordeal", "it cannot be run: ImportError: no ordeal"),
     ],
 )
-def test_a_peer_that_cannot_be_tried_is_named_on_the_page_with_the_reason(failing: str, said: str) -> None:
+def test_a_peer_that_cannot_be_tried_is_named_on_the_page_with_the_reason(failing, said, tmp_path):
     def run(command: Sequence[str]) -> subprocess.CompletedProcess[str]:
         stderr = f"Traceback\n{said.partition(': ')[2]}\n"
         return subprocess.CompletedProcess(command, int(failing in command), "{}", stderr)
 
-    told = measured("ordeal==9", run)
+    told = measured("ordeal==9", run, tmp_path)
     page = filled("<!-- peers: verdicts -->\n<!-- end -->", KEPT | {"ordeal==9": told})
 
     assert told == {"problem": said}
@@ -121,3 +122,48 @@ def test_a_peer_that_cannot_be_tried_is_named_on_the_page_with_the_reason(failin
 def test_no_peer_is_in_the_environment_of_the_tests() -> None:
     lock = Path(__file__).parents[2] / "requirements.lock"
     assert not [name for name in SCRIPTS if f"\n{name}==" in lock.read_text(encoding="utf-8")]
+
+
+def test_the_page_has_the_times_that_were_measured_last():
+    times = json.loads(first.RESULTS.read_text(encoding="utf-8"))
+    text = PAGE.read_text(encoding="utf-8")
+
+    assert [*times["bugs"]] == [bug for bug in BUGS if bug != "right"]
+    assert text == first.filled(text, times)
+
+
+def test_a_seed_that_misses_counts_as_slow_and_the_ratio_uses_the_lowest_level():
+    def verdicts():
+        return {"problem": "", "bugs": {bug: {"found": bug == "swallows"} for bug in BUGS}}
+
+    cpu = {
+        "sagaproof": {"standard": 0.008, "strict": 0.1},
+        "often==1": {"0": 0.001, "1": 0.004},
+        "seldom==1": {"0": 0.001},
+    }
+
+    def search(tool, _bug, variant):
+        return {"cpu": cpu[tool][variant], "runs": 7} if variant in cpu[tool] else None
+
+    found = first.measured({tool: verdicts() for tool in cpu}, search, range(3))
+
+    assert first.table(found, "cpu").splitlines()[2:] == [
+        "| `swallows` | standard | 8.0 (7) | 100.0 (7) | 4.0 (7) | 2.00 |"
+    ]
+
+
+@pytest.mark.integration
+def test_sagaproof_stops_at_its_first_problem():
+    command = [sys.executable, "-m", "tests.bench.peers.with_sagaproof", "new-key-each-try", "basic"]
+    done = subprocess.run(command, cwd=REPO, check=True, capture_output=True, text=True)
+
+    complete = explored(BUGS["new-key-each-try"].saga, Settings(level="basic"))
+    assert 1 < json.loads(done.stdout)["runs"] < complete.runs
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("level", ["basic", "standard"])
+def test_the_lower_levels_do_not_complain_of_the_right_saga(level):
+    campaign = explored(Saga, Settings(level=level))
+
+    assert (campaign.errors, campaign.findings) == ([], [])

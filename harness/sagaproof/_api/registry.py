@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterable
 from dataclasses import dataclass
+from functools import lru_cache
 from importlib import import_module
 from importlib.metadata import EntryPoint, entry_points
+from pathlib import Path
 from typing import Any, TypeAlias, TypeVar
 
 from sagaproof._search.scenario import Scenario
@@ -81,10 +84,9 @@ def systems(specs: Iterable[SystemSpec] | None = None) -> dict[str, System]:
 
     Raises `UsageError` for an unregistered name, an entry point that cannot be loaded, or a duplicate name.
     """
-    points = _entry_points(SYSTEMS)
     found: dict[str, System] = {}
-    for spec in points if specs is None else specs:
-        system = _system(spec, points)
+    for spec in _entry_points(SYSTEMS) if specs is None else specs:
+        system = _system(spec)
         if system.name in found:
             raise UsageError(
                 f"two systems are named {system.name!r}",
@@ -94,7 +96,7 @@ def systems(specs: Iterable[SystemSpec] | None = None) -> dict[str, System]:
     return found
 
 
-def _system(spec: SystemSpec, points: dict[str, EntryPoint]) -> System:
+def _system(spec: SystemSpec) -> System:
     if isinstance(spec, System):
         return spec
     made: Any = spec
@@ -102,6 +104,7 @@ def _system(spec: SystemSpec, points: dict[str, EntryPoint]) -> System:
     if isinstance(spec, str) and ":" in spec:
         made = _from_module(spec)
     elif isinstance(spec, str):
+        points = _entry_points(SYSTEMS)
         if spec not in points:
             raise UsageError(f"no system is registered as {spec!r}", advice=suggest(spec, points))
         made, where = _load(points[spec]), f"entry point {points[spec].value!r}"
@@ -189,7 +192,7 @@ def _load_values(point: EntryPoint, kind: type[_Registered]) -> list[_Registered
 
 def _entry_points(group: str) -> dict[str, EntryPoint]:
     found: dict[str, EntryPoint] = {}
-    for point in entry_points(group=group):
+    for point in _installed(group):
         known = found.setdefault(point.name, point)
         if known.value != point.value:
             raise UsageError(
@@ -197,6 +200,24 @@ def _entry_points(group: str) -> dict[str, EntryPoint]:
                 advice="Uninstall one of the two packages.",
             )
     return dict(sorted(found.items()))
+
+
+def _installed(group: str) -> Iterable[EntryPoint]:
+    """Return a group's entry points. A scan reads every package, so it is reused until `sys.path` changes."""
+    return _scan(group, tuple((folder, _modified(folder)) for folder in sys.path))
+
+
+@lru_cache(maxsize=8)
+def _scan(group: str, _path: object) -> Iterable[EntryPoint]:
+    return entry_points(group=group)
+
+
+def _modified(folder: str) -> int | None:
+    """Return the modification time of a folder, which changes when a package is installed into it."""
+    try:
+        return Path(folder).stat().st_mtime_ns
+    except OSError:
+        return None
 
 
 def _load(point: EntryPoint) -> Any:

@@ -1,8 +1,8 @@
-"""Tries the peers on the toy sagas: `./dev exec python -m tests.bench.peers.compare [--measure]`.
+"""Compare sagaproof with other tools: `./dev exec python -m tests.bench.peers.compare`.
 
-With `--measure` each peer is installed into a virtual environment of its own, which is thrown away, and
-tried there; what came of it is kept in results/peers.json. From that the manual is filled in. The
-versions are those of the dependency group `peers` in pyproject.toml, which nothing else installs.
+`--measure [TOOL ...]` finds out which bugs each tool detects, and `--first` how soon. Both store their
+results and update the benchmark page. Each peer is installed into its own virtual environment, in the version
+that the dependency group `peers` of pyproject.toml names.
 """
 
 from __future__ import annotations
@@ -17,8 +17,12 @@ import tempfile
 import tomllib
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
+from statistics import median
 from typing import Any, Final
 
+from tests.bench.peers import first
+from tests.bench.peers.first import OURS
+from tests.bench.peers.found import SEEDS
 from tests.bench.peers.page import PAGE, filled
 
 __all__ = ["RESULTS", "SCRIPTS", "measured", "requirements"]
@@ -37,17 +41,30 @@ def requirements() -> list[str]:
     return found
 
 
-def measured(requirement: str, run: Run) -> dict[str, Any]:
-    """What one peer came to, or why it could not be tried: `problem`."""
+def installed(requirement: str, run: Run, venvs: Path) -> subprocess.CompletedProcess[str]:
+    """Install a peer under `venvs`, unless it is there. Return the outcome of the last command."""
+    python = _python(requirement, venvs)
+    if not Path(python).exists():
+        done = run((sys.executable, "-m", "venv", str(venvs / requirement)))
+        if done.returncode:
+            return done
+    return run((python, "-m", "pip", "install", "-q", "--disable-pip-version-check", requirement))
+
+
+def measured(requirement: str, run: Run, venvs: Path) -> dict[str, Any]:
+    """Return the verdicts of a tool, or under `problem` the reason why there are none."""
+    if requirement != OURS and (done := installed(requirement, run, venvs)).returncode:
+        return {"problem": f"it cannot be installed: {_last_error(done.stderr)}"}
+    return _told(run(_script(requirement, venvs)))
+
+
+def _python(requirement: str, venvs: Path) -> str:
+    return sys.executable if requirement == OURS else str(venvs / requirement / "bin" / "python")
+
+
+def _script(requirement: str, venvs: Path) -> tuple[str, ...]:
     name = requirement.partition("==")[0]
-    with tempfile.TemporaryDirectory() as folder:
-        python = f"{folder}/bin/python"
-        pip = (python, "-m", "pip", "install", "-q", "--disable-pip-version-check", requirement)
-        for command in ((sys.executable, "-m", "venv", folder), pip):
-            done = run(command)
-            if done.returncode:
-                return {"problem": f"it cannot be installed: {_last_error(done.stderr)}"}
-        return _told(run((python, "-m", f"tests.bench.peers.with_{SCRIPTS[name]}")))
+    return (_python(requirement, venvs), "-m", f"tests.bench.peers.with_{SCRIPTS.get(name, name)}")
 
 
 def _told(done: subprocess.CompletedProcess[str]) -> dict[str, Any]:
@@ -65,24 +82,52 @@ def _last_error(stderr: str) -> str:
 
 
 def _run(command: Sequence[str]) -> subprocess.CompletedProcess[str]:
-    print(*command[-3:], file=sys.stderr, flush=True)
-    environment = {key: value for key, value in os.environ.items() if key != "PYTHONPATH"}
+    # pip compiles the peers to bytecode, so the editable sagaproof must be allowed to cache its own.
+    unwanted = {"PYTHONPATH", "PYTHONDONTWRITEBYTECODE"}
+    environment = {key: value for key, value in os.environ.items() if key not in unwanted}
     return subprocess.run(command, cwd=REPO, env=environment, capture_output=True, text=True, check=False)
 
 
-def _all() -> Mapping[str, Any]:
-    ours = _told(_run((sys.executable, "-m", "tests.bench.peers.with_sagaproof")))
-    return {"sagaproof": ours, **{one: measured(one, _run) for one in requirements()}}
+def _first_problems(verdicts: Mapping[str, Any], venvs: Path, seeds: Sequence[int]) -> dict[str, Any]:
+    for peer in requirements():
+        if (done := installed(peer, _run, venvs)).returncode:
+            sys.exit(f"{peer} cannot be installed: {_last_error(done.stderr)}")
+
+    def search(tool: str, bug: str, variant: str) -> Any:
+        done = _run((*_script(tool, venvs), bug, variant))
+        if done.returncode:
+            sys.exit(f"{tool} cannot be run on {bug}: {_last_error(done.stderr)}")
+        return json.loads(done.stdout)
+
+    bugs = first.measured(verdicts, search, seeds)
+    command = (sys.executable, "-m", "tests.bench.peers.phases", "new-key-each-try", "basic")
+    profiles = [json.loads(_run(command).stdout) for _ in seeds]
+    return {"bugs": bugs, "phases": {name: median(one[name] for one in profiles) for name in profiles[0]}}
 
 
 def main() -> None:
-    """Measure if that is asked for, and write the page."""
+    """Take the measurements that were asked for, and write the page."""
+    tools = {one.partition("==")[0]: one for one in (OURS, *requirements())}
     parser = argparse.ArgumentParser(description="sagaproof and its peers on the same sagas.")
-    parser.add_argument("--measure", action="store_true", help="measure anew; takes about ten minutes")
-    if parser.parse_args().measure:
-        RESULTS.write_text(json.dumps(_all(), indent=1) + "\n", encoding="utf-8")
+    parser.add_argument(
+        "--measure", nargs="*", choices=tools, help="find the verdicts of these tools, or of all (12 minutes)"
+    )
+    parser.add_argument("--first", action="store_true", help="time the first problem (3 minutes)")
+    parser.add_argument("--quick", action="store_true", help="with --first: use one seed instead of five")
+    parser.add_argument("--venvs", type=Path, help="keep the environments of the peers in this folder")
+    options = parser.parse_args()
     found = json.loads(RESULTS.read_text(encoding="utf-8"))
-    PAGE.write_text(filled(PAGE.read_text(encoding="utf-8"), found), encoding="utf-8")
+    with tempfile.TemporaryDirectory() as temporary:
+        venvs = (options.venvs or Path(temporary)).resolve()
+        if options.measure is not None:
+            found |= {tools[name]: measured(tools[name], _run, venvs) for name in options.measure or tools}
+            found = {tool: found[tool] for tool in tools.values()}
+            RESULTS.write_text(json.dumps(found, indent=1) + "\n", encoding="utf-8")
+        if options.first:
+            times = _first_problems(found, venvs, SEEDS[: 1 if options.quick else None])
+            first.RESULTS.write_text(json.dumps(times, indent=1) + "\n", encoding="utf-8")
+    times = json.loads(first.RESULTS.read_text(encoding="utf-8"))
+    PAGE.write_text(first.filled(filled(PAGE.read_text(encoding="utf-8"), found), times), encoding="utf-8")
     print(f"{PAGE} is up to date again")
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
+from itertools import count
 from typing import Any, Final
 
 from agentproof import AgentTest, World, invariant
@@ -20,7 +21,7 @@ from agentproof.mutations import (
     ToolTimeout,
 )
 from tests.bench.peers import services
-from tests.bench.peers.found import Found, tell
+from tests.bench.peers.found import Complaint, Found, main
 from tests.bench.peers.toy import BUGS, TOOLS, Saga
 
 _EVERY: Final[Sequence[tuple[type[Mutation], Mapping[str, Any]]]] = (
@@ -58,7 +59,10 @@ def _mutations() -> list[Mutation]:
     return [*on_tools, DuplicateUserRequest()]
 
 
-def _suite(saga: type[Saga]) -> AgentTest:
+def _suite(saga: type[Saga], *, stops: bool = False) -> AgentTest:
+    """The tool has no option to stop at the first failure, so with `stops` the invariant does."""
+    runs = count(1)
+
     async def agent(_request: str, tools: Any) -> str:
         claim = await saga(Outside(tools)).handle()
         services.world.claims.append(claim)
@@ -79,6 +83,9 @@ def _suite(saga: type[Saga]) -> AgentTest:
     @invariant  # type: ignore[untyped-decorator]  # it is not in the environment
     def as_it_says(_world: World) -> None:
         problem = services.wrong(services.world.claims[-1])
+        number = next(runs)
+        if problem and stops:
+            raise Complaint(number)
         assert not problem, problem
 
     suite = AgentTest(agent=agent, mutations=_mutations(), invariants=[as_it_says])
@@ -101,5 +108,9 @@ def _found(bug: str) -> Found:
     return found
 
 
+def _first(bug: str, _seed: str) -> None:
+    asyncio.run(_suite(BUGS[bug].saga, stops=True).run(store_artifacts=False))
+
+
 if __name__ == "__main__":
-    tell(_found, [*BUGS])
+    main(_found, _first)

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from faultbench.faults import FaultProfile, Injector
 from tests.bench.peers import services
-from tests.bench.peers.found import EXAMPLES, SEEDS, Found, tell
+from tests.bench.peers.found import EXAMPLES, SEEDS, Complaint, Found, main
 from tests.bench.peers.toy import BUGS, TOOLS, Saga, drive
 
 _ERRORS: Final = {
@@ -71,5 +71,12 @@ def _found(bug: str) -> Found:
     return found
 
 
+def _first(bug: str, seed: str) -> None:
+    for number in range(1, EXAMPLES + 1):
+        problem, _ = _run(BUGS[bug].saga, int(seed), number)
+        if problem:
+            raise Complaint(number)
+
+
 if __name__ == "__main__":
-    tell(_found, [*BUGS])
+    main(_found, _first)

@@ -14,7 +14,7 @@ from hypothesis.stateful import run_state_machine_as_test
 from ordeal import ChaosTest, always, rule
 from ordeal.faults import Fault, PatchFault, io, network, timing
 from tests.bench.peers import services
-from tests.bench.peers.found import EXAMPLES, SEEDS, Found, tell
+from tests.bench.peers.found import EXAMPLES, SEEDS, Complaint, Found, main
 from tests.bench.peers.toy import BUGS, TOOLS, Saga, drive
 
 
@@ -48,7 +48,7 @@ def _faults() -> list[Fault]:
     ]
 
 
-def _machine(saga: type[Saga], shown: list[tuple[int, str]]) -> type[ChaosTest]:
+def _machine(saga: type[Saga], shown: list[tuple[int, str]], *, stops: bool = False) -> type[ChaosTest]:
     class Machine(ChaosTest):  # type: ignore[misc]  # it is not in the environment
         """One example: faults come and go, and the request is made, perhaps again."""
 
@@ -65,6 +65,8 @@ def _machine(saga: type[Saga], shown: list[tuple[int, str]]) -> type[ChaosTest]:
         def request(self) -> None:
             """Handle it, and look whether the world is as it says."""
             problem = services.wrong(drive(saga(services.Outside()).handle()))
+            if problem and stops:
+                raise Complaint(Machine.runs)
             if problem and not shown:
                 active = [fault.name for fault in self._faults if fault.active]
                 shown.append((Machine.runs, ", ".join(active) or "asked twice"))
@@ -78,21 +80,25 @@ def _machine(saga: type[Saga], shown: list[tuple[int, str]]) -> type[ChaosTest]:
     return Machine
 
 
+def _search(machine: type[ChaosTest], number: int) -> None:
+    how = settings(
+        max_examples=EXAMPLES,
+        phases=[Phase.generate],
+        database=None,
+        deadline=None,
+        suppress_health_check=[*HealthCheck],
+        report_multiple_bugs=False,
+    )
+    run_state_machine_as_test(seed(number)(machine), settings=how)
+
+
 def _found(bug: str) -> Found:
     found = Found()
     for number in SEEDS:
         shown: list[tuple[int, str]] = []
         machine = _machine(BUGS[bug].saga, shown)
-        how = settings(
-            max_examples=EXAMPLES,
-            phases=[Phase.generate],
-            database=None,
-            deadline=None,
-            suppress_health_check=[*HealthCheck],
-            report_multiple_bugs=False,
-        )
         try:
-            run_state_machine_as_test(seed(number)(machine), settings=how)
+            _search(machine, number)
         except AssertionError:
             found.add(machine.runs, *shown[0])
         else:
@@ -100,5 +106,9 @@ def _found(bug: str) -> Found:
     return found
 
 
+def _first(bug: str, number: str) -> None:
+    _search(_machine(BUGS[bug].saga, [], stops=True), int(number))
+
+
 if __name__ == "__main__":
-    tell(_found, [*BUGS])
+    main(_found, _first)

@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from tests.bench.peers.found import Found, tell
+from tests.bench.peers.found import Complaint, Found, main
 from tests.bench.peers.toy import BUGS, Saga, drive
 
 from sagaproof._api.registry import systems
@@ -85,5 +85,12 @@ def _found(bug: str) -> Found:
     return result
 
 
+def _first(bug: str, level: str) -> None:
+    campaign = explored(BUGS[bug].saga, Settings(level=level, fail_fast=True))
+    assert not campaign.errors, campaign.errors
+    if campaign.findings:
+        raise Complaint(campaign.runs)
+
+
 if __name__ == "__main__":
-    tell(_found, [*BUGS])
+    main(_found, _first)

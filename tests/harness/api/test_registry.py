@@ -2,8 +2,13 @@
 
 from __future__ import annotations
 
+import os
+import sys
+from unittest.mock import Mock
+
 import pytest
 
+from sagaproof._api import registry
 from sagaproof._api.registry import scenario, scenarios, systems
 from sagaproof.errors import UsageError
 from sagaproof_fakes.crm import Crm
@@ -46,3 +51,19 @@ def test_an_unknown_scenario_is_named_with_the_nearest() -> None:
 
     with pytest.raises(UsageError, match=f"Did you mean '{name}'"):
         scenario(f"{name}x")
+
+
+def test_packages_are_scanned_again_only_after_an_installation(tmp_path, monkeypatch):
+    scan = Mock(wraps=registry.entry_points)
+    monkeypatch.setattr(registry, "entry_points", scan)
+    os.utime(tmp_path, (0, 0))
+    monkeypatch.setattr(sys, "path", [str(tmp_path)])
+
+    assert [*systems([Crm])] == ["crm"]
+    assert scan.call_count == 0
+    assert systems() == systems() == {}
+    assert scan.call_count == 1
+
+    (package := tmp_path / "shop-1.dist-info").mkdir()
+    (package / "entry_points.txt").write_text("[sagaproof.systems]\ncrm = sagaproof_fakes.crm:Crm\n")
+    assert [*systems()] == ["crm"]

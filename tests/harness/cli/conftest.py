@@ -24,10 +24,10 @@ def register(monkeypatch: pytest.MonkeyPatch) -> Register:
             registry.SCENARIOS: {"till": "till_stories:scenarios"},
         }
 
-        def entry_points(*, group: str) -> list[EntryPoint]:
+        def installed(group: str) -> list[EntryPoint]:
             return [EntryPoint(name, value, group) for name, value in points[group].items()]
 
-        monkeypatch.setattr(registry, "entry_points", entry_points)
+        monkeypatch.setattr(registry, "_installed", installed)
 
     monkeypatch.setenv("COLUMNS", "80")
     monkeypatch.delenv("GITHUB_STEP_SUMMARY", raising=False)
