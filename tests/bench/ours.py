@@ -55,7 +55,7 @@ def _runs(body: Callable[[WorldHandle], None]) -> Iterator[Once]:
 
         def once() -> None:
             history = runner.run(OPAQUE, EMPTY, twin)
-            violated, passed = judge.judge(history)
+            violated, passed, _ = judge.judge(history)
             assert len(history.calls) == 8
             assert passed, "no check was reached"
             assert not violated, violated
