@@ -70,6 +70,13 @@ _LAST_RESORT: Final = {
 }
 """The mistake behind a violation for which the history shows no deeper cause."""
 
+_LEFTOVER_CHECKS: Final = frozenset(
+    {
+        *("compensated-is-clean", "no-silent-residue", "no-silent-undo-failure", "no-undo-skipped"),
+        *("nothing-forgotten", "rest-is-rest", "late-effect-fenced", "rejected-pivot-unwinds"),
+        *("forward-after-pivot", "truthful-claim"),
+    }
+)
 _LOOKS_SUCCESSFUL: Final = frozenset({Learnt.SOFT, Learnt.ACCEPTED})
 _UNUSABLE: Final = frozenset({Learnt.GARBAGE, Learnt.EMPTY, *POOR, *_LOOKS_SUCCESSFUL})
 _PARSE_ERRORS: Final = frozenset(
@@ -183,7 +190,7 @@ class _Diagnosis:
 
     def _call_of(self, slug: str, position: int = 0) -> Call | None:
         calls = self._violations[slug].calls
-        known = position < len(calls) and 0 <= calls[position] < len(self._history.calls)
+        known = position < len(calls) and calls[position] in range(len(self._history.calls))
         return self._history.calls[calls[position]] if known else None
 
     def _cause(self, mistake: str, call: Call | None, *unless: str) -> Cause:
@@ -227,7 +234,7 @@ class _Diagnosis:
             return None
         call, other = self._call_of("applied-once"), self._call_of("applied-once", 1)
         keys = set() if call is None else {*call.keys, *(() if other is None else other.keys)}
-        if len(keys) != 1 or None in keys:
+        if call is None or not call.operation.keyed or len(keys) != 1 or None in keys:
             return self._duplicate_write(call)
         likewise = (Mistake.FORGOTTEN_AFTER_CRASH,) if self._history.restarted else ()
         return self._cause(Mistake.EXPIRED_KEY, call, *likewise)
@@ -270,6 +277,8 @@ class _Diagnosis:
     def _leftover(self) -> Cause | None:
         """Explain the effects that remain although the saga did not complete with them."""
         history = self._history
+        if _LEFTOVER_CHECKS.isdisjoint(self._violations):
+            return None  # for example, an assertion ended the run before the saga could report anything
         causes = [self._why_left(effect) for effect in self._unaccounted()]
         if causes:
             return min(causes, key=lambda cause: cause.mistake != Mistake.MISSING_COMPENSATION)

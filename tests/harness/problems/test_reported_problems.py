@@ -201,3 +201,12 @@ def test_each_problem_is_explained_with_a_title_and_a_fix(mistake):
 
 def test_a_problem_has_no_name_that_explain_knows_otherwise():
     assert set(Mistake).isdisjoint({*explanations(), *error_pages(), *FAULTS})
+
+
+def test_a_failed_assertion_is_not_taken_for_a_missing_compensation():
+    @explore(faults=0)
+    def test(world):
+        world.billing.add_customer("cus_7")
+        assert world.direct.billing.issue_credit(customer="cus_7", amount=100)["amount"] == 1
+
+    assert by_id(report_of(test)).keys() == {"failed-assertion"}
