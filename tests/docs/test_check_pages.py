@@ -88,7 +88,7 @@ def test_the_head_of_a_page_is_made_from_the_code() -> None:
     text = explanation_page("desk-failure-survives")
     assert text.startswith("# desk-failure-survives\n\n**An escalation that fails at first ")
     assert "- Applies if any run escalates.\n" in text
-    assert "- Reaching it takes up to 3 faults in one run to reach it" in text
+    assert "- Reaching it takes up to 3 faults in one run (see" in text
     assert '`@explore(skip_checks={"desk-failure-survives": ' in text
     assert "- Planted bugs that it should detect: " in explanation_page("applied-once")
 

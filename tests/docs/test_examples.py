@@ -126,7 +126,7 @@ def test_machine_and_recorded_run(page, walk):
     (folder / "test_found.py").write_text(imports + found, encoding="utf-8")
     (folder / "test_around.py").write_text(f"from my_agent import Dispatcher\n{around}", encoding="utf-8")
     assert "compensated-is-clean" in walk.pytest("test_found.py")
-    assert re.search(r"1 explored test: .*\d+ runs, [1-9]\d* findings", walk.pytest("-q", "test_around.py"))
+    assert re.search(r"1 explored test: .*\d+ runs, [1-9]\d* problems?", walk.pytest("-q", "test_around.py"))
     # Use a subprocess, so that the Hypothesis state of this process stays untouched.
     played = walk.pytester.runpytest_subprocess("-q", "test_machine.py", "-p", "_sagaproof_pytest")
     played.stdout.re_match_lines([r"SupportAgent  \d+ examples in \d+ runs: [1-5] findings?"])

@@ -141,7 +141,7 @@ def test_no_content_has_no_body(send: Send) -> None:
 
 @pytest.mark.usefixtures("stage")
 def test_an_answer_that_is_no_json_is_an_error_of_the_system(send: Send) -> None:
-    with pytest.raises(UsageError, match="is no JSON"):
+    with pytest.raises(UsageError, match="is not JSON serializable"):
         send("GET", f"{URL}/raw")
 
 
@@ -427,7 +427,7 @@ def test_calls_are_not_piled_up_by_the_router(stage: Stage) -> None:
 
 @pytest.mark.usefixtures("stage")
 def test_a_second_tap_is_refused_and_the_first_stays() -> None:
-    with pytest.raises(UsageError, match="one world per process"):
+    with pytest.raises(UsageError, match="only one active world"):
         Stage().tap.__enter__()
     assert send_sync("GET", f"{URL}/credits/cr_1").status_code == 200
 

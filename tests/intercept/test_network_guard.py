@@ -167,7 +167,7 @@ def test_without_an_active_guard_nothing_is_watched() -> None:
 
 def test_a_second_guard_is_refused_and_the_first_stays() -> None:
     with LeakGuard():
-        with pytest.raises(UsageError, match="one world per process"):
+        with pytest.raises(UsageError, match="only one active world"):
             LeakGuard().__enter__()
         with pytest.raises(LeakError):
             connect((OUTSIDE, 443))

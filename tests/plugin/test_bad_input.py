@@ -113,7 +113,7 @@ def test_an_exception_in_a_check_is_a_harness_error_that_keeps_the_findings(exam
     ran = example({"test_it": text}).run().came_to(1, failed=1)
 
     error = failure(ran)
-    assert error.startswith("harness error: check fragile broke under plan '")
+    assert error.startswith("harness error: check fragile raised an error under plan '")
     plan = error.split("'")[1]
     ran.says("ZeroDivisionError: ouch", f"  replay  pytest 'test_it.py::test_it' --saga-plan={plan}")
     ran.says("compensated-is-clean", " covered: all ", " plans with up to 1 fault: ")
@@ -133,7 +133,7 @@ def test_a_check_that_answers_with_a_bool_is_a_harness_error_that_keeps_the_find
     text = explored("return two_orders()", faults="1", checks="[Fragile()]").replace(HEAD, HEAD + check)
     ran = example({"test_it": text}).run().came_to(1, failed=1)
 
-    assert failure(ran).startswith("harness error: check fragile broke under plan '")
+    assert failure(ran).startswith("harness error: check fragile raised an error under plan '")
     ran.says("TypeError: it answered True; return HELD, NOT_REACHED or violated(...)", "compensated-is-clean")
 
 

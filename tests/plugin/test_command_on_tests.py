@@ -42,7 +42,7 @@ def test_options_reach_the_tests_and_a_clean_one_ends_with_0(example: Any) -> No
     ran = example({"test_it": TESTS}).command("run", "test_it.py::test_right", "--faults=0")
 
     assert ran.result.ret == 0
-    ran.says("1 explored test: 1 clean; 1 run, 0 findings")
+    ran.says("1 explored test: 1 clean; 1 run, 0 problems")
 
 
 def test_a_plan_is_replayed(example: Any) -> None:

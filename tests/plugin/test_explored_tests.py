@@ -17,7 +17,7 @@ def test_a_saga_that_is_right_passes_with_one_line_for_all(example: Any) -> None
         {"test_it": HEAD + "@explore(systems=[Shop])\ndef test_right(world):\n    return read_only()\n"}
     ).run()
 
-    ran.came_to(0, passed=1).shows(r"1 explored test: 1 clean; \d+ runs, 0 findings")
+    ran.came_to(0, passed=1).shows(r"1 explored test: 1 clean; \d+ runs, 0 problems")
     ran.does_not_say("up to 2 faults")
 
 
@@ -269,7 +269,7 @@ def test_a_note_on_several_tests_is_one_of_the_last_lines_with_their_names(examp
     ran = example({"test_it": text}).run().came_to(0, passed=2)
 
     assert ran.result.stdout.str().count("note: advice: ") == 1
-    ran.says("test_it.py::test_one and test_it.py::test_other  note: advice: ")
+    ran.says("test_it.py::test_one and test_it.py::test_other\n  note: advice: ")
 
 
 def test_the_folder_of_each_run_is_empty_and_gone_at_the_end(example: Any) -> None:

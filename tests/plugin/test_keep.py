@@ -109,5 +109,5 @@ def test_a_plan_of_an_explored_test_is_kept(project: Any) -> None:
 def test_nothing_saved_is_said(project: Any) -> None:
     nothing = project.command("keep", "test_machine.py")
     assert nothing.result.ret == 3
-    nothing.says("there is no finding to keep", "Play it first")
+    nothing.says("there is no finding to keep", "Run it with pytest first")
     assert not (nothing.folder / "test_kept.py").exists()

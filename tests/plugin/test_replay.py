@@ -38,7 +38,7 @@ def test_a_replay_shows_the_finding_again(example: Any) -> None:
     ran = example({"test_it": TESTS}).run("test_it.py::test_orders", "--saga-plan=shop.place.2=lost")
 
     ran.came_to(1, failed=1).says(
-        "2 findings in the replay of shop.place.2=lost", "<- fault 1: applied, timeout"
+        "from 2 findings in the replay of shop.place.2=lost", "<- fault 1: applied, timeout"
     )
 
 

@@ -72,4 +72,4 @@ def test_the_saga_made_right_by_hand_is_clean_and_its_checks_were_reached() -> N
 def test_a_saga_with_nothing_to_undo_is_told_that_it_needs_none() -> None:
     subject = subject_of_scenario(BUNDLED["triage-convergent"])
     notes = explore(subject, Settings(faults=0)).notes
-    assert any(note.startswith("advice: All writes are of class 2") for note in notes)
+    assert any(note.startswith("advice: All writes are convergent") for note in notes)

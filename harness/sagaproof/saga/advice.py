@@ -10,24 +10,23 @@ from sagaproof.saga.tool import _EFFECTS
 __all__ = ["NOTHING_WRITTEN", "NO_LAST_WORD", "ONE_SYSTEM", "ONLY_CONVERGENT", "advice"]
 
 NOTHING_WRITTEN: Final = (
-    "All tools are of class 1: they only read. Call them, and call them again if that fails; "
-    "there is nothing to write down and nothing to undo."
+    "All tools only read. Retry a call if it fails; there is nothing to record and nothing to undo."
 )
 
 ONLY_CONVERGENT: Final = (
-    "All writes are of class 2: each sets a desired state. Repeat them until they hold, from a queue or a "
-    "reconciling loop; that survives a crash without a stack of undos."
+    "All writes are convergent: each sets a desired state. Retry them until they succeed, from a queue or a "
+    "reconciliation loop; that survives a crash without any compensation."
 )
 
 ONE_SYSTEM: Final = (
-    "All writes go to {system}. If it has transactions, use one: it undoes everything, at once and unseen, "
-    "which no saga can."
+    "All writes go to {system}. If it has transactions, use one: a rollback is atomic and invisible, "
+    "which compensation is not."
 )
 """`{system}` is the name of the system."""
 
 NO_LAST_WORD: Final = (
-    "No tool is of class 4 or 5: no money moves and nothing leaves the house for good. If a half-done state "
-    "can be seen for a while, a job that repeats its steps until all hold is simpler than undoing them."
+    "No tool is compensable or irreversible: no money moves and nothing is sent. If a partial state may "
+    "be visible for a while, a job that retries its steps until all succeed is simpler than undoing them."
 )
 
 

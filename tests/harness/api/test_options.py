@@ -124,7 +124,7 @@ def test_a_condition_that_no_call_fulfils_is_told() -> None:
 
 
 def test_a_condition_that_breaks_names_the_call_it_broke_on() -> None:
-    with pytest.raises(CampaignFailed, match=r"broke on billing\.issue_credit\.1: KeyError"):
+    with pytest.raises(CampaignFailed, match=r"failed on billing\.issue_credit\.1: KeyError"):
         _explored(_Seen(), when={"billing.*=503": lambda call: call.args["no such argument"]})
 
 
@@ -136,7 +136,7 @@ def test_a_condition_on_an_operation_that_does_not_exist_is_refused() -> None:
 @pytest.mark.parametrize(
     ("cell", "holds", "says"),
     [
-        ("billing.*=50", lambda _: True, "no condition on a known fault"),
+        ("billing.*=50", lambda _: True, "does not name a known fault"),
         ("billing.*=503", True, "cannot be called"),
     ],
 )

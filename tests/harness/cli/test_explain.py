@@ -31,7 +31,7 @@ def test_a_page_is_plain_where_nobody_sees_it(capsys: pytest.CaptureFixture[str]
     out, err = capsys.readouterr()
     assert out == explanation_page(SLUG)
     assert err == ""
-    assert all(f"\n## {head}\n" in out for head in ("Meaning", "The bug", "The fix", "Exactly"))
+    assert all(f"\n## {head}\n" in out for head in ("Meaning", "The bug", "The fix", "Exact definition"))
 
 
 def test_a_page_is_laid_out_on_a_terminal() -> None:
@@ -82,12 +82,12 @@ def test_every_fault_has_a_page_that_says_when_it_is_tried() -> None:
     for name, fault in FAULTS.items():
         page = explanation_page(name)
         assert fault.meaning in page, name
-        assert "- Tried: " in page, name
+        assert "- Injected: " in page, name
 
 
 @pytest.mark.parametrize("written", ["lots", "mail.send.1=", "mail.send.1=lost,mail.send.2=lots"])
 def test_what_is_no_fault_is_not_explained(written: str) -> None:
-    with pytest.raises(UsageError, match="and no error or fault"):
+    with pytest.raises(UsageError, match="problem, error or fault named"):
         explanation_page(written)
 
 

@@ -216,7 +216,7 @@ def test_skeleton_declares_services_and_undos(repository: Repository) -> None:
         '    write("POST /charges"),  # TODO: add undo= or irreversible=True',
         "])",
         "",
-        "@explore(saga=buy, systems=[stock_api, pay_api])",
+        '@explore(saga=buy, systems=[stock_api, pay_api], level="basic")',
         "def test_buy(respx_mock):",
         '    raise NotImplementedError("TODO: mock the HTTP calls, then call buy(...)")',
     ]
@@ -272,7 +272,7 @@ def test_methods_callbacks_and_relative_imports_are_followed(repository: Reposit
     said = repository.add(files).init("--dry-run")
 
     assert "from app.trips import Trips" in said
-    assert "@explore(saga=Trips.book, systems=[seats_api])" in said
+    assert '@explore(saga=Trips.book, systems=[seats_api], level="basic")' in said
     assert "TODO: use the real base URL (SEATS_URL)" in said
     assert 'write("POST /seats", undo="DELETE /seats/{id}")' in said
 

@@ -86,10 +86,10 @@ def test_one_report_is_shown(write: Write, capsys: pytest.CaptureFixture[str]) -
 @pytest.mark.parametrize(
     ("arguments", "says"),
     [
-        ((), "0 files are given"),
+        ((), "got 0 files"),
         (("1.json", "1.json"), "Pass --merge or --diff"),
         (("--diff", "1.json"), "two files, the older first"),
-        (("--merge", "--diff", "1.json", "1.json"), "two things"),
+        (("--merge", "--diff", "1.json", "1.json"), "cannot be combined"),
         (("--merge", "nowhere.json"), "cannot be read: No such file"),
     ],
 )
@@ -111,7 +111,7 @@ def test_wrong_use_is_told(
     [
         ("{", "is truncated at line 1"),
         ("<testsuites/>", "not a sagaproof report: it is not JSON"),
-        ("\udcff", "it is no text"),
+        ("\udcff", "it is not valid UTF-8 text"),
         ('{"schema": "sagaproof-report/1"}', "Generate the report again"),
         ('{"schema": "sagaproof-report/99"}', "Read it with a newer sagaproof"),
         ('{"schema": "other/1"}', "not a sagaproof report: its schema is 'other/1'"),

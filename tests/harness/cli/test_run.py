@@ -62,7 +62,7 @@ def test_json_of_wrong_use_is_one_object_too(register: Register, capsys: pytest.
         (["run", "--durations", "onse"], "Did you mean 'once'?"),
         (["replay", "till-right", "till.lok.1=503"], "Did you mean 'till.look'?"),
         (["replay", "till-right", "till.look.1=53"], "there is no fault '53'"),
-        (["replay", "till-right", "till.look.9=503"], "never met its point"),
+        (["replay", "till-right", "till.look.9=503"], "never reached that point"),
         (["replay", "till-fed", "till.sell.1=503", "--script", "sel"], "has no script 'sel'"),
         (["replay", "till-right"], "PLAN"),
         (["rn"], "rn"),
@@ -253,4 +253,4 @@ def test_the_summary_of_a_step_on_github_is_appended_to(
 
     cli.main(["run"])
 
-    assert (tmp_path / "step.md").read_text(encoding="utf-8").startswith("## sagaproof: no finding")
+    assert (tmp_path / "step.md").read_text(encoding="utf-8").startswith("## sagaproof: no problems")

@@ -270,7 +270,7 @@ def test_retry_the_other_way_is_refused_where_it_cannot_be_done(
     [
         (("retry", "--runtime", "nowhere:make", "--by", "a"), "cannot be used"),
         (("retry", "--runtime", "till_runtime:none", "--by", "a"), "cannot be used"),
-        (("retry", "--runtime", "till_runtime:nothing", "--by", "a"), "gave None"),
+        (("retry", "--runtime", "till_runtime:nothing", "--by", "a"), "returned None"),
         (("retry", "--runtime", "till_runtime", "--by", "a"), "does not name a factory"),
         (("retry", "--runtime", ":make", "--by", "a"), "does not name a factory"),
         (("resolve", "--as", "forget", "--by", "a"), "--as forget is unknown"),

@@ -203,7 +203,7 @@ def test_an_operation_cannot_have_the_name_of_the_events() -> None:
             """Takes the name away."""
             return {}
 
-    with pytest.raises(UsageError, match=r"clash\.events is an operation"):
+    with pytest.raises(UsageError, match=r"operation clash\.events conflicts"):
         WorldHandle({"clash": Clash()})
 
 
@@ -639,7 +639,7 @@ def test_runs_with_events_are_the_same_each_time() -> None:
 def test_a_fault_of_calls_is_refused_at_an_event_and_one_of_events_at_a_call() -> None:
     with pytest.raises(UsageError, match=r"till\.events\.1 is an event .* '503' cannot be injected there"):
         run(paying("1"), "till.events.1=503")
-    with pytest.raises(UsageError, match=r"till\.pay\.1 is no event"):
+    with pytest.raises(UsageError, match=r"till\.pay\.1 is not an event"):
         run(paying("1"), "till.pay.1=event-late")
 
 

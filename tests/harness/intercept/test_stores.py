@@ -236,7 +236,7 @@ def test_an_entry_of_a_dict_and_of_a_list_is_lost_or_empty() -> None:
 
 def test_harm_that_a_store_is_not_told_how_to_come_to_is_refused(run: Run) -> None:
     lines: list[str] = []
-    with pytest.raises(UsageError, match=r"'torn-record' is done to notes\.add.*tear="):
+    with pytest.raises(UsageError, match=r"inject 'torn-record' into notes\.add.*tear="):
         run(
             lambda w: w.durable(lines.append, name="notes.add")("a"),
             lambda _: None,
@@ -245,7 +245,7 @@ def test_harm_that_a_store_is_not_told_how_to_come_to_is_refused(run: Run) -> No
 
 
 def test_a_fault_of_stores_is_refused_at_a_call(run: Run) -> None:
-    with pytest.raises(UsageError, match="no write into a store"):
+    with pytest.raises(UsageError, match="not a write to the saga's own store"):
         run(lambda w: w.direct.shop.buy(item="tea"), lambda _: None, "shop.buy.1=disk-full")
 
 

@@ -145,7 +145,7 @@ def test_an_unknown_shape_is_refused_by_name(entry, named):
 
 @pytest.mark.parametrize("step", [0, 2, 9, "nobody"])
 def test_an_answer_of_no_earlier_call_is_refused(step):
-    with pytest.raises(UsageError, match="not made before"):
+    with pytest.raises(UsageError, match="does not precede it"):
         recorded([chat(CREDIT), {"tool": "undo", "args": {"id": {"$answer": step}}}])
 
 

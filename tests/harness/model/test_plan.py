@@ -74,7 +74,7 @@ def test_no_text_is_the_empty_plan(text: str) -> None:
         ("mail.send.1=503=503", 13, "'503=503' is not a fault", "FAULT/all"),
         ("mail.send.1=503/0", 13, "0 times", "Remove it from the plan."),
         ("mail.send.1=503/00", 13, "0 times", "Remove it from the plan."),
-        ("mail.send.1=503,mail.send.1:1=lost", 17, "point mail.send.1 is given twice", "one fault at each"),
+        ("mail.send.1=503,mail.send.1:1=lost", 17, "point mail.send.1 is given twice", "only one fault"),
     ],
 )  # fmt: skip
 def test_what_cannot_be_read_is_named_with_its_column_and_what_to_do(

@@ -184,7 +184,7 @@ def test_a_body_that_only_returns_a_coroutine_is_told_to_be_async(ending: Ending
     def body(_: object) -> Any:
         return saga()
 
-    with pytest.raises(UsageError, match="taken for synchronous returned an awaitable") as caught:
+    with pytest.raises(UsageError, match="to be synchronous returned an awaitable") as caught:
         ending(body)
     assert "async def" in caught.value.advice
 
@@ -295,7 +295,7 @@ def test_the_endings_of_a_script_are_itself_and_giving_up_after_each_call() -> N
 
 
 def test_an_async_dispatcher_that_does_not_look_like_one_gets_advice(ending: EndingOf) -> None:
-    with pytest.raises(UsageError, match="taken for synchronous") as caught:
+    with pytest.raises(UsageError, match="to be synchronous") as caught:
         ending(FedDriver(functools.partial(AsyncFed)), Script("s", (BUY,)))
     assert "async def" in caught.value.advice
 

@@ -238,7 +238,7 @@ def test_a_wait_for_what_never_comes_is_stopped_and_named() -> None:
         await asyncio.sleep(1)
         await ship()
 
-    with pytest.raises(SagaStopped, match="never comes") as stop:
+    with pytest.raises(SagaStopped, match="waits forever") as stop:
         run(main())
     assert here in stop.value.why
 
@@ -300,7 +300,7 @@ def test_a_worker_pool_of_the_users_without_work_does_not_hide_a_deadlock() -> N
     def refuse() -> None:
         raise RuntimeError
 
-    with pytest.raises(SagaStopped, match="never comes"):
+    with pytest.raises(SagaStopped, match="waits forever"):
         run(main())
 
 

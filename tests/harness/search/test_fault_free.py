@@ -53,7 +53,7 @@ def test_a_run_that_was_stopped_is_not_called_a_difference_of_the_saga() -> None
     ended = run(Ending("returned", Claim.COMPLETED))
     hung = run(Ending("hung", None, where="hung for 10 s of real time at shop.py:3"))
 
-    with pytest.raises(NotDeterministic, match="one was stopped: hung for 10 s of real time at shop"):
+    with pytest.raises(NotDeterministic, match="runs was stopped: hung for 10 s of real time at shop"):
         require_deterministic(hung, ended)
     require_deterministic(hung, hung)
 

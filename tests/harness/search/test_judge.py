@@ -213,11 +213,11 @@ class Breaking(Seen):
 @pytest.mark.parametrize(
     ("where", "says"),
     [
-        ("begin", "broke in begin(): LookupError: no start"),
-        ("observe", "broke on plan 'shop.buy.1=503': LookupError: no way"),
-        ("conclude", "broke at the end: LookupError: no end"),
-        ("no run", "broke at the end: it names a run that was not made: LookupError"),
-        ("other run", "broke at the end: it names a run that was not made: KeyError"),
+        ("begin", "raised an error in begin(): LookupError: no start"),
+        ("observe", "raised an error on plan 'shop.buy.1=503': LookupError: no way"),
+        ("conclude", "raised an error at the end: LookupError: no end"),
+        ("no run", "raised an error at the end: it names a run that was not made: LookupError"),
+        ("other run", "raised an error at the end: it names a run that was not made: KeyError"),
     ],
 )
 def test_one_that_breaks_is_an_error_and_the_findings_are_kept(

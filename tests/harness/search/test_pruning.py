@@ -238,7 +238,7 @@ def test_faults_that_checks_distinguish_are_not_merged(bug: str, faults: set[str
     others = tuple(Exclusion("*", name, "not meant") for name in FAULTS.keys() - faults)
     campaign = explore(subject_of_scenario(story), Settings(exclude=others, audit=1.0))
     assert campaign.levels[2].run > 0
-    assert [note for note in campaign.notes if "reduction was wrong" in note] == []
+    assert [note for note in campaign.notes if "was wrongly pruned" in note] == []
 
 
 def asks_twice_without_cups(world: Any) -> str:

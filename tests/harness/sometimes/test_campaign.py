@@ -146,7 +146,7 @@ def test_one_that_breaks_is_told_once_and_takes_nothing_along() -> None:
     found = campaign(broken, tries(2))
 
     assert found.errors == [
-        "sometimes broken broke under plan '': AttributeError: 'History' object has no attribute 'nothing'"
+        "sometimes broken raised an error under plan '': AttributeError: 'History' object has no attribute 'nothing'"
     ]
     assert found.sometimes["tries"].state == "reached"
 
@@ -154,7 +154,7 @@ def test_one_that_breaks_is_told_once_and_takes_nothing_along() -> None:
 def test_one_that_cannot_say_whether_it_applies_is_told() -> None:
     found = campaign(tries(1, applies=lambda facts: facts.nothing))  # type: ignore[attr-defined]
     assert found.status is Status.ERROR
-    assert found.errors[0].startswith("sometimes tries broke in applies(): AttributeError")
+    assert found.errors[0].startswith("sometimes tries raised an error in applies(): AttributeError")
 
 
 def test_a_name_that_is_not_there_is_refused_with_the_nearest() -> None:

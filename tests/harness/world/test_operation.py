@@ -139,10 +139,10 @@ def test_a_bulk_parameter_has_to_be_there_and_a_list(bulk: str, says: str) -> No
 @pytest.mark.parametrize(
     ("meanwhile", "says"),
     [
-        ({"consmued": "sell"}, r"shop.buy has meanwhile=\{'consmued': ...\}: nobody does that. .*consumed"),
+        ({"consmued": "sell"}, r"shop.buy has meanwhile=\{'consmued': ...\}, which is not a known kind of change. .*consumed"),
         (
             {"consumed": "slel"},
-            r"shop.buy has meanwhile=\{'consumed': 'slel'\}, no method of Shop. .*sell",
+            r"shop.buy has meanwhile=\{'consumed': 'slel'\}, which is not a method of Shop. .*sell",
         ),
         ({"consumed": "buy"}, r"Shop.buy, which shop.buy has for 'consumed', does not take one argument"),
     ],
