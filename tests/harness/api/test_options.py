@@ -137,7 +137,7 @@ def test_a_condition_on_an_operation_that_does_not_exist_is_refused() -> None:
     ("cell", "holds", "says"),
     [
         ("billing.*=50", lambda _: True, "does not name a known fault"),
-        ("billing.*=503", True, "cannot be called"),
+        ("billing.*=503", True, "is not callable"),
     ],
 )
 def test_a_condition_that_cannot_work_is_refused_at_once(cell: str, holds: Any, says: str) -> None:

@@ -95,9 +95,9 @@ def test_each_check_is_explained_in_words() -> None:
     for slug, one in explanations().items():
         assert one.effect.endswith("."), slug
         assert one.exactly, slug
-        assert one.applies.startswith(("Applies if ", "Applies only in runs ", "Applies to every saga.")), (
-            slug
-        )
+        assert one.applies.startswith(
+            ("Applies if ", "Applies only to runs ", "Applies only if ", "Applies to every saga.")
+        ), slug
         assert " ever " not in one.applies, slug
         assert one.judged, slug
         assert "(O" not in one.exactly, slug

@@ -84,7 +84,9 @@ def test_list_of_faults_is_by_family_and_has_operations_that_are_alike_together(
     assert '\nfaults, lie: only with families=["lie"]\n' in out
     assert "\nfaults, cancel: if the saga is asynchronous\n" in out
     assert re.search(r"\n  500 +not applied, 500 \(with statuses=all\) *\n", out)
-    forward = out.partition("applicable faults by operation, forward\n")[2].partition("\napplicable faults")[0]
+    forward = out.partition("applicable faults by operation, forward\n")[2].partition("\napplicable faults")[
+        0
+    ]
     fits = {
         name: " ".join(said.split())
         for group in forward.strip().split("\n\n")
@@ -94,7 +96,8 @@ def test_list_of_faults_is_by_family_and_has_operations_that_are_alike_together(
     assert "silence, lost answer, soft failure" in fits["till.sell"]
     assert "silence, lost answer (garbage empty), soft failure" in fits["till.look"]
     assert (
-        "by operation, journal\n  journal.append\n      crash (crash-before crash-after), pause, store\n" in out
+        "by operation, journal\n  journal.append\n      crash (crash-before crash-after), "
+        "pause, store\n" in out
     )
 
 

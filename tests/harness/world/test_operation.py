@@ -139,7 +139,11 @@ def test_a_bulk_parameter_has_to_be_there_and_a_list(bulk: str, says: str) -> No
 @pytest.mark.parametrize(
     ("meanwhile", "says"),
     [
-        ({"consmued": "sell"}, r"shop.buy has meanwhile=\{'consmued': ...\}, which is not a known kind of change. .*consumed"),
+        (
+            {"consmued": "sell"},
+            r"shop.buy has meanwhile=\{'consmued': ...\}, which is not a known kind of "
+            r"change. .*consumed",
+        ),
         (
             {"consumed": "slel"},
             r"shop.buy has meanwhile=\{'consumed': 'slel'\}, which is not a method of Shop. .*sell",
