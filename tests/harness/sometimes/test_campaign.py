@@ -146,8 +146,8 @@ def test_one_that_breaks_is_told_once_and_takes_nothing_along() -> None:
     found = campaign(broken, tries(2))
 
     assert found.errors == [
-        "sometimes broken raised an error under plan '': AttributeError: 'History' object has no "
-        "attribute 'nothing'"
+        ("sometimes broken raised an error under plan '': AttributeError: 'History' object has no "
+        "attribute 'nothing'")
     ]
     assert found.sometimes["tries"].state == "reached"
 

@@ -13,6 +13,7 @@ from typing import Any, Final, Protocol, TypeAlias
 
 from sagaproof._intercept.network_guard import unguarded
 from sagaproof._model.plan import Plan
+from sagaproof._model.script import OPAQUE
 from sagaproof._search.parallel.executor import BatchResult, LocalExecutor
 from sagaproof._search.pruning import Pair
 from sagaproof.errors import WorkerDied
@@ -194,9 +195,10 @@ class BatchExecutor:
 
 def _died(how: str, script: str, batch: Batch) -> WorkerDied:
     plans = [f"'{one.plan if isinstance(one, Pair) else one}'" for one in batch]
+    named = "" if script == OPAQUE.name else f"script {script}, "
     return WorkerDied(
         f"{how} on the same plans as the previous worker",
-        where=f"script {script}, plan {', '.join(plans)}",
+        where=f"{named}plan {', '.join(plans)}",
         advice="Something terminates the process (os._exit, a signal, lack of memory). Replay "
         "that plan alone "
         "to see it.",
