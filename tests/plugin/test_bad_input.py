@@ -29,8 +29,8 @@ def _whole_lines(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_a_body_without_calls_is_incomplete(example: Any) -> None:
     ran = example({"test_it": explored("pass")}).run().came_to(1, failed=1)
 
-    assert failure(ran).startswith("incomplete: script 'opaque' made no call that any tap saw")
-    ran.says("Point the clients of the saga at the hosts", "1 explored test: 0 clean, 1 incomplete")
+    assert failure(ran).startswith("incomplete: the test made no call that was intercepted")
+    ran.says("Point the saga's clients at the hosts", "1 explored test: 0 clean, 1 incomplete")
 
 
 def test_a_campaign_that_was_cut_off_is_incomplete_and_counts_what_is_left(example: Any) -> None:

@@ -113,7 +113,7 @@ def test_a_write_that_is_not_met_is_a_harness_error_that_says_what_was(
 def test_a_write_meets_no_other_faults_than_deaths_and_those_of_stores(example: Any, plan: str) -> None:
     ran = example({"test_it": CAREFUL}).run(f"--saga-plan={plan}")
 
-    ran.came_to(4).says("There the process can die, or the store can fail: crash-before, crash-after")
+    ran.came_to(4).says("Use a crash or a storage fault there: crash-before, crash-after")
 
 
 def test_a_slip_in_an_operation_of_a_system_is_not_taken_for_a_write(example: Any) -> None:

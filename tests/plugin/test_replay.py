@@ -58,7 +58,7 @@ def test_of_several_tests_only_those_run_that_the_plan_fits(example: Any) -> Non
     ran = example({"test_it": TESTS}).run("--saga-plan=shop.place.2=lost", "-rs")
 
     ran.came_to(1, failed=1, skipped=1, deselected=2).says(
-        "the plan does not fit", "shop.place.2=lost was planned"
+        "the plan does not apply", "shop.place.2=lost was planned"
     )
 
 

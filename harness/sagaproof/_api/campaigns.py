@@ -204,7 +204,7 @@ def replay(
     if plan and not campaign.findings and plan_did_not_apply(campaign):
         without = _replay_once(what, "", script, arguments, level)
         _require_clean(without)
-        raise SkipTest(f"the plan does not fit any more: {campaign.errors[0]}")
+        raise SkipTest(f"the plan no longer applies: {campaign.errors[0]}")
     _require_clean(campaign)
 
 
@@ -291,7 +291,7 @@ def _require_applicable(injection: Injection, plan: Plan) -> None:
         return
     fitting = (name for name, fault in FAULTS.items() if applicable(fault, write, Phase.JOURNAL))
     raise UsageError(
-        f"{injection} puts {injection.fault!r} on a write into a store of the saga's own",
+        f"{injection} puts {injection.fault!r} on a write to the saga's own store",
         where=f"plan {plan}",
-        advice=f"There the process can die, or the store can fail: {', '.join(fitting)}.",
+        advice=f"Use a crash or a storage fault there: {', '.join(fitting)}.",
     )

@@ -218,7 +218,7 @@ class PytestSession:
             if runs is not None and (campaign is None or self._plan is not None):
                 runs.show_output()  # the test itself failed, or one plan was replayed
         if self._replayed_in > 1 and plan_did_not_apply(campaign):
-            pytest.skip(f"the plan does not fit: {campaign.errors[0]}")
+            pytest.skip(f"the plan does not apply to this test: {campaign.errors[0]}")
         if self._plan is not None:  # a replay shows what the saga prints and logs
             item.stash[_REDACTOR] = Redactor.of(campaign)
         self._conclude(item, campaign)

@@ -62,7 +62,7 @@ class Conclusion:
         findings = self._collector.findings()
         slugs = ", ".join(check.slug for check in self._judge.campaign_checks.checks)
         if plan and slugs and not compared and not findings:
-            self._collector.note(f"runs are not compared in a replay: not judged by {slugs}")
+            self._collector.note(f"a replay skips the checks that compare runs: {slugs}")
         self._publish(findings)
 
     def conclude_campaign_checks(self) -> None:
@@ -112,7 +112,7 @@ class Conclusion:
         campaign = self._campaign
         skipped = sum(level.unfinished for level in campaign.levels)
         if skipped:
-            why = "it ended before them" if campaign.errors else "the budget was used up"
+            why = "the campaign ended early" if campaign.errors else "the budget was used up"
             why = "fail-fast stopped at the first problem" if self._failed_fast else why
             self._collector.incomplete(f"{skipped} plans were skipped: {why}")
         elif campaign.settings.faults and not campaign.errors:

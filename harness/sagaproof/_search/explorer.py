@@ -227,9 +227,10 @@ class Explorer:
         if problem := describe_exception(history):
             collector.incomplete(problem)
         elif not history.calls:
+            caller = "the test" if script.opaque else f"script {script.name!r}"
             collector.incomplete(
-                f"script {script.name!r} made no call that any tap saw: nothing was tested. "
-                "Point the clients of the saga at the hosts of the world, or wrap its tools with world.tool"
+                f"{caller} made no call that was intercepted, so nothing was tested. "
+                "Point the saga's clients at the hosts of the world, or wrap its tools with world.tool"
             )
         elif problem := describe_unsuccessful(history):
             collector.note(problem)

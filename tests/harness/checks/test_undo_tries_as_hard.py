@@ -196,4 +196,4 @@ def test_the_replay_of_its_plan_does_not_judge_it_and_says_so(systems: Systems) 
     campaign = replay(subject, Settings(), finding.plan, finding.script)
 
     assert campaign.findings == []
-    assert campaign.notes == ["runs are not compared in a replay: not judged by undo-tries-as-hard"]
+    assert campaign.notes == ["a replay skips the checks that compare runs: undo-tries-as-hard"]

@@ -77,5 +77,5 @@ def test_a_plan_that_shows_nothing_is_not_kept(tmp_path: Path, capsys: pytest.Ca
 def test_a_plan_that_meets_nothing_any_more_is_skipped() -> None:
     whole = scenario("credit-runtime").scripts[0]
     script = replace(whole, name="short", calls=whole.calls[:1])
-    with pytest.raises(SkipTest, match="does not fit any more"):
+    with pytest.raises(SkipTest, match="no longer applies"):
         replay("credit-runtime", "mail.send.1=503", script)

@@ -590,7 +590,7 @@ def test_a_point_that_is_gone_is_an_error_and_the_findings_are_kept(subject: Cal
 def test_a_saga_without_calls_is_incomplete_and_never_clean(subject: Callable[..., Subject]) -> None:
     campaign = explore(subject(lambda _: None), Settings())
     assert campaign.status is Status.INCOMPLETE
-    assert "made no call that any tap saw" in campaign.incomplete[0]
+    assert "made no call that was intercepted" in campaign.incomplete[0]
     assert campaign.runs == 1
 
 

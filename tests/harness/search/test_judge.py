@@ -146,7 +146,7 @@ def test_a_replay_leaves_it_out_and_says_so(subject: Callable[..., Subject]) -> 
     campaign = replay(subject(SameAttempts()), FEW, finding.plan, finding.script)
 
     assert campaign.findings == []
-    assert campaign.notes == ["runs are not compared in a replay: not judged by same-attempts"]
+    assert campaign.notes == ["a replay skips the checks that compare runs: same-attempts"]
     assert replay(subject(), FEW, finding.plan, finding.script).notes == []
 
 

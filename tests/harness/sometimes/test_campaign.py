@@ -114,7 +114,9 @@ def test_one_that_is_required_and_was_not_reached_makes_a_campaign_incomplete(re
 
 def test_one_that_met_no_stage_says_so() -> None:
     found = campaign(tries(9), require_sometimes=True)
-    assert found.incomplete == ["sometimes tries was never reached: 0 of 1, no run reached 'tried 9 times'"]
+    assert found.incomplete == [
+        "sometimes tries was never reached: 0 of 1 stages, no run reached 'tried 9 times'"
+    ]
 
 
 @pytest.mark.parametrize("required", [False, ("other",)])
@@ -146,8 +148,10 @@ def test_one_that_breaks_is_told_once_and_takes_nothing_along() -> None:
     found = campaign(broken, tries(2))
 
     assert found.errors == [
-        ("sometimes broken raised an error under plan '': AttributeError: 'History' object has no "
-        "attribute 'nothing'")
+        (
+            "sometimes broken raised an error under plan '': AttributeError: 'History' object has no "
+            "attribute 'nothing'"
+        )
     ]
     assert found.sometimes["tries"].state == "reached"
 

@@ -141,8 +141,10 @@ def test_a_bulk_parameter_has_to_be_there_and_a_list(bulk: str, says: str) -> No
     [
         (
             {"consmued": "sell"},
-            (r"shop.buy has meanwhile=\{'consmued': ...\}, which is not a known kind of "
-            r"change. .*consumed"),
+            (
+                r"shop.buy has meanwhile=\{'consmued': ...\}, which is not a known kind of "
+                r"change. .*consumed"
+            ),
         ),
         (
             {"consumed": "slel"},
