@@ -39,7 +39,8 @@ def test_the_nearest_setting_says_what_is_required(
     ran.says("sometimes 0 of 1 reached; not: listed (1/2)")
     if missed:
         ran.says(
-            "incomplete: sometimes listed was never reached: 1 of 2 stages, 'a look' under no fault, but no run"
+            "incomplete: sometimes listed was never reached: 1 of 2 stages, 'a look' under no "
+            "fault, but no run"
         )
 
 
