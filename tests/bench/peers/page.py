@@ -45,7 +45,10 @@ def _verdicts(found: Found) -> str:
     runs = ["runs", *(f"{_runs(found[tool]):,}" for tool in tools)]
     seconds = ["seconds of a processor", *(f"{found[tool]['seconds']:.0f}" for tool in tools)]
     problems = "".join(f"\n\n`{name}`: {told['problem']}." for name, told in found.items() if told["problem"])
-    return _table([["saga", *(f"`{tool}`" for tool in tools)], *rows, sums, runs, seconds]) + problems
+    names = [
+        f"`{tool}=={found[tool]['release']}`" if "release" in found[tool] else f"`{tool}`" for tool in tools
+    ]
+    return _table([["saga", *names], *rows, sums, runs, seconds]) + problems
 
 
 def _verdict(bug: str, told: Mapping[str, Any]) -> str:
