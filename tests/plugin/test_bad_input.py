@@ -124,7 +124,7 @@ def test_an_exception_in_applies_is_a_harness_error_too(example: Any) -> None:
     text = explored("return two_orders()", faults="1", checks="[Fragile()]").replace(HEAD, HEAD + check)
     ran = example({"test_it": text}).run().came_to(1, failed=1)
 
-    assert "harness error: check fragile broke" in failure(ran)
+    assert "harness error: check fragile raised" in failure(ran)
     ran.says("check fragile raised in applies(): KeyError: 'ouch'", "compensated-is-clean")
 
 

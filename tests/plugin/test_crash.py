@@ -32,18 +32,19 @@ FORGETFUL = CAREFUL.replace('key="order-1")\n\n    @', 'key="order-2")\n\n    @'
 WITHOUT = CAREFUL.replace(", recover=recover", "")
 
 APPLIED_TWICE = """
- applied-once               shop.place or_1 (300) was applied twice, also as or_2
    * notes.add.1 written: sent order-1
-   1 shop.place 300  nothing  or_1   <- fault 1: the process dies after it, before it learns of it
-   x the process died at shop.place.1
+   1 shop.place 300  no response  or_1   <- fault 1: applied, the process crashes before the response
+   x the process crashed at shop.place.1
    @ restart 1: a new process recovers
    * notes.add.2 written: sent order-2
-   1 shop.place 300  ok       or_2, attempt 2
+   1 shop.place 300  ok           or_2, attempt 2
    * notes.add.3 written: done
-   = said 'completed'
-   @ restart 2: a new process looks, at rest, for what is left to do
-   because shop.place.1 (asked for at test_it.py:9 < test_it.py:19) was told 'no answer' and made again with
-           another key
+   = reported 'completed'
+   . 1 h passed
+   @ restart 2: a new process runs recovery again, after the saga finished
+   result  shop.place or_1 (300) was applied twice, also as or_2
+   because shop.place.1 (called from test_it.py:9 < test_it.py:19) got no response and was retried with a
+           different idempotency key
 """
 
 
@@ -59,7 +60,8 @@ def test_one_that_goes_on_under_another_key_does_it_twice(example: Any) -> None:
     ran = example({"test_it": FORGETFUL}).run()
 
     ran.came_to(1, failed=1).says(
-        "applied-once               shop.place or_1 (300) was applied twice, also as or_2",
+        "   checks  applied-once",
+        "   result  shop.place or_1 (300) was applied twice, also as or_2",
         "   replay  pytest 'test_it.py::test_order' --saga-plan=shop.place.1=crash-after",
     )
 

@@ -56,7 +56,7 @@ def test_threads_and_processes_find_what_one_process_finds(pytester: pytest.Pyte
     [
         ("no_such_module:pool", "cannot be created: ModuleNotFoundError"),
         ("os:pool", "cannot be created: AttributeError"),
-        ("builtins:list", r"gave \[\], which is not an executor"),
+        ("builtins:list", r"returned \[\], which is not an executor"),
     ],
 )
 def test_what_gives_no_executor_is_named(factory: str, said: str) -> None:

@@ -33,11 +33,12 @@ def test_a_finding_is_a_card_with_the_users_line_and_a_replay_line(example: Any)
     ran = example({"test_it": TWO_ORDERS}).run()
 
     ran.came_to(1, failed=1).says(
-        " compensated-is-clean       reported 'compensated', but shop.place or_2 (400) was not",
+        "   checks  compensated-is-clean",
+        "   result  reported 'compensated', but shop.place or_2 (400) was not",
         "   2 shop.place 400  timeout  or_2   <- fault 1: applied, timeout",
         "(called from shop.py:",
         "   replay  pytest 'test_it.py::test_wrong' --saga-plan=shop.place.2=lost",
-        "1 explored test: 0 clean, 1 with findings;",
+        "1 explored test: 0 clean, 1 with problems;",
     )
     ran.does_not_say("Traceback", "CampaignFailed", "pytest_session.py")
 

@@ -33,7 +33,7 @@ def explored_source(project: Any, nodeid: str, **outcomes: int) -> str:
     assert "error" not in result, result
     Path(result["path"]).write_text(result["source"], encoding="utf-8")
     ran = project.run(result["path"]).came_to(1, failed=1, **outcomes)
-    ran.says("1 explored test: 0 clean, 1 with findings")
+    ran.says("1 explored test: 0 clean, 1 with problems")
     return result["source"]
 
 

@@ -89,7 +89,7 @@ def test_the_same_gates_can_be_set_for_a_project(example: Any) -> None:
 def test_gates_without_an_explored_test_prove_nothing(example: Any) -> None:
     made = example({"test_it": "def test_it(): pass\n"})
 
-    made.run("--saga-fail-under=1").came_to(1, passed=1).says("gate not passed: no explored test ran")
+    made.run("--saga-fail-under=1").came_to(1, passed=1).says("gate not passed: no explored test finished")
 
 
 @pytest.mark.slow
@@ -103,7 +103,7 @@ def test_a_baseline_is_written_needs_reasons_and_then_lets_pass(made: Any) -> No
         file.read_text(encoding="utf-8").replace('reason = ""', 'reason = "OPS-7"'), encoding="utf-8"
     )
     ran = made.run("--saga-baseline=known.toml", *WRONG).came_to(0, passed=1, deselected=1)
-    ran.says("1 explored test: 0 clean, 1 with known findings")
+    ran.says("1 explored test: 0 clean, 1 with known problems")
 
 
 def test_an_entry_that_has_expired_or_fits_nothing_is_told(made: Any) -> None:
@@ -111,7 +111,7 @@ def test_an_entry_that_has_expired_or_fits_nothing_is_told(made: Any) -> None:
     (made.path / "known.toml").write_text(text, encoding="utf-8")
 
     made.run("--saga-baseline=known.toml", *RIGHT).came_to(0, passed=1, deselected=1).says(
-        "baseline: rest-is-rest is no longer found. Take the entry out"
+        "baseline: rest-is-rest is no longer found. Remove the entry"
     )
 
 
@@ -122,7 +122,7 @@ def test_junit_and_markdown_are_written(made: Any) -> None:
     suites = {suite.get("name"): suite for suite in ET.fromstring(ran.text("out/j.xml"))}
     assert set(suites) == {"test_it.py::test_right", "test_it.py::test_wrong"}
     assert int(suites["test_it.py::test_wrong"].get("failures", "0")) > 0
-    assert "| `test_it.py::test_right` | clean | 0 |" in ran.text("out/m.md")
+    assert "| `test_it.py::test_right` | strict | clean | 0 |" in ran.text("out/m.md")
 
 
 def test_the_summary_of_a_step_on_github_is_appended_to(made: Any, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -131,7 +131,7 @@ def test_the_summary_of_a_step_on_github_is_appended_to(made: Any, monkeypatch: 
 
     made.run(*RIGHT).came_to(0, passed=1, deselected=1)
 
-    assert (made.path / "step.md").read_text(encoding="utf-8").startswith("before\n## sagaproof: no finding")
+    assert (made.path / "step.md").read_text(encoding="utf-8").startswith("before\n## sagaproof: no problems")
 
 
 @pytest.mark.integration

@@ -41,7 +41,7 @@ def test_workers_of_xdist_hand_findings_and_parts_to_the_first_process(example: 
         "test_it.py::test_right  no problems in ",
         "replay  pytest",
     )
-    ran.says("2 explored tests: 1 clean, 1 with findings", "report: out/report.json")
+    ran.says("2 explored tests: 1 clean, 1 with problems", "report: out/report.json")
     assert scenarios(ran) == [("test_it.py::test_right", "clean"), ("test_it.py::test_wrong", "findings")]
     assert not list((ran.folder / "out").glob(".*"))
 

@@ -582,7 +582,7 @@ def test_events_are_rows_of_the_timeline() -> None:
     rows = [step for step in timeline(history, PathShortener(stable=True)) if step.kind == "event"]
     assert [(step.what, step.happened, step.faults) for step in rows] == [
         ("till.events.1 money.in", "", (1,)),
-        ("money.in", "comes after the end", ()),
+        ("money.in", "arrives after the saga finished", ()),
     ]
 
 

@@ -38,7 +38,7 @@ def test_what_is_kept_already_is_not_kept_twice() -> None:
 def test_a_name_that_is_taken_is_replaced_by_force_alone(tmp_path: Path) -> None:
     file = tmp_path / "test_kept.py"
     file.write_text(OWN)
-    with pytest.raises(UsageError, match="test_found already"):
+    with pytest.raises(UsageError, match="already a test test_found"):
         append_tests(file, [ONE], name="test_found")
     assert file.read_text() == OWN
     assert append_tests(file, [ONE], name="test_found", force=True) == ["test_found"]
@@ -49,7 +49,7 @@ def test_a_name_that_is_taken_is_replaced_by_force_alone(tmp_path: Path) -> None
 def test_a_file_that_is_no_python_is_left_alone(tmp_path: Path) -> None:
     file = tmp_path / "notes.py"
     file.write_text("not python at all")
-    with pytest.raises(UsageError, match="no Python, from line 1"):
+    with pytest.raises(UsageError, match="syntax error at line 1"):
         append_tests(file, [ONE])
     assert file.read_text() == "not python at all"
 

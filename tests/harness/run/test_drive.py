@@ -276,7 +276,7 @@ def test_a_call_that_raises_makes_the_agent_give_up(fed: Any) -> None:
     [
         (Answer(2, "id"), "the script uses the result of step 2 before that step has run"),
         (Answer(0, "id"), "the steps of a script are counted from 1, not 0"),
-        (Answer(1, "no"), "step 1 answered {'id': 'buy-1'}, which has no 'no'"),
+        (Answer(1, "no"), "step 1 returned {'id': 'buy-1'}, which has no 'no'"),
     ],
 )
 def test_an_answer_that_is_not_there_is_an_error_of_the_script(fed: Any, answer: Answer, says: str) -> None:

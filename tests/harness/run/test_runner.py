@@ -190,7 +190,7 @@ def test_a_users_invariant_that_breaks_is_an_error_that_names_it_and_the_plan(
 ) -> None:
     with pytest.raises(UsageError) as caught:
         run(buys, "shop.buy.1=lost", invariants=(invariant,))
-    assert caught.value.what.startswith(f"the invariant {invariant.__name__} broke: ")
+    assert caught.value.what.startswith(f"the invariant {invariant.__name__} raised ")
     assert says in caught.value.what
     assert caught.value.where == "plan shop.buy.1=lost"
     assert "world.<system>" in caught.value.advice

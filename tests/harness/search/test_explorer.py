@@ -635,7 +635,7 @@ def test_a_check_that_raises_is_an_error_and_the_findings_are_kept(
     word = "ZeroDivisionError" if in_applies else "LookupError"
     assert all(word in error for error in campaign.errors)
     for slug in ("one", "other"):
-        assert any(error.startswith(f"check {slug} broke") for error in campaign.errors)
+        assert any(error.startswith(f"check {slug} raised an error") for error in campaign.errors)
     assert [finding.check for finding in campaign.findings] == ["sends-nothing"]
 
 

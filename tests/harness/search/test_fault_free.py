@@ -41,7 +41,7 @@ def test_a_saga_that_fails_without_a_fault_is_told_which_call_was_refused() -> N
 
     (note,) = [note for note in notes_of(body) if "without any fault" in note]
     assert note.startswith(
-        "without any fault the saga ended as refused: crm.set_ticket_status.1 was told 404"
+        "without any fault the saga ended as refused: crm.set_ticket_status.1 received 404"
     )
     assert note.endswith("Check the set-up of the test")
 
@@ -154,5 +154,5 @@ def test_a_test_that_is_refused_and_raises_is_told_the_words_of_the_refusal() ->
 
     first = incomplete_of(body)[0]
     assert first.startswith("without any fault the test raised HTTPStatusError: Client error '404 Not Found'")
-    assert ", after crm.get_ticket.1 was told 404, crm has no ticket '9104'. Fix that first" in first
+    assert ", after crm.get_ticket.1 received 404, crm has no ticket '9104'. Fix that first" in first
     assert "\n" not in first

@@ -297,7 +297,7 @@ def test_one_mismatch_turns_the_rule_off_in_every_script(shop):
     level = audited.levels[2]
     assert (level.mismatched, set(level.pruned_by)) == (1, {"R4"})
     assert level.reachable == explore(subject, replace(settings, reduce=False)).levels[2].reachable
-    (note,) = [note for note in audited.notes if "reduction" in note]
+    (note,) = [note for note in audited.notes if "wrongly pruned" in note]
     assert note.endswith(
         "'shop.buy.1=502' was wrongly pruned as equivalent to 'shop.buy.1=503', so R1 is disabled "
         "for this campaign"

@@ -108,7 +108,9 @@ def test_one_that_is_required_and_was_not_reached_makes_a_campaign_incomplete(re
 
     assert (found.status, found.status.exit_code) == (Status.INCOMPLETE, 2)
     (said,) = found.incomplete
-    assert said.startswith("sometimes tries was never reached: 2 of 3, 'tried 1 times' and 'tried 2 times' ")
+    assert said.startswith(
+        "sometimes tries was never reached: 2 of 3 stages, 'tried 1 times' and 'tried 2 times' "
+    )
     assert said.endswith(" under shop.buy.1=503, but no run reached 'tried 9 times'")
 
 
@@ -177,7 +179,10 @@ def test_a_replay_counts_none_and_misses_none() -> None:
 
 @pytest.mark.parametrize(
     ("slug", "stages", "says"),
-    [("Two Credits", (("any", bool),), "is called 'Two Credits'"), ("two-credits", (), "has no stages")],
+    [
+        ("Two Credits", (("any", bool),), "'Two Credits' is not a valid name"),
+        ("two-credits", (), "has no stages"),
+    ],
 )
 def test_one_that_cannot_be_named_or_reached_is_refused(slug: str, stages: Any, says: str) -> None:
     with pytest.raises(UsageError, match=says):
@@ -192,7 +197,7 @@ def test_reports_tell_of_it_and_of_its_best_partial() -> None:
     part = build_scenario(Outcome(campaign(tries(1, 2, 9), other)), stable=True)
     report = Report(scenarios=(part,))
 
-    assert sometimes_lines(part) == ["sometimes 1 of 2 reached; not: tries (2/3)"]
+    assert sometimes_lines(part) == ["sometimes 1 of 2 reached; not reached: tries (2/3)"]
     assert from_json(as_json(report)) == report
     assert [(one.sometimes, one.best, one.plan) for one in part.sometimes] == [
         ("tries", 2, "shop.buy.1=503"),

@@ -46,7 +46,7 @@ def test_the_exit_code_tells_whether_what_is_required_was_reached(
     arguments: list[str], code: int, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert cli.main(["run", "looks", *arguments]) == code
-    assert "sometimes 1 of 2 reached; not: looked-twice (1/2)" in capsys.readouterr().out
+    assert "sometimes 1 of 2 reached; not reached: looked-twice (1/2)" in capsys.readouterr().out
 
 
 def test_a_name_that_is_not_there_is_an_error(capsys: pytest.CaptureFixture[str]) -> None:

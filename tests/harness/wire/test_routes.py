@@ -175,7 +175,7 @@ def test_an_unreadable_route_is_an_error_of_the_system(route: str) -> None:
         def look(self) -> None:
             pass
 
-    with pytest.raises(UsageError, match=r"odd\.look cannot be read"):
+    with pytest.raises(UsageError, match=r"odd\.look is not valid"):
         Routes(Odd())
 
 
@@ -273,5 +273,5 @@ def test_hosts_of_a_system_that_is_not_there_are_an_error() -> None:
     "written", ["", "https://", "acme.test:port", "*.acme.test", "acme.test?x=1", "u@acme.test"]
 )
 def test_an_unreadable_host_is_an_error(written: str) -> None:
-    with pytest.raises(UsageError, match="cannot be read"):
+    with pytest.raises(UsageError, match="is not valid"):
         Hosts({"shop": Shop()}, {"shop": [written]})

@@ -101,14 +101,14 @@ def test_after_a_failure_writes_count_as_set_up_again() -> None:
 @pytest.mark.parametrize(
     ("args", "why", "says"),
     [
-        ({"item": "tea", "colour": "red"}, "unknown_field", "shop.buy takes no 'colour'"),
+        ({"item": "tea", "colour": "red"}, "unknown_field", "shop.buy has no parameter 'colour'"),
         ({}, "missing_field", "shop.buy needs 'item'"),
         ({"amount": 1}, "missing_field", "shop.buy needs 'item'"),
-        ({"item": 3}, "wrong_type", "shop.buy: item is 3, wanted str"),
-        ({"item": None}, "wrong_type", "shop.buy: item is None, wanted str"),
-        ({"item": "tea", "amount": "3"}, "wrong_type", "shop.buy: amount is '3', wanted int"),
-        ({"item": "tea", "amount": 3.0}, "wrong_type", "shop.buy: amount is 3.0, wanted int"),
-        ({"item": "tea", "amount": True}, "wrong_type", "shop.buy: amount is True, wanted int"),
+        ({"item": 3}, "wrong_type", "shop.buy: item is 3, expected str"),
+        ({"item": None}, "wrong_type", "shop.buy: item is None, expected str"),
+        ({"item": "tea", "amount": "3"}, "wrong_type", "shop.buy: amount is '3', expected int"),
+        ({"item": "tea", "amount": 3.0}, "wrong_type", "shop.buy: amount is 3.0, expected int"),
+        ({"item": "tea", "amount": True}, "wrong_type", "shop.buy: amount is True, expected int"),
     ],
 )
 def test_arguments_that_do_not_fit_are_refused(
