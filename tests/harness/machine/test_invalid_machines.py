@@ -91,7 +91,7 @@ ODD: Mapping[str, tuple[Mapping[str, Any], str]] = {
     "an option that there is not": ({"options": {"famlies": ["outage"]}}, "Did you mean 'families'"),
     "a set-up with a fixture": (
         {"set_up": staticmethod(filled_with)},
-        "set_up raised TypeError.*takes nothing",
+        "set_up raised TypeError.*takes only the world",
     ),
     "a generator for an answer": ({"agent": Streaming}, "generator that was never consumed"),
 }
