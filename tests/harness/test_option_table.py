@@ -72,8 +72,8 @@ from sagaproof._api import campaigns
 from sagaproof._cli.main import main
 
 seen, original = [], campaigns.explore
-campaigns.explore = lambda subject, settings, *rest: (
-    seen.append(settings.patience) or original(subject, settings, *rest)
+campaigns.explore = lambda subject, settings, *rest, **named: (
+    seen.append(settings.patience) or original(subject, settings, *rest, **named)
 )
 Path("test_it.py").write_text('''
 from sagaproof import explore

@@ -170,8 +170,8 @@ COMPARED = """
 @pytest.mark.parametrize(
     ("test", "says", "beside"),
     [
-        ("test_fence_expires", "what is left depends on", "billing.issue_credit.1=lost"),
-        ("test_undo_once", "gave the undo of", "credit::billing.issue_credit.1=503/all"),
+        ("test_fence_expires", "the final state depends on", "billing.issue_credit.1=lost"),
+        ("test_undo_once", "gave up compensating", "credit::billing.issue_credit.1=503/all"),
     ],
 )
 def test_the_replay_line_of_a_comparison_shows_it(example: Any, test: str, says: str, beside: str) -> None:

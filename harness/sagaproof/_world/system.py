@@ -316,7 +316,7 @@ class System:
             for change in effect.changes:
                 if change.table == table and change.after is not None:
                     value = change.after.get(field)
-                    other = value + 1 if isinstance(value, int) else f"{value} (by another writer)"
+                    other = value + 1 if isinstance(value, int) else f"{value} (by somebody else)"
                     self._table_by_name[table].patch(change.key, **{field: other})
 
     # Snapshots

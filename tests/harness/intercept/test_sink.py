@@ -47,10 +47,7 @@ def test_a_saga_that_minds_no_sink_is_silent_and_its_sink_was_called() -> None:
             lines.append("not logged")
         return "completed"
 
-    with pytest.raises(CampaignFailed) as failed:  # nothing was retried, which leaves a check unreached
-        explored(saga)
-    assert failed.value.campaign is not None
-    assert failed.value.campaign.findings == []
+    explored(saga)  # raises if there is a finding
     assert "issued cr_1" in lines
     assert "not logged" in lines
 

@@ -171,5 +171,5 @@ def test_each_process_has_its_own_steps_and_nothing_private_is_imported() -> Non
     with pytest.raises(Found) as found:
         machine_of("A06").replay(script, "mail.send.1=crash-before")
     steps = str(found.value).split("\n\n")[1].splitlines()[:4]
-    assert [line.rpartition("  ")[2] for line in steps] == ["ok", "no answer", "restart 1", "failed"]
+    assert [line.rpartition("  ")[2] for line in steps] == ["ok", "no response", "restart 1", "failed"]
     assert "sagaproof._" not in "".join(imports_of(script))

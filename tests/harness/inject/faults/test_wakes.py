@@ -274,7 +274,7 @@ def test_a_field_that_is_set_is_meddled_with_without_a_method_for_it(under: Unde
     call(world, "keep", name="tea")
     call(world, "rename", item="item_1", name="black tea", key="k")
     call(world, "get", item="item_1")
-    assert names(world) == ["black tea (by another writer)"]
+    assert names(world) == ["black tea (by somebody else)"]
     with pytest.raises(ToolError, match="409 changed_since"):
         world.direct.depot.undo_by_key("rename", "k")
 
