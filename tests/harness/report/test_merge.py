@@ -210,7 +210,7 @@ def test_what_no_shard_has_reached_is_missing_of_the_whole(explored: Explored) -
         def judge(self, _: History) -> Verdict:
             return NOT_REACHED
 
-    case = {"checks": (Never(),), "settings": Settings(faults=1)}
+    case = {"checks": (Never(),), "settings": Settings()}
     merged, whole = merge(shards(explored, 2, case)), reported(explored(**case))
     (gap,) = merged.scenarios[0].incomplete
     assert gap.startswith("check never applies and was never reached. ")

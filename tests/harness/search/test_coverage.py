@@ -20,8 +20,10 @@ from sagaproof._world.system import System
 from sagaproof.saga import Runtime, Step, tool
 
 FAILURE = (ToolError, OSError)
-GAP = "undo-never-run: no run called tools.release, the undo of tools.reserve. Add a step that can "
-"fail after it"
+GAP = (
+    "undo-never-run: no run called tools.release, the undo of tools.reserve. "
+    "Add a step that can fail after it"
+)
 
 
 def tools(world: Any) -> tuple[Callable[..., Any], Callable[..., Any]]:
