@@ -120,3 +120,38 @@ def test_only_a_level_that_looks_for_a_finding_retires_its_baseline_entry(exampl
 def test_the_timeline_shows_what_was_logged(example):
     plan = "--saga-plan=shop.charge.1=422,shop.release.1=422"
     example(GOOD).run(plan).came_to(passed=1).says("# logged ERROR: could not release hold_1")
+
+
+TWO_BUGS = """
+    from sagaproof import ToolError, explore
+
+    @explore(level="basic")
+    def test_order(world):
+        billing = world.direct.billing
+        world.billing.add_customer("cus_7")
+        credits = [billing.issue_credit(customer="cus_7", amount=amount) for amount in (100, 200)]
+        try:
+            billing.list_customers()
+        except (ToolError, OSError) as error:
+            for credit in credits:  # the wrong order
+                try:
+                    billing.reverse_credit(credit_id=credit["id"])
+                except (ToolError, OSError):
+                    {handler}
+            raise error from None
+"""
+
+
+def test_an_accepted_problem_does_not_hide_one_that_needs_a_second_fault(example):
+    logs = 'import logging; logging.error("left: %s", credit)'
+    project = example({"test_order": TWO_BUGS.format(handler=logs)})
+    project.run("--saga-report=out").says("a fix may reveal another problem")
+    known = project.run("--saga-write-baseline=known.toml").text("known.toml")
+    accepted = {"known.toml": known.replace('reason = ""', 'reason = "OPS-7"')}
+    example({**accepted, "test_order": TWO_BUGS.format(handler=logs)}).run(
+        "--saga-baseline=known.toml"
+    ).came_to(passed=1)
+
+    swallowing = example({"test_order": TWO_BUGS.format(handler="pass")})
+    swallowing.run("--saga-baseline=known.toml").came_to(failed=1).says("[silent-compensation-failure]")
+    project.command("report", "out", "--baseline=known.toml").says("plans that extend an accepted problem")

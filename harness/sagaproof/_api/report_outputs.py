@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import date, timedelta
 from pathlib import Path
 from typing import Any, Final
@@ -17,6 +17,7 @@ from sagaproof._report.schema import Report
 from sagaproof._report.text.junit import as_junit
 from sagaproof._report.text.markdown import as_markdown
 from sagaproof._sandbox import real_time
+from sagaproof._search.settings import Settings
 
 __all__ = ["Publisher", "today"]
 
@@ -62,6 +63,10 @@ class Publisher:
     def files(self) -> tuple[Path, ...]:
         """The files to write."""
         return tuple(path for path in (self.junit, self.markdown, self.write_baseline) if path is not None)
+
+    def adjust(self, settings: Settings) -> Settings:
+        """Return the settings of a campaign whose report this publisher will evaluate."""
+        return replace(settings, has_baseline=self.baseline is not None or self.write_baseline is not None)
 
     def wants_report(self, environment: Mapping[str, str] = os.environ) -> bool:
         """Return whether the complete report is needed at the end."""

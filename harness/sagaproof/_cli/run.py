@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Annotated, Any, Final
@@ -91,6 +92,7 @@ def _run(targets: Sequence[str], given: Mapping[str, Any], output: Output, *, ac
             "no scenario is registered", advice="Install a package that provides scenarios, or name a test."
         )
     reports = [run_tests(tests, given, show_all=output.show_all)] if tests else []
+    chosen = [replace(one, settings=publisher.adjust(one.settings)) for one in chosen]
     if outcomes := explore_scenarios(chosen, options, output, accept=accept):
         reports.append(publisher.evaluate(build(outcomes, stable="stable" in given)))
     gates = tuple(gate for one in reports for gate in one.gates)

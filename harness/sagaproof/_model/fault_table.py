@@ -226,11 +226,11 @@ _TABLE: Final = (
     _meanwhile("meddled", 25, "other writer", "then another writer changes it"),
     _meanwhile("consumed", 26, "other writer", "then another writer consumes it"),
     Fault(
-        "outage", 7, "outage", _NO, Learnt.REFUSED, "the whole system is unreachable from here on",
+        "outage", 7, "outage", _NO, Learnt.REFUSED, "this service is unreachable from here on",
         scope=_SYSTEM, spans=False,
     ),
     Fault(
-        "outage-30s", 7, "outage", _NO, Learnt.REFUSED, "the whole system is unreachable for 30 s",
+        "outage-30s", 7, "outage", _NO, Learnt.REFUSED, "this service is unreachable for 30 s",
         scope=_SYSTEM, lasts_s=30.0, spans=False,
     ),
     _clock("clock-back", -3600.0, "then the saga's clock jumps back an hour"),

@@ -51,7 +51,7 @@ class PytestOptions:
 
     def settings_for(self, exploration: Exploration) -> Settings:
         """Return the settings of a test: the command line overrides the decorator, and that the project."""
-        return exploration.settings(below=[self.project], above=[self._command_line])
+        return self.publisher.adjust(exploration.settings(below=[self.project], above=[self._command_line]))
 
     def _path(self, name: str) -> Path | None:
         """Resolve a path from the command line against the working directory, else against the project."""

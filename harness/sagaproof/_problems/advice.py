@@ -90,8 +90,7 @@ _GENERAL: Final[dict[str, str]] = {
     _M.LOST_ESCALATION: """
         Retry {operations}, and store the escalation so that recovery can send it again.""",
     _M.INCOMPLETE_ESCALATION: """
-        In one log record or alert, give the original error and each step with its state and its id or
-        idempotency key. For a step that returned no id, give the order or other object that it was for.""",
+        {report} An alert should also give the original error and the state of each step.""",
     _M.TWO_PIVOTS: """
         Split the tool, so that each tool call makes at most one irreversible write.""",
     _M.REUSED_KEY: """
@@ -159,7 +158,7 @@ def _double_compensation(operation: Operation, _operations: Operations) -> Itera
         yield """No idempotency key is declared for {operations}. If the service accepts one, send and declare
             it. Otherwise do not repeat the call after a timeout or a 5xx. Only the service can prevent a
             second delivery by the network; to accept that risk, exclude the fault `again`."""
-    yield "Drop a step from the list of compensations once it has been compensated."
+    yield "Compensate each step only once."
 
 
 def _unknown_outcome(operation: Operation, _operations: Operations) -> Iterator[str]:
@@ -201,9 +200,9 @@ _SPECIFIC: Final[dict[str, Callable[[Operation, Operations], Iterator[str]]]] = 
 def _how_to_report(operations: Operations, level: str) -> str:
     if level == "basic":
         return "If the failure persists, let its exception reach the caller or log it at ERROR."
-    naming = "naming every effect that may be left by its id or idempotency key"
+    naming = "naming each effect that may be left by its id or key, or else by the order that it is for"
     if level == "standard":
-        return f"If the failure persists, log it at ERROR or send an alert, {naming}."
+        return f"If the failure persists, log it at ERROR (not WARNING) or send an alert, {naming}."
     alerts = [operation.full for operation in operations.values() if operation.escalates]
     if alerts:
         return f"If the failure persists, escalate with {alerts[0]}, {naming}."

@@ -170,9 +170,9 @@ class _Diagnosis:
         was_told = any(event.outcome == "failed" for event in self._history.of(Answered))
         return self._cause(Mistake.DUPLICATE_WRITE, call, *((Mistake.AGENT_MISINFORMED,) if was_told else ()))
 
-    def _incomplete_escalation(self, call: Call) -> Cause:
+    def _incomplete_escalation(self, call: Call, *likewise: str) -> Cause:
         # A saga cannot name an effect that it does not keep track of.
-        unless = (Mistake.MISSING_COMPENSATION, Mistake.DUPLICATE_WRITE)
+        unless = (Mistake.MISSING_COMPENSATION, Mistake.DUPLICATE_WRITE, *likewise)
         return self._cause(Mistake.INCOMPLETE_ESCALATION, call, *unless)
 
     @cached
@@ -375,7 +375,8 @@ class _Diagnosis:
             return self._cause(Mistake.UNCHECKED_RESPONSE, undo)
         alerts = [history.applied_at[case.id] for case in history.cases]
         if any(at > undo.started for at in (*alerts, *(record.position for record in history.logs))):
-            return self._incomplete_escalation(undo)
+            # The record may be about something else.
+            return self._incomplete_escalation(undo, Mistake.SILENT_COMPENSATION_FAILURE)
         if self._crashed_after(undo):
             return self._cause(Mistake.FORGOTTEN_AFTER_CRASH, undo, Mistake.SILENT_COMPENSATION_FAILURE)
         if "no-silent-undo-failure" in self._violations:

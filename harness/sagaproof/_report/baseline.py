@@ -94,7 +94,7 @@ def apply_baseline(report: Report, baseline: Iterable[Known], today: date) -> Re
     """
     known = list(baseline)
     scenarios = tuple(_mark_known(scenario, known, today) for scenario in report.scenarios)
-    gates = (*report.gates, *_baseline_gates(known, report.scenarios, today))
+    gates = (*report.gates, *_baseline_gates(known, report.scenarios, today), *_hidden_plans(scenarios))
     return report.model_copy(update={"scenarios": scenarios, "gates": gates})
 
 
@@ -158,6 +158,18 @@ def _baseline_gates(
         if not found and about and all(_is_exhaustive(part, one) for part in about):
             text = f"baseline: {one} is no longer found. {_stale_entry_advice(one, about)}"
             yield GatePart(gate="baseline", passed=True, text=text)
+
+
+def _hidden_plans(scenarios: Iterable[ScenarioPart]) -> Iterator[GatePart]:
+    """Fail for a scenario that was explored without the baseline, so that it skipped plans."""
+    for scenario in scenarios:
+        skipped = sum(row.after_failure for row in scenario.tally)
+        if skipped and not scenario.exit_code:
+            text = (
+                f"baseline: {scenario.name} skipped {skipped} plans that extend an accepted problem. "
+                "Pass the baseline to the run itself, which then tries them"
+            )
+            yield GatePart(gate="baseline", passed=False, text=text)
 
 
 def _stale_entry_advice(known: Known, about: list[ScenarioPart]) -> str:

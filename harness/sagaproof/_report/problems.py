@@ -77,7 +77,7 @@ def _problem(mistake: str, occurrences: Sequence[OccurrencePart]) -> ProblemPart
 def _fix(occurrences: Sequence[OccurrencePart]) -> str:
     """Join the advice of all occurrences. Each sentence appears once, and closing sentences stay last."""
     operations: dict[str, list[str]] = {}
-    last = {one.advice[-1] for one in occurrences if one.advice}
+    last = {one.advice[-1] for one in occurrences if len(one.advice) > 1}
     for one in occurrences:
         for sentence in one.advice:
             operations.setdefault(sentence, []).append("" if one.location is None else one.location.operation)

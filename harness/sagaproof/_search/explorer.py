@@ -146,10 +146,11 @@ class Explorer:
     def _extendable(self, store: ResultStore) -> Iterator[RunResult]:
         """Yield the new results, except those that fail below level strict.
 
-        The empty plan is always extended: a baseline that accepts its finding must not turn off all faults.
+        The empty plan is always extended. With a baseline all are, or an accepted problem would hide others.
         """
+        skips_failing = self._settings.profile.is_lenient and not self._settings.has_baseline
         for result in store.take_new(self._k - 1):
-            if not (self._settings.profile.is_lenient and result.violations and result.plan):
+            if not (skips_failing and result.violations and result.plan):
                 yield result
             elif self._settings.owns(store.script.name, result.plan):
                 self._collector.count_after_failure(result)

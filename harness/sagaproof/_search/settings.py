@@ -160,6 +160,7 @@ class Settings(CampaignOptions):
         level: "basic", "standard" or "strict". The other settings apply on top of it.
         best_effort: Globs of operations that may fail, need no compensation and are no pivot.
         fail_fast: Whether to stop at the first new problem. The remaining plans count as skipped.
+        has_baseline: Whether a baseline is read or written, so that a failing plan may be accepted.
         overrides_level: Whether `level` is not the saga's own, so that replay commands must name it.
     """
 
@@ -170,6 +171,7 @@ class Settings(CampaignOptions):
     limits: Limits = field(default_factory=Limits)
     durations: tuple[str, ...] = field(default_factory=_LevelDurations)
     overrides_level: bool = False
+    has_baseline: bool = False
 
     def __post_init__(self) -> None:
         self._apply_level()

@@ -87,9 +87,9 @@ def accepted_text(history: History, effect: Effect) -> str:
 
 
 def any_of_text(*names: str | None) -> str:
-    """Format as `mention 'cr_1' or '9104-credit' in an escalation`."""
+    """Format as `no escalation mentions 'cr_1' or '9104-credit'`."""
     accepted = " or ".join(repr(name) for name in dict.fromkeys(names) if name)
-    return f"mention {accepted} in an escalation"
+    return f"no escalation mentions {accepted}"
 
 
 def times_text(count: int) -> str:

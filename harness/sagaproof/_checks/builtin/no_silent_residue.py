@@ -49,8 +49,7 @@ class NoSilentResidue:
             learnt = "" if call.ok else ", although the saga received no confirmation"
             return violated(
                 f"{reported(history)}, but {effect_text(left)} was neither compensated nor escalated",
-                because=f"{call_at(call)} was applied{learnt}; compensate it, "
-                f"or {accepted_text(history, left)}",
+                because=f"{call_at(call)} was applied{learnt}, and {accepted_text(history, left)}",
                 calls=[effect.call for effect in silent],
             )
         unexplained = next((d for d in history.differences if not _is_explained(history, d)), None)
@@ -59,8 +58,8 @@ class NoSilentResidue:
         effect = history.effects[unexplained.effect]
         return violated(
             f"{reported(history)}, but left a change that no escalation names: {unexplained}",
-            because=f"{call_at(history.calls[effect.call])} wrote it last; restore it, "
-            f"or {any_of_text(unexplained.key, effect.ref, effect.key)}",
+            because=f"{call_at(history.calls[effect.call])} wrote it last, and "
+            f"{any_of_text(unexplained.key, effect.ref, effect.key)}",
             calls=[effect.call],
         )
 

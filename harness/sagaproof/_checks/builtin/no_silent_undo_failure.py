@@ -41,9 +41,9 @@ class NoSilentUndoFailure:
             if history.is_named(effect) or _reached_caller(history, undo, effect):
                 continue
             return violated(
-                f"{reported(history)}, but the compensation of {effect_text(effect)} failed silently",
-                because=f"the error of {call_at(undo)} was neither raised nor escalated; raise it, "
-                f"or {accepted_text(history, effect)}",
+                f"{reported(history)}, but the compensation of {effect_text(effect)} failed unreported",
+                because=f"the error of {call_at(undo)} did not reach the caller, and "
+                f"{accepted_text(history, effect)}",
                 calls=[undo.index, effect.call],
             )
         return HELD if reached else NOT_REACHED

@@ -162,6 +162,8 @@ def problems_text(scenario: ScenarioPart, *, width: int = 100, in_full: bool = F
     if known := [problem for problem in problems if problem.known is not None]:
         lines += ["", " accepted by the baseline:"]
         lines += [f"   {problem.title} [{problem.id}]  ({problem.known})" for problem in known]
+    if lines and any(row.after_failure for row in scenario.tally):
+        lines += ["", " A failing plan gets no second fault, so a fix may reveal another problem."]
     groups = group_by_run(finding for finding in scenario.findings if finding.known is None)
     if in_full and groups:
         lines += ["", " all findings:"]

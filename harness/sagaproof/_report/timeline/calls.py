@@ -231,7 +231,7 @@ def _remark(attempts: _Attempts, tables: Tables) -> str:
             dict.fromkeys(filter(None, (_effect_summary(effect, tables) for effect in attempts.effects)))
         )
     if len(attempts.effects) > 1:
-        words.append(_times("applied", len(attempts.effects)))
+        words.insert(0, _times("applied", len(attempts.effects)))  # first, since a long remark is cut
     if attempts.first.point.attempt > 1:
         words.append(f"attempt {attempts.first.point.attempt}")
     return ", ".join(words)
