@@ -1,6 +1,6 @@
 """Count the problems of each planted bug at each level: `python -m tests.bench.problems [BUG ...]`.
 
-Without names it explores all bugs, which takes minutes, and updates the results and the benchmark page.
+It updates the results and the benchmark page. Without names it explores all bugs, which takes half an hour.
 """
 
 from __future__ import annotations
@@ -73,11 +73,11 @@ def main(names):
     chosen = sorted(names or BUGS)
     with ProcessPoolExecutor() as pool:
         found = dict(zip(chosen, pool.map(measure, chosen), strict=True))
+    found = json.loads(RESULTS.read_text(encoding="utf-8")) | found if names else found
     rows = ",\n".join(f" {json.dumps(name)}: {json.dumps(levels)}" for name, levels in found.items())
-    sys.stdout.write(f"{rows}\n\n{table(found)}\n")
-    if not names:
-        RESULTS.write_text(f"{{\n{rows}\n}}\n", encoding="utf-8")
-        PAGE.write_text(filled(PAGE.read_text(encoding="utf-8"), found), encoding="utf-8")
+    sys.stdout.write(f"{table(found)}\n")
+    RESULTS.write_text(f"{{\n{rows}\n}}\n", encoding="utf-8")
+    PAGE.write_text(filled(PAGE.read_text(encoding="utf-8"), found), encoding="utf-8")
 
 
 if __name__ == "__main__":

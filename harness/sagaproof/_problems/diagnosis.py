@@ -19,7 +19,7 @@ from sagaproof._checks.protocol import Verdict
 from sagaproof._checks.surfaced import Leftover, Surfaced, leftover_of
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
-from sagaproof._model.event import Answered, Died, Heard, Notified, Woke
+from sagaproof._model.event import Answered, Died, Heard, Notified, Sent, Woke
 from sagaproof._model.fault import Learnt
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Call, History, cached
@@ -222,11 +222,28 @@ class _Diagnosis:
             return self._cause(Mistake.STALE_PROCESS, history.calls[-1] if history.calls else None)
         if any(link.type == "CancelledError" for link in history.ending.errors) and not history.cases:
             return self._cause(Mistake.UNHANDLED_CANCELLATION, history.calls[-1] if history.calls else None)
-        if any(event.late for event in history.of(Notified)):
-            after = history.events[history.ended_at :]
-            call = next((call for call in history.calls if call.started > history.ended_at), None)
-            if call is not None or any(isinstance(event, Heard) and event.claim for event in after):
-                return self._cause(Mistake.LATE_EVENT, call)
+        return self._late_event() if Notified in history.kinds else None
+
+    def _late_event(self) -> Cause | None:
+        """Find an event whose handler wrote or reported something after the rollback began or the saga ended."""
+        history = self._history
+        since = history.unwind_began if history.undo_calls else history.ended_at
+        delayed = {event.point for event in history.of(Sent) if event.fault is not None}
+        for at, event in enumerate(history.events[since:], since):
+            if isinstance(event, Notified) and (event.late or event.point in delayed):
+                later = (call for call in history.calls if call.started > at and call.operation.writes)
+                call = next(
+                    (
+                        call
+                        for call in later
+                        if not call.operation.escalates and call not in history.undo_calls
+                    ),
+                    None,
+                )
+                if call is not None or any(
+                    isinstance(one, Heard) and one.claim for one in history.events[at:]
+                ):
+                    return self._cause(Mistake.LATE_EVENT, call)
         return None
 
     def _duplicate(self) -> Cause | None:

@@ -92,7 +92,7 @@ _ENTRIES: Final[dict[str, _Entry]] = {
         (_M.STALE_PROCESS, _EFFECT, "a paused process keeps writing after another one has taken over"),
         (_M.UNHANDLED_CANCELLATION, _EFFECT, "cancelling the saga leaves its effects behind"),
         (_M.LATE_EFFECT, _EFFECT, "{} can arrive late and take effect after the saga has moved on"),
-        (_M.LATE_EVENT, _EFFECT, "a late event changes a saga that has already ended"),
+        (_M.LATE_EVENT, _EFFECT, "a late event changes a saga that has ended or is rolling back"),
         (_M.EXPIRED_KEY, _EFFECT, "{} is applied twice if it is retried after its idempotency key expired"),
         (_M.MISSING_ESCALATION, _SILENCE, "{} can be left behind without a record that names it"),
         (_M.NO_END, _SILENCE, "the saga can hang or loop forever"),
