@@ -134,7 +134,7 @@ def test_a_check_that_answers_with_a_bool_is_a_harness_error_that_keeps_the_find
     ran = example({"test_it": text}).run().came_to(1, failed=1)
 
     assert failure(ran).startswith("harness error: check fragile raised an error under plan '")
-    ran.says("TypeError: it answered True; return HELD, NOT_REACHED or violated(...)", "compensated-is-clean")
+    ran.says("TypeError: it returned True; return HELD, NOT_REACHED or violated(...)", "compensated-is-clean")
 
 
 TWIN = "class Twin(System):\n    name = 'twin'\n    hosts = ('shop.test',)\n"

@@ -74,7 +74,7 @@ def verdict_of(answer: object) -> Verdict:
     """Validate the result of a user's check. Raises `TypeError` for anything else, such as a bool."""
     if isinstance(answer, Verdict):
         return answer
-    msg = f"it answered {answer!r}; return HELD, NOT_REACHED or violated(...)"
+    msg = f"it returned {answer!r}; return HELD, NOT_REACHED or violated(...)"
     raise TypeError(msg)
 
 

@@ -90,6 +90,7 @@ _PARSE_ERRORS: Final = frozenset(
         "ValueError",
     }
 )
+_NEEDS_MEMORY: Final = frozenset({Mistake.INCOMPLETE_ESCALATION, Mistake.AGENT_MISINFORMED})
 _NOTHING_REPORTED: Final = (
     Mistake.MISSING_COMPENSATION,
     Mistake.SILENT_COMPENSATION_FAILURE,
@@ -204,6 +205,8 @@ class _Diagnosis:
             step = f"{operation.system}.{operation.undoes[0]}"
         if step in self._rekeyed and mistake != Mistake.DUPLICATE_WRITE:
             unless = (Mistake.DUPLICATE_WRITE, *unless)
+        if mistake in _NEEDS_MEMORY and self._crashed_after(call):
+            unless = (*unless, Mistake.FORGOTTEN_AFTER_CRASH)
         return Cause(str(mistake), operation.full, call.first.site, step, tuple(map(str, unless)))
 
     # Detectors ------------------------------------------------------------------------------------------
@@ -225,7 +228,7 @@ class _Diagnosis:
         return self._late_event() if Notified in history.kinds else None
 
     def _late_event(self) -> Cause | None:
-        """Find an event whose handler wrote or reported something after the rollback began or the saga ended."""
+        """Find a delayed event whose handler acted after the rollback began or the saga ended."""
         history = self._history
         since = history.unwind_began if history.undo_calls else history.ended_at
         delayed = {event.point for event in history.of(Sent) if event.fault is not None}
@@ -275,7 +278,8 @@ class _Diagnosis:
             if told is None or told.learnt not in _LOOKS_SUCCESSFUL or not call.operation.writes:
                 continue
             if call.phase is Phase.FORWARD and len(call.arrivals) == 1 and self._went_on(call):
-                return self._cause(Mistake.UNCHECKED_RESPONSE, call, Mistake.IGNORED_FAILURE)
+                unless = (Mistake.IGNORED_FAILURE, Mistake.AGENT_MISINFORMED)
+                return self._cause(Mistake.UNCHECKED_RESPONSE, call, *unless)
         return None
 
     def _went_on(self, call: Call) -> bool:
@@ -315,7 +319,11 @@ class _Diagnosis:
         history = self._history
         wanted = (history.twin or history).net if history.claim is Claim.COMPLETED else ()
         is_denied = history.claim in {Claim.COMPENSATED, Claim.REFUSED}
+        # After a restart, an agent may complete with other effects than the fault-free run has.
+        is_replanned = history.decided_otherwise and history.claim is Claim.COMPLETED
         for effect in history.residue:
+            if is_replanned and not self._crashed_after(history.calls[effect.call]):
+                continue
             if history.meaning(effect) not in wanted and (is_denied or not history.is_named(effect)):
                 yield effect
 
