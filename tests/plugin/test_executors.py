@@ -47,7 +47,7 @@ def test_threads_and_processes_find_what_one_process_finds(pytester: pytest.Pyte
     for name in ("threads", "processes_that_die_at_first"):
         shared, notes = explored(pytester, f"--saga-executor=pools:{name}")
         assert shared == alone
-        assert ("was run again" in notes) is (name != "threads")
+        assert ("were run again" in notes) is (name != "threads")
         (pytester.path / "made").unlink()
 
 

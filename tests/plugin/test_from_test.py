@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
@@ -241,4 +242,5 @@ def test_libraries(
 
     output = init(project, "test_it.py", "--dry-run")
 
-    assert [text for text in ["findings in", *expected] if text not in output] == [], output
+    assert re.search(r"explored \d+ problems? from", output), output
+    assert [text for text in expected if text not in output] == [], output

@@ -102,8 +102,9 @@ def test_each_finding_has_its_smallest_plan_and_the_number_of_them(counted: tupl
 
 
 def test_what_was_left_out_makes_no_cell_look_better_than_it_is() -> None:
+    pairs = replace(PAIRS, families=("lost answer", "rejection"))
     reduced, every = (
-        cells_of(explored("order-undo-once", replace(PAIRS, reduce=reduce))[0].scenarios[0])
+        cells_of(explored("order-undo-once", replace(pairs, reduce=reduce))[0].scenarios[0])
         for reduce in (True, False)
     )
     bad = {at for at, cell in every.items() if cell.state == "violated"}

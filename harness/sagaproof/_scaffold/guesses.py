@@ -93,7 +93,9 @@ def guess_services(recording: Recording) -> dict[str, ServiceGuess]:
         if service.route_of(call) is None:
             _guess_other(call, earlier, service)
         known = service.writes.get(service.route_of(call) or "")
-        service.canned |= not call.is_mocked and (known is None or "alert" in known.options)
+        # An alert may have been seen only while calls were made to fail, so that no mock was asked.
+        is_untried_alert = known is not None and "alert" in known.options and call.response is None
+        service.canned |= is_untried_alert or (known is None and not call.is_mocked)
     for address, service in services.items():
         for route, write in service.writes.items():
             _guess_pivot(f"{address} {route}", write, is_last=write is last)

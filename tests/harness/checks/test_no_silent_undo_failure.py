@@ -58,14 +58,13 @@ def test_a_swallowed_failure_is_found(judged: Judged) -> None:
 
     assert verdict.state is State.VIOLATED
     assert (
-        verdict.claim == "reported 'compensated', but the compensation of bank.issue cr_1 (3) failed silently"
+        verdict.claim
+        == "reported 'compensated', but the compensation of bank.issue cr_1 (3) failed unreported"
     )
     assert verdict.because.startswith(
         "the error of bank.reverse.1 (called from test_no_silent_undo_failure.py:"
     )
-    assert verdict.because.endswith(
-        "was neither raised nor escalated; raise it, or mention 'cr_1' or 'k1' in an escalation"
-    )
+    assert verdict.because.endswith("did not reach the caller, and no escalation mentions 'cr_1' or 'k1'")
     assert verdict.calls == (2, 0)
 
 

@@ -89,7 +89,7 @@ def test_an_undo_in_vain_is_told_apart(restarted: Restarted) -> None:
 
     left = CHECK.judge(restarted(body, asks_and_leaves_it, "bank.issue.1=crash-after"))
     assert left.state is State.VIOLATED
-    assert "and recovery left it in place; resume it, or mention 'k1' or " in left.because
+    assert "and recovery left it in place; no escalation mentions 'k1' or " in left.because
 
 
 # What is right ----------------------------------------------------------------------------------------------

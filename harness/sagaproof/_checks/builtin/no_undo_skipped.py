@@ -44,8 +44,8 @@ class NoUndoSkipped:
             call = history.calls[effect.call]
             return violated(
                 f"{reported(history)}, but never tried to compensate {effect_text(effect)}",
-                because=f"{call_at(call)} had succeeded before compensation began; compensate it, "
-                f"or {accepted_text(history, effect)}",
+                because=f"{call_at(call)} had succeeded before compensation began, and "
+                f"{accepted_text(history, effect)}",
                 calls=[call.index],
             )
         return HELD

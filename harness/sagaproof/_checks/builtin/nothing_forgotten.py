@@ -94,7 +94,7 @@ def _forgotten(history: History, effect: Effect, death: int) -> Verdict:
         f"{reported(history)}, but {effect_text(effect)} from before the crash was neither compensated nor "
         "escalated",
         because=f"{call_at(call)} {_state(call, undos, death)} when the process crashed at {died.point}, "
-        f"and {_recovery_text(history, call, death)}; resume it, or {accepted_text(history, effect)}",
+        f"and {_recovery_text(history, call, death)}; {accepted_text(history, effect)}",
         calls=[call.index, *(undo.index for undo in undos)],
     )
 
