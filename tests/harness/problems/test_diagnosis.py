@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 from tests.bench.problems import BUGS, PAGE, RESULTS, filled, problem_ids, problems_at
 
+from sagaproof._search.levels import LEVELS
 from sagaproof._search.settings import Settings
 from sagaproof_scenarios.planted import keys, pivots, registering, telling, undoing
 from sagaproof_scenarios.planted.stories import BOOKING, CUSTOMER, FULL, MAIL, MAIL_EARLY, saga
@@ -85,6 +86,11 @@ def test_the_manual_shows_the_recorded_results():
     text = PAGE.read_text(encoding="utf-8")
     assert "| basic |" in text
     assert filled(text, RECORDED) == text
+    basic, standard, strict = (sum(bool(one[level]) for one in RECORDED.values()) for level in LEVELS)
+    single = sum(len(one["strict"]) == 1 for one in RECORDED.values())
+    assert (
+        f"{basic} of {strict} planted bugs, `standard` {standard} and `strict` all; at `strict`, {single} are"
+    ) in (PAGE.parents[2] / "README.md").read_text(encoding="utf-8")
 
 
 @pytest.mark.soak
