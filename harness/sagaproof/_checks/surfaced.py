@@ -9,6 +9,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Final, Literal, NamedTuple, TypeAlias
 
+from sagaproof._checks.analysis.compensations import has_declared_undo, undos_for
 from sagaproof._checks.analysis.uncertainty import found_at, in_doubt, pivot_calls
 from sagaproof._checks.protocol import Verdict
 from sagaproof._model.certainty import Certainty, certainty_of
@@ -110,7 +111,7 @@ class Surfaced:
         if history.is_escalated(effect):
             return True
         notices = [notice for notice in self._notices if notice.position > leftover.since]
-        if leftover.kind == "failed-compensation" and leftover.cause not in _undos(history, effect):
+        if leftover.kind == "failed-compensation" and leftover.cause not in undos_for(history, effect):
             return any(_has_id(notice.words, effect) for notice in notices)  # its own was never tried
         if self._requires_names:
             return any(self._names(notice, effect, leftover) for notice in notices)
@@ -131,7 +132,7 @@ class Surfaced:
 def leftover_of(history: History, effect: Effect) -> Leftover | None:
     """Return the failure that explains why an effect remains, or None if it should have been compensated."""
     call = history.calls[effect.call]
-    undos = _undos(history, effect)
+    undos = undos_for(history, effect)
     if undos and not undos[-1].ok:
         return _failed_compensation(undos[-1])
     if history.known_since(call) < 0 and found_at(history, call) < 0:
@@ -166,18 +167,6 @@ def _failed_at(call: Call) -> int:
     return max(last.position, last.told_position)
 
 
-def _undos(history: History, effect: Effect) -> list[Call]:
-    """Return the calls meant to compensate an effect, including those that delete its resource."""
-    return history.undos_of.get(effect.call) or [
-        undo
-        for undo in history.undo_calls
-        if undo.operation.deletes
-        and undo.operation.system == effect.system
-        and effect.operation in undo.operation.undoes
-        and undo.first.args.get(undo.operation.ref or "") == effect.ref
-    ]
-
-
 def _may_have_passed(history: History, pivot: Call) -> bool:
     """Return whether the saga may assume that a failed pivot was applied. Only a rejection rules it out."""
     if pivot.effects or in_doubt(history, pivot, history.ended_at) is not None:
@@ -190,11 +179,7 @@ def _may_have_passed(history: History, pivot: Call) -> bool:
 
 
 def _has_compensation(history: History, effect: Effect) -> bool:
-    if effect.cls is EffectClass.IRREVERSIBLE:
-        return False
-    return history.operations[effect.full].restores is not None or any(
-        one.system == effect.system and effect.operation in one.undoes for one in history.operations.values()
-    )
+    return effect.cls is not EffectClass.IRREVERSIBLE and has_declared_undo(history, effect)
 
 
 def _notices(history: History) -> Iterator[_Notice]:
@@ -207,7 +192,7 @@ def _notices(history: History) -> Iterator[_Notice]:
 
 def _undo_error_reached_caller(history: History, effect: Effect) -> bool:
     """Return whether the raised exception is that of an effect's compensation, or mentions it."""
-    undos = _undos(history, effect)
+    undos = undos_for(history, effect)
     return any(
         link.call == undo.index or _has_id(words := words_of(link.text), effect) or _has_name(words, undo)
         for link in history.ending.errors

@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple, TypedDict
 
 from sagaproof._api.report_outputs import Publisher
 from sagaproof._report.files import merge_parts, merge_reports, write_part, write_reports
-from sagaproof._report.formatting import group_by_message
+from sagaproof._report.formatting import group_by_message, plural
 from sagaproof._report.gates import Gates
 from sagaproof._report.json_file import from_json
 from sagaproof._report.problems import problems_of
@@ -172,7 +172,7 @@ def summary_lines(summaries: Mapping[str, CampaignSummary], *, verbose: bool) ->
         for names, message in shown:
             details.setdefault(names, []).append(message)
         if more := len(messages) - len(shown):
-            hidden.append(f"{_plural(more, f'more {kind}')} with -v")
+            hidden.append(f"{plural(more, f'more {kind}')} with -v")
     lines = []
     for names, of_test in details.items():
         lines.append(f"{names}  {headlines[names]}" if names in headlines else names)
@@ -190,7 +190,7 @@ def summary_lines(summaries: Mapping[str, CampaignSummary], *, verbose: bool) ->
 def _level_lines(summaries: Mapping[str, CampaignSummary]) -> list[str]:
     """Return a line for each level below strict at which tests passed."""
     passed = Counter(one["level"] for one in summaries.values() if one["level"])
-    return [f"{_plural(count, 'test')} {line}" for line, count in passed.items()]
+    return [f"{plural(count, 'test')} {line}" for line, count in passed.items()]
 
 
 def _coverage_lines(summaries: Iterable[CampaignSummary]) -> list[str]:
@@ -218,10 +218,6 @@ def _total_line(summaries: Sequence[CampaignSummary]) -> str:
         parts.append(f"{counts['error']} with a harness error")
     gaps = ", ".join(sorted({gap for one in summaries for gap in one["gaps"]}))
     return (
-        f"{_plural(len(summaries), 'explored test')}: {', '.join(parts)}; "
-        f"{_plural(runs, 'run')}, {_plural(problems, 'problem')}{f'; gaps: {gaps}' if gaps else ''}"
+        f"{plural(len(summaries), 'explored test')}: {', '.join(parts)}; "
+        f"{plural(runs, 'run')}, {plural(problems, 'problem')}{f'; gaps: {gaps}' if gaps else ''}"
     )
-
-
-def _plural(count: int, word: str) -> str:
-    return f"{count} {word}" if count == 1 else f"{count} {word}s"

@@ -46,10 +46,10 @@ class NoSilentResidue:
         if silent:
             left = silent[0]
             call = history.calls[left.call]
-            learnt = "" if call.ok else ", although the saga received no confirmation"
+            unconfirmed = "" if call.ok else ", although the saga received no confirmation"
             return violated(
                 f"{reported(history)}, but {effect_text(left)} was neither compensated nor escalated",
-                because=f"{call_at(call)} was applied{learnt}, and {accepted_text(history, left)}",
+                because=f"{call_at(call)} was applied{unconfirmed}, and {accepted_text(history, left)}",
                 calls=[effect.call for effect in silent],
             )
         unexplained = next((d for d in history.differences if not _is_explained(history, d)), None)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from sagaproof._checks.analysis.compensations import undos_for
 from sagaproof._checks.analysis.wording import accepted_text, call_at, effect_text, reported
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
@@ -39,7 +40,7 @@ class NoUndoSkipped:
         if not known or any(_is_pivot(effect) for effect in history.effects):
             return NOT_REACHED
         for effect in known:
-            if effect not in history.residue or _was_tried(effect, history) or history.is_named(effect):
+            if effect not in history.residue or undos_for(history, effect) or history.is_named(effect):
                 continue
             call = history.calls[effect.call]
             return violated(
@@ -49,19 +50,6 @@ class NoUndoSkipped:
                 calls=[call.index],
             )
         return HELD
-
-
-def _was_tried(effect: Effect, history: History) -> bool:
-    """Whether an undo was meant for it. One that deletes a resource is bound to the last write inside it."""
-    if effect.call in history.undos_of:
-        return True
-    return any(
-        undo.operation.deletes
-        and undo.operation.system == effect.system
-        and effect.operation in undo.operation.undoes
-        and undo.first.args.get(undo.operation.ref or "") == effect.ref
-        for undo in history.undo_calls
-    )
 
 
 def _began(history: History) -> int:

@@ -61,10 +61,10 @@ def _is_tested(history: History, pivot: Effect, passed: int) -> bool:
 
 def _unwound(history: History, pivot: Effect, target: Effect, undo: int) -> Verdict:
     sent = history.calls[pivot.call]
-    learnt = "" if sent.ok else ", although the saga received no confirmation"
+    unconfirmed = "" if sent.ok else ", although the saga received no confirmation"
     return violated(
         f"{compensation_text(history.calls[undo], target)} after the irreversible {effect_text(pivot)} had "
         "been applied",
-        because=f"{call_at(history.calls[undo])} was called after {call_at(sent)} was applied{learnt}",
+        because=f"{call_at(history.calls[undo])} was called after {call_at(sent)} was applied{unconfirmed}",
         calls=[undo, sent.index],
     )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from sagaproof._checks.analysis.compensations import has_declared_undo
 from sagaproof._checks.analysis.responses import told_text
 from sagaproof._checks.analysis.uncertainty import pivot_calls
 from sagaproof._checks.analysis.wording import call_at, effect_text, reported
@@ -82,15 +83,7 @@ def _has_another_reason(history: History, pivot: Call) -> bool:
     others = (c for c in history.calls if c is not pivot and not c.operation.escalates)
     if not all(map(history.went_well_unaided, others)) or any(e.environment for e in history.effects):
         return True
-    return any(not _can_be_undone(history, effect) for effect in history.residue)
-
-
-def _can_be_undone(history: History, effect: Effect) -> bool:
-    if history.operations[effect.full].restores is not None:
-        return True
-    return any(
-        op.system == effect.system and effect.operation in op.undoes for op in history.operations.values()
-    )
+    return any(not has_declared_undo(history, effect) for effect in history.residue)
 
 
 def _was_passed_over(history: History, effect: Effect, pivot: Call) -> bool:
