@@ -17,6 +17,7 @@ from typing import Any, Final, NamedTuple
 from sagaproof._inject.actor import Actor, ActorState
 from sagaproof._inject.delivery_faults import Deliveries, LateError
 from sagaproof._inject.injector import Injector, require_applicable
+from sagaproof._inject.live import Live
 from sagaproof._inject.reply import Admission, Delay, Reply, service_reply, without_response
 from sagaproof._inject.response_faults import faulty_reply
 from sagaproof._inject.storage_faults import NO_HOOKS, Store, Write
@@ -61,6 +62,7 @@ class Hooks(NamedTuple):
     on_death: Callable[[], None] | None = None
     after_turn: Callable[[], None] | None = None
     read_claim: Callable[[Any], Claim | None] | None = None
+    live: Live | None = None
 
 
 _NO_HOOKS: Final = Hooks()
@@ -101,7 +103,7 @@ class Gate:
         self._calls_max = calls_max
         self._sites = sites
         self._injector = Injector(plan)
-        self._has_faults = bool(plan)
+        self._has_faults = bool(plan) or hooks.live is not None
         self._arrivals = 0
         self._deliveries = Deliveries(world)
         self._lock = threading.RLock()
@@ -295,21 +297,23 @@ class Gate:
         fault = (
             self._injector.fault_at(point, operation, logical, clock.elapsed) if self._has_faults else None
         )
-        world.log.append(
-            Called(
-                clock.elapsed,
-                logical.index,
-                point,
-                logical.phase,
-                delivery.args if delivery.target_key is None else {"by_key": delivery.target_key},
-                delivery.key,
-                logical.undoes,
-                caller_site(_FRAMES_TO_CALLER) if self._sites else "",
-                None if fault is None else fault.name,
-                delivery.over_http,
-                logical.overtaken,
-            )
+        called = Called(
+            clock.elapsed,
+            logical.index,
+            point,
+            logical.phase,
+            delivery.args if delivery.target_key is None else {"by_key": delivery.target_key},
+            delivery.key,
+            logical.undoes,
+            caller_site(_FRAMES_TO_CALLER) if self._sites else "",
+            None if fault is None else fault.name,
+            delivery.over_http,
+            logical.overtaken,
         )
+        if fault is None and self._adds_fault(point, called):
+            fault = self._injector.fault_at(point, operation, logical, clock.elapsed)
+            called = called._replace(fault=None if fault is None else fault.name)
+        world.log.append(called)
         clock.elapsed += LATENCY_S
         if self.hooks.on_call is not None:
             self.hooks.on_call(logical.phase, operation)
@@ -318,9 +322,20 @@ class Gate:
     def _fault_at(self, point: Point) -> Fault | None:
         """Return the fault of a durable write or an event."""
         fault = self._injector.fault_at_write(point) if self._has_faults else None
+        if fault is None and self._adds_fault(point, None):
+            fault = self._injector.fault_at_write(point)
         if fault is not None:
             require_applicable(fault, point, self.world.operations[point.operation])
         return fault
+
+    def _adds_fault(self, point: Point, called: Called | None) -> bool:
+        """Let a live run add a fault at this point to the plan, and return whether it did."""
+        live = self.hooks.live
+        injection = live.injection_at(point, called) if live is not None and self._has_faults else None
+        if injection is not None:
+            self.plan = self.plan.plus(injection)
+            self._injector.add(injection)
+        return injection is not None
 
     # Resolution
 

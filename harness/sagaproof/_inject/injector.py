@@ -75,6 +75,11 @@ class Injector:
         self._lasting: list[tuple[Injection, float]] = []
         self._stores: list[tuple[Injection, int]] = []
 
+    def add(self, injection: Injection) -> None:
+        """Plan another fault, at a point that has not been passed yet."""
+        self.hits[injection] = 0
+        self._armed[injection.point] = injection
+
     def fault_at(self, point: Point, operation: Operation, logical: LogicalCall, now: float) -> Fault | None:
         """Return the fault of an attempt: an outage, one planned here, or one that covers retries."""
         if self._lasting:

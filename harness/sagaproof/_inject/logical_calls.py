@@ -133,9 +133,12 @@ class LogicalCall:
 
 
 class LogicalCalls:
-    """The logical calls of one saga, in the order of their first attempts."""
+    """The logical calls of one saga, in the order of their first attempts.
 
-    __slots__ = ("_by_key", "_caller", "_counts", "_open", "_unwinding", "all", "requested")
+    `set_up_turns` are the numbers of the turns of its script whose set-up method has been called.
+    """
+
+    __slots__ = ("_by_key", "_caller", "_counts", "_open", "_unwinding", "all", "requested", "set_up_turns")
 
     def __init__(self) -> None:
         self.all: list[LogicalCall] = []
@@ -145,6 +148,7 @@ class LogicalCalls:
         self._unwinding = False
         self._caller = ("", 0)
         self.requested = RequestedCalls()
+        self.set_up_turns: set[int] = set()
 
     def identify(self, operation: Operation, delivery: Delivery, world: World, restart: int) -> LogicalCall:
         """Return the logical call with the same key, else an open one with the same arguments.

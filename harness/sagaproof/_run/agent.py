@@ -1,186 +1,203 @@
-"""Play the agent: pass the tool calls of a script to a dispatcher, and log each result."""
+"""Play the agent of one process: follow a script, and log each tool call and its result.
+
+An `Agent` does not execute calls. It yields them turn by turn, so that either side can be in control: `feed`
+passes them to a dispatcher, and a framework asks for them through its model.
+"""
 
 from __future__ import annotations
 
 import asyncio
-import inspect
-from collections.abc import Mapping, Sequence
-from typing import Any, Final
+from collections.abc import Generator, Iterator, Sequence
+from dataclasses import replace
+from typing import Any, Final, Self
 
-from sagaproof._drivers.protocol import Driver
+from sagaproof._inject.live import Progress
 from sagaproof._inject.logical_calls import RequestedCall
 from sagaproof._intercept.world_handle import WorldHandle
-from sagaproof._model.event import Answered, Asked, Wrote
-from sagaproof._model.script import Answer, OtherWrite, Script, ToolCall, Turn, Wait, calls_of
-from sagaproof._run.steps import result_of, tells_pytest
-from sagaproof._world.delivery import Delivery
-from sagaproof.errors import SagaproofError, UsageError, suggest
+from sagaproof._model.event import Answered, Asked
+from sagaproof._model.script import AfterRestart, Answer, OtherWrite, Script, ToolCall, Wait, calls_of
+from sagaproof._run.concurrent_writes import apply_concurrent_write
+from sagaproof.errors import UsageError
 
-__all__ = ["feed"]
-
-
-def apply_concurrent_write(world: WorldHandle, write: OtherWrite) -> None:
-    """Call an operation as another client. A rejection is ignored."""
-    state = world.state
-    world.gate.actor.process.raise_if_dead()
-    if write.operation not in state.operations:
-        raise UsageError(
-            f"another writer calls {write.operation!r}, which is not an operation of the world",
-            advice=suggest(write.operation, state.operations),
-        )
-    name, _, operation = write.operation.partition(".")
-    handled = state.systems[name].handle(Delivery(operation, dict(write.args)))
-    state.log.extend(Wrote(state.clock.elapsed, name, change) for change in handled.changes)
-
+__all__ = ["Agent"]
 
 _FAILED: Final = object()
 """The result of a call that gave the agent nothing to use."""
 
+Turns = Generator[list[ToolCall], None, bool]
+"""Yields the calls of each turn, and returns whether the agent continues."""
 
-async def feed(driver: Driver, world: WorldHandle, script: Script) -> Any:
-    """Make the calls of a script, and return the outcome that the saga reports.
+
+class Agent:
+    """The agent of one process, with the results that it has received so far.
+
+    Iterate over `turns`, and `receive` the result of each call before asking for the next turn. When the
+    iteration ends, `gives_up` says how the saga should end.
 
     The agent gives up after a failed call, unless the script tolerates it. It also gives up if the saga is
     cancelled during a call, or if a fault removes a field that a later call needs.
     """
-    agent = _Agent(driver, world)
-    claim = await _ending(driver, agent, script)
-    if script.afterwards:
-        await agent.call_afterwards(script.afterwards)
-    return claim
 
-
-async def _ending(driver: Driver, agent: _Agent, script: Script) -> Any:
-    for number, turn in enumerate(script.calls, start=1):
-        try:
-            continues = await agent.take_turn(turn)
-        except asyncio.CancelledError:
-            agent.cancelled()
-            continues = False
-        agent.after_turn()
-        if not continues or script.give_up_after == number:
-            return await result_of(driver, driver.give_up())
-    return await result_of(driver, driver.claim())
-
-
-class _Agent:
-    """The agent of one process, with the results that it has received so far."""
-
-    def __init__(self, driver: Driver, world: WorldHandle) -> None:
-        self._driver = driver
+    def __init__(self, world: WorldHandle, script: Script) -> None:
+        self.gives_up = False
         self._world = world
+        self._fixed = script
+        self._live = world.gate.hooks.live
         self._answers: list[Any] = []
-        self._asked = 0
+        self._first = 0
         self._by_id: dict[str, int] = {}
         self._waiting: dict[int, RequestedCall] = {}
 
-    async def take_turn(self, turn: Turn) -> bool:
-        """Play one turn. Return False if the agent gives up after it."""
+    @classmethod
+    def after_crash(cls, world: WorldHandle, script: Script) -> Self:
+        """Return the agent of a restarted process, which does what `after_restart` says."""
+        agent = cls(world, script)
+        script = agent._script
+        if script.after_restart is AfterRestart.GIVE_UP:
+            agent._fixed, agent._live, agent.gives_up = Script(script.name), None, True
+        elif isinstance(script.after_restart, tuple):
+            agent._fixed, agent._live = replace(script, calls=script.after_restart, give_up_after=None), None
+        return agent
+
+    @property
+    def _script(self) -> Script:
+        return self._fixed if self._live is None else self._live.script
+
+    def turns(self) -> Iterator[list[ToolCall]]:
+        """Yield the calls of each turn, with their arguments resolved. They are logged as requested."""
+        number = 0
+        self._wait_if_last(number)
+        while number < len(self._script.calls):
+            number += 1
+            continues = yield from self._turn(number)
+            self._after_turn()
+            if continues:
+                self._wait_if_last(number)
+            if not continues or self._script.give_up_after == number:
+                self.gives_up = True
+                return
+
+    def turns_afterwards(self) -> Iterator[list[ToolCall]]:
+        """Yield the calls that the agent makes after the saga has ended. Their results are ignored."""
+        made = 0
+        while True:
+            if self._live is not None and made == len(self._script.afterwards):
+                self._live.extend(self._progress(ended=True))
+            if made == len(self._script.afterwards):
+                return
+            made += 1
+            yield from self._ask(self._script.afterwards[made - 1 : made])
+            self._after_turn()
+
+    def receive(self, index: int, answer: Any) -> None:
+        """Log the result of the call at this index of the current turn: a value or an exception."""
+        step = self._first + index + 1
+        outcome = _outcome(answer)
+        text = str(getattr(answer, "text", answer)) if outcome != "ok" else ""
+        self._log(Answered(self._now, step, outcome, text))
+        request = self._waiting.pop(step)
+        if outcome == "ok":
+            self._world.gate.actor.calls.requested.mark_succeeded(request)
+            has_value = hasattr(answer, "outcome") and hasattr(answer, "value")
+            self._answers[step - 1] = answer.value if has_value else answer
+
+    def cancelled(self) -> None:
+        """Log that the calls of this turn were cancelled, with unknown results, and give up."""
+        for step in sorted(self._waiting):
+            self._log(Answered(self._now, step, "unknown", "cancelled"))
+        self._waiting.clear()
+        self._answers[self._first :] = [_FAILED] * (len(self._answers) - self._first)
+        self._world.gate.actor.calls.requested.end()
+        task = asyncio.current_task()
+        if task is not None:
+            task.uncancel()
+        self._after_turn()
+        self.gives_up = True
+
+    def _turn(self, number: int) -> Turns:
+        turn = self._script.calls[number - 1]
         if isinstance(turn, Wait):
             self._world.gate.actor.process.raise_if_dead()
             self._world.gate.advance_time(turn.seconds)
             return True
         if isinstance(turn, OtherWrite):
-            apply_concurrent_write(self._world, turn)
+            apply_concurrent_write(self._world, turn, number)
             return True
-        return await self.take(calls_of(turn))
+        if not (yield from self._ask(calls_of(turn))):
+            return False
+        if any(not call.tolerates for call in self._failed(calls_of(turn))):
+            self._wait_if_last(number, failed=True)
+        return (yield from self._react(calls_of(self._script.calls[number - 1])))
 
-    async def call_afterwards(self, calls: Sequence[ToolCall]) -> None:
-        """Make calls after the end, and ignore their results."""
-        for call in calls:
-            await self.take([call])
-            self.after_turn()
+    def _react(self, calls: Sequence[ToolCall]) -> Turns:
+        """Make the fallback calls of those that have just failed."""
+        for call in self._failed(calls):
+            if not call.tolerates:
+                return False
+            for instead in call.if_failed if isinstance(call.if_failed, tuple) else ():
+                if not (yield from self._ask([instead])) or not (yield from self._react([instead])):
+                    return False
+        return True
 
-    def after_turn(self) -> None:
-        """Run the hook that checks the world between turns."""
+    def _failed(self, calls: Sequence[ToolCall]) -> list[ToolCall]:
+        answers = self._answers[self._first :]
+        return [call for call, answer in zip(calls, answers, strict=True) if answer is _FAILED]
+
+    def _ask(self, turn: Sequence[ToolCall]) -> Turns:
+        """Request the calls of one turn. Return False if one of them lacks an argument."""
+        try:
+            calls = [self._with_results(call) for call in turn]
+        except UsageError:
+            if not self._world.gate.plan and not any(answer is _FAILED for answer in self._answers):
+                raise
+            return False
+        self._first = len(self._answers)
+        self._answers += [_FAILED] * len(calls)
+        for step, call in enumerate(calls, start=self._first + 1):
+            self._log(Asked(self._now, step, call.tool, call.args, call.call_id))
+            self._waiting[step] = RequestedCall(call.call_id or step, call.tool, repr(call.args))
+        self._world.gate.actor.calls.requested.begin(self._waiting.values())
+        yield calls
+        self._world.gate.actor.calls.requested.end()
+        self._by_id |= {c.call_id: step for step, c in enumerate(calls, start=self._first + 1) if c.call_id}
+        return True
+
+    def _after_turn(self) -> None:
         gate = self._world.gate
         if gate.hooks.after_turn is not None and not gate.actor.process.dead:
             gate.hooks.after_turn()
 
-    async def take(self, turn: Sequence[ToolCall]) -> bool:
-        """Make the calls of one turn, and the fallbacks of those that fail. Return False to give up."""
-        answers = await self._answers_of(turn)
-        if answers is None:
-            return False
-        for call, answer in zip(turn, answers, strict=True):
-            if answer is not _FAILED:
-                continue
-            if not call.tolerates:
-                return False
-            if isinstance(call.if_failed, tuple):
-                for instead in call.if_failed:
-                    if not await self.take([instead]):
-                        return False
-        return True
+    def _wait_if_last(self, number: int, *, failed: bool = False) -> None:
+        """Let a live script decide what follows its last turn."""
+        if self._live is not None and number == len(self._script.calls):
+            self._live.extend(self._progress(failed=failed))
 
-    async def _answers_of(self, turn: Sequence[ToolCall]) -> list[Any] | None:
-        """Return the results of one turn, or None if a call lacks an argument."""
+    def _progress(self, *, failed: bool = False, ended: bool = False) -> Progress:
+        self._world.gate.actor.process.raise_if_dead()
+        results = {call_id: self._answers[step - 1] for call_id, step in self._by_id.items()}
+        return Progress({key: one for key, one in results.items() if one is not _FAILED}, failed, ended)
+
+    def _with_results(self, call: ToolCall) -> ToolCall:
+        """Return the call with each `Answer` argument replaced by the result of an earlier step."""
+        args = {name: self._lookup(v) if isinstance(v, Answer) else v for name, v in call.args.items()}
+        return call._replace(args=args)
+
+    def _lookup(self, value: Answer) -> Any:
+        answers = self._answers
+        step = self._by_id.get(value.step, len(answers) + 1) if isinstance(value.step, str) else value.step
+        if step < 1:
+            raise UsageError(f"the steps of a script are counted from 1, not {step}")
+        if step > len(answers):
+            raise UsageError(f"the script uses the result of step {value.step} before that step has run")
+        answer = answers[step - 1]
         try:
-            calls = [_with_results(call, self._answers, self._by_id) for call in turn]
-        except UsageError:
-            if not self._world.gate.plan and not any(answer is _FAILED for answer in self._answers):
-                raise
-            return None
-        first, self._asked = len(self._answers) + 1, len(self._answers) + len(calls)
-        for step, call in enumerate(calls, start=first):
-            self._log(Asked(self._now, step, call.tool, call.args, call.call_id))
-            self._waiting[step] = RequestedCall(call.call_id or step, call.tool, repr(call.args))
-        requested = self._world.gate.actor.calls.requested
-        requested.begin(self._waiting.values())
-        answers = [await self._one(calls[0], first)] if len(calls) == 1 else await self._all(calls, first)
-        requested.end()
-        self._answers += answers
-        self._by_id |= {call.call_id: step for step, call in enumerate(calls, start=first) if call.call_id}
-        return answers
-
-    def cancelled(self) -> None:
-        """Log that the calls of this turn were cancelled, with unknown results."""
-        for step in sorted(self._waiting):
-            self._log(Answered(self._now, step, "unknown", "cancelled"))
-        self._waiting.clear()
-        self._answers += [_FAILED] * (self._asked - len(self._answers))  # their numbers are used up
-        self._world.gate.actor.calls.requested.end()
-        task = asyncio.current_task()
-        if task is not None:
-            task.uncancel()
-
-    async def _one(self, call: ToolCall, step: int) -> Any:
-        try:
-            answer = await result_of(self._driver, self._driver.call(call))
-        except SagaproofError:
-            raise
-        except Exception as error:  # the agent receives any exception of a tool
-            if tells_pytest(error):
-                raise
-            return self._received(step, error)
-        if inspect.isgenerator(answer) or inspect.isasyncgen(answer):
+            return answer[value.field]
+        except (KeyError, TypeError) as error:
+            said = "no result to continue with" if answer is _FAILED else repr(answer)
             raise UsageError(
-                f"{call.tool} returned a generator that was never consumed",
-                advice="Consume it in call(), and return the result that the agent sees.",
-            )
-        return self._received(step, answer)
-
-    async def _all(self, calls: Sequence[ToolCall], first: int) -> list[Any]:
-        """Make the calls of a turn, concurrently if the saga supports that."""
-        together = self._driver.call_all(calls)
-        if together is not None:
-            answers = await result_of(self._driver, together)
-            return [self._received(step, answer) for step, answer in enumerate(answers, start=first)]
-        numbered = enumerate(calls, start=first)
-        if self._driver.asynchronous:
-            return await asyncio.gather(*(self._one(call, step) for step, call in numbered))
-        return [await self._one(call, step) for step, call in numbered]
-
-    def _received(self, step: int, answer: Any) -> Any:
-        """Log a result, and return the value that later calls can use."""
-        outcome = _outcome(answer)
-        text = str(getattr(answer, "text", answer)) if outcome != "ok" else ""
-        self._log(Answered(self._now, step, outcome, text))
-        request = self._waiting.pop(step)
-        if outcome != "ok":
-            return _FAILED
-        self._world.gate.actor.calls.requested.mark_succeeded(request)
-        return getattr(answer, "value", answer) if hasattr(answer, "outcome") else answer
+                f"step {value.step} returned {said}, which has no {value.field!r}",
+                advice="Name a field of the result in Answer(step, field).",
+            ) from error
 
     def _log(self, event: Asked | Answered) -> None:
         self._world.gate.actor.process.raise_if_dead()
@@ -198,28 +215,3 @@ def _outcome(answer: Any) -> str:
         return "unknown" if isinstance(answer, Exception) else "ok"
     word = str(getattr(said, "value", said)).lower()
     return next((known for known in ("ok", "failed") if word.startswith(known)), "unknown")
-
-
-def _with_results(call: ToolCall, answers: list[Any], by_id: Mapping[str, int]) -> ToolCall:
-    """Return the call with each `Answer` argument replaced by the result of an earlier step."""
-    args = {name: _lookup(value, answers, by_id) for name, value in call.args.items()}
-    return call._replace(args=args)
-
-
-def _lookup(value: Any, answers: list[Any], by_id: Mapping[str, int]) -> Any:
-    if not isinstance(value, Answer):
-        return value
-    step = by_id.get(value.step, len(answers) + 1) if isinstance(value.step, str) else value.step
-    if step < 1:
-        raise UsageError(f"the steps of a script are counted from 1, not {step}")
-    if step > len(answers):
-        raise UsageError(f"the script uses the result of step {value.step} before that step has run")
-    answer = answers[step - 1]
-    try:
-        return answer[value.field]
-    except (KeyError, TypeError) as error:
-        said = "no result to continue with" if answer is _FAILED else repr(answer)
-        raise UsageError(
-            f"step {value.step} returned {said}, which has no {value.field!r}",
-            advice="Name a field of the result in Answer(step, field).",
-        ) from error

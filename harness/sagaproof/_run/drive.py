@@ -5,15 +5,15 @@ from __future__ import annotations
 import asyncio
 import inspect
 from collections.abc import Awaitable, Callable, Iterator
-from dataclasses import replace
 from typing import Any
 
 from sagaproof._drivers.protocol import Driver
 from sagaproof._drivers.reported_outcome import error_links, read_claim
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.claim import Claim, Ending
-from sagaproof._model.script import AfterRestart, Script
-from sagaproof._run.agent import feed
+from sagaproof._model.script import Script
+from sagaproof._run.agent import Agent
+from sagaproof._run.feed import feed
 from sagaproof._run.steps import is_outcome, result_of, tells_pytest
 from sagaproof._sandbox.call_sites import is_of_user
 from sagaproof._sandbox.interrupts import SagaStopped
@@ -44,7 +44,7 @@ async def recover_only(driver: Driver, world: WorldHandle) -> Ending:
 
 async def _begin(driver: Driver, world: WorldHandle, script: Script) -> Any:
     await result_of(driver, driver.start(world, script))
-    return await (result_of(driver, driver.claim()) if script.opaque else feed(driver, world, script))
+    return await (result_of(driver, driver.claim()) if script.opaque else feed(driver, Agent(world, script)))
 
 
 async def _recover(driver: Driver, world: WorldHandle) -> Any:
@@ -53,13 +53,7 @@ async def _recover(driver: Driver, world: WorldHandle) -> Any:
 
 async def _continue(driver: Driver, world: WorldHandle, script: Script) -> Any:
     recovered = await _recover_until_not_cancelled(driver, world)
-    if script.opaque:
-        return recovered
-    if script.after_restart is AfterRestart.GIVE_UP:
-        return await result_of(driver, driver.give_up())
-    if isinstance(script.after_restart, tuple):
-        script = replace(script, calls=script.after_restart, give_up_after=None)
-    return await feed(driver, world, script)
+    return recovered if script.opaque else await feed(driver, Agent.after_crash(world, script))
 
 
 async def _recover_until_not_cancelled(driver: Driver, world: WorldHandle) -> Any:

@@ -1,0 +1,45 @@
+"""Apply the `OtherWrite` turns of a script."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from sagaproof._intercept.world_handle import WorldHandle
+from sagaproof._model.event import Wrote
+from sagaproof._model.script import OtherWrite
+from sagaproof._world.delivery import Delivery
+from sagaproof.errors import UsageError, suggest
+
+__all__ = ["apply_concurrent_write"]
+
+
+def apply_concurrent_write(world: WorldHandle, write: OtherWrite, turn: int) -> None:
+    """Call an operation as another client, ignoring a rejection, or call a set-up method.
+
+    An agent repeats its turns after a restart. A set-up method is called only the first time.
+    """
+    state, actor = world.state, world.gate.actor
+    actor.process.raise_if_dead()
+    if write.operation in state.operations:
+        name, _, operation = write.operation.partition(".")
+        handled = state.systems[name].handle(Delivery(operation, dict(write.args)))
+        state.log.extend(Wrote(state.clock.elapsed, name, change) for change in handled.changes)
+    elif turn not in actor.calls.set_up_turns:
+        actor.calls.set_up_turns.add(turn)
+        _set_up_method(world, write.operation)(**write.args)
+
+
+def _set_up_method(world: WorldHandle, path: str) -> Callable[..., Any]:
+    """Return the method at a path such as `crm.add_ticket` or `crm.tickets.patch`."""
+    system, *names = path.split(".")
+    found: Any = world.state.systems.get(system)
+    for name in names:
+        found = None if name.startswith("_") else getattr(found, name, None)
+    if not names or not callable(found):
+        raise UsageError(
+            f"another writer calls {path!r}, which is not an operation of the world",
+            advice=suggest(path, world.state.operations),
+        )
+    method: Callable[..., Any] = found
+    return method

@@ -1,0 +1,59 @@
+"""Pass the tool calls of an agent to a dispatcher."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+from collections.abc import Sequence
+from typing import Any
+
+from sagaproof._drivers.protocol import Driver
+from sagaproof._model.script import ToolCall
+from sagaproof._run.agent import Agent
+from sagaproof._run.steps import result_of, tells_pytest
+from sagaproof.errors import SagaproofError, UsageError
+
+__all__ = ["feed"]
+
+
+async def feed(driver: Driver, agent: Agent) -> Any:
+    """Make the calls of an agent, end the saga, and return the outcome that it reports."""
+    try:
+        for calls in agent.turns():
+            await _make_calls(driver, agent, calls)
+    except asyncio.CancelledError:
+        agent.cancelled()
+    claim = await result_of(driver, driver.give_up() if agent.gives_up else driver.claim())
+    for calls in agent.turns_afterwards():
+        await _make_calls(driver, agent, calls)
+    return claim
+
+
+async def _make_calls(driver: Driver, agent: Agent, calls: Sequence[ToolCall]) -> None:
+    """Make the calls of a turn, concurrently if the saga supports that."""
+    together = driver.call_all(calls) if len(calls) > 1 else None
+    if together is not None:
+        for index, answer in enumerate(await result_of(driver, together)):
+            agent.receive(index, answer)
+    elif len(calls) > 1 and driver.asynchronous:
+        await asyncio.gather(*(_make_call(driver, agent, call, index) for index, call in enumerate(calls)))
+    else:
+        for index, call in enumerate(calls):
+            await _make_call(driver, agent, call, index)
+
+
+async def _make_call(driver: Driver, agent: Agent, call: ToolCall, index: int) -> None:
+    try:
+        answer = await result_of(driver, driver.call(call))
+    except SagaproofError:
+        raise
+    except Exception as error:  # the agent receives any exception of a tool
+        if tells_pytest(error):
+            raise
+        answer = error
+    if inspect.isgenerator(answer) or inspect.isasyncgen(answer):
+        raise UsageError(
+            f"{call.tool} returned a generator that was never consumed",
+            advice="Consume it in call(), and return the result that the agent sees.",
+        )
+    agent.receive(index, answer)
