@@ -15,7 +15,8 @@ from hypothesis import settings
 
 from sagaproof._api.explored_test import Exploration
 from sagaproof._api.machine_results import RESULTS, MachineResult, failure_report, regression_test
-from sagaproof._api.options import Options, ProjectOptions, merge_settings, read_project_options, validate
+from sagaproof._api.machine_settings import machine_settings, replay_settings
+from sagaproof._api.options import Options, read_project_options, validate
 from sagaproof._api.registry import SystemSpec
 from sagaproof._api.subjects import subject_of_scenario, subject_of_test, systems_of_test
 from sagaproof._checks.campaign_check import Check
@@ -121,18 +122,19 @@ class AgentMachine(Player):
         return type(name, (cls,), {"scenario": scenario, "__module__": module})
 
     @classmethod
-    def replay(cls, script: Script, plan: str = "") -> None:
+    def replay(cls, script: Script, plan: str = "", *, level: str | None = None) -> None:
         """Run one script under one plan.
 
         Args:
             script: The tool calls of the agent.
             plan: The faults, as printed with a finding. Empty means no fault.
+            level: The level at which to judge the run. By default that of the machine.
 
         Raises:
             AssertionError: If a check is violated. The message is the report.
             unittest.SkipTest: If the calls that the plan names are no longer made, so that it proves nothing.
         """
-        with cls._trials() as trials:
+        with cls._trials(lambda how: replay_settings(how, level)) as trials:
             try:
                 trial = trials.of(script, Plan.parse(plan))
             except NotInjected as error:
@@ -179,7 +181,7 @@ class AgentMachine(Player):
             try:
                 played(machine, session, how, cls._promoted_max())
             finally:
-                trials.conclude()
+                trials.conclude(session.found.values())
             result.require_not_vacuous()
             return result
 
@@ -193,8 +195,9 @@ class AgentMachine(Player):
 
     @classmethod
     @contextmanager
-    def _trials(cls) -> Iterator[Trials]:
+    def _trials(cls, adjust: Callable[[Settings], Settings] = lambda how: how) -> Iterator[Trials]:
         subject, how, world = cls._subject()
+        how = adjust(how)
         simulated = replace(how, crash="simulated")
         with runner_of(subject, simulated, world, turn_invariants=cls.world_invariants) as runner:
             yield Trials(subject, how, runner)
@@ -202,10 +205,14 @@ class AgentMachine(Player):
     @classmethod
     def _subject(cls) -> tuple[Subject, Settings, WorldHandle]:
         """Return the subject, the settings and the world of the machine."""
+        file, options = read_project_options(Path.cwd()), _campaign_options(cls.__name__, cls.options)
         if cls.scenario is not None:
             subject = subject_of_scenario(cls.scenario, cls.skip_checks)
-            named = Options(redact=read_project_options(Path.cwd()).redact)
-            return subject, merge_settings([named], base=cls.scenario.settings), WorldHandle(subject.systems)
+            return (
+                subject,
+                machine_settings(file, options, cls.scenario.settings),
+                WorldHandle(subject.systems),
+            )
         if cls.agent is None:
             raise UsageError(
                 f"{cls.__name__} does not define an agent",
@@ -213,7 +220,7 @@ class AgentMachine(Player):
             )
         exploration = Exploration(
             body=cls._set_up_world,
-            options=_campaign_options(cls.__name__, cls.options),
+            options=options,
             claim=cls.claim,
             invariants=tuple(cls.world_invariants),
             checks=tuple(cls.checks),
@@ -225,10 +232,9 @@ class AgentMachine(Player):
             recover=cls.recover,
             scripts=tuple(cls.scripts) or (Script("nothing"),),
         )
-        file: ProjectOptions = read_project_options(Path.cwd())
         world = WorldHandle(systems_of_test(exploration, file))
         subject = subject_of_test(exploration, cls.__qualname__, {}, world, file)
-        return subject, merge_settings([file, exploration.options]), world
+        return subject, machine_settings(file, options), world
 
 
 def _has_operations(plan: Plan, trial: Trial) -> bool:

@@ -11,6 +11,7 @@ from sagaproof._machine.session import Session
 from sagaproof._model.event import Answered, Asked, Restarted
 from sagaproof._model.script import Answer, OtherWrite, Script, ToolCall
 from sagaproof._printable import printable
+from sagaproof._problems.diagnosis import Cause
 from sagaproof._report.formatting import to_json_value
 from sagaproof._report.redactor import Redactor
 from sagaproof.errors import SagaproofError
@@ -73,8 +74,9 @@ class MachineResult:
             "promoted": None if self.session.promotion is None else asdict(self.session.promotion),
             "findings": [
                 {
-                    "check": kind.check,
-                    "operation": kind.operation,
+                    "problem": kind.problem,
+                    "check": _worst(trial)[0],
+                    "operation": _worst(trial)[1].operation,
                     "plan": str(trial.plan),
                     "calls": len(trial.script.calls),
                     "example": self.session.first[kind],
@@ -93,17 +95,23 @@ RESULTS: Final[list[MachineResult]] = []
 _NO_RESPONSE = "no response"
 
 
+def _worst(trial: Trial) -> tuple[str, Cause]:
+    assert trial.worst is not None
+    return trial.worst
+
+
 def failure_report(trials: Trials, trial: Trial, kind: Kind, program: str) -> str:
     """Return the report of a trial that violates a check, ending with the regression test `program`."""
     redactor = Redactor(trials.settings.redact, [trial.history])
-    verdict = trial.violated[kind.check]
+    verdict = trial.violated[check := _worst(trial)[0]]
     because = f"\n  because {verdict.because}" if verdict.because else ""
-    others = [slug for slug in trial.violated if slug != kind.check]
+    others = [slug for slug in trial.violated if slug != check]
     also = f"\n  also violated: {', '.join(others)}" if others else ""
     steps = "\n".join(_step_lines(trial, redactor))
     plan = str(trial.plan) or "no fault"
     return printable(
-        f"{kind.check}: {redactor.text(verdict.claim + because)}{also}\n\n{steps}\n  plan {plan}\n\n"
+        f"{check} [{kind.problem}]: {redactor.text(verdict.claim + because)}{also}\n\n"
+        f"{steps}\n  plan {plan}\n\n"
         f"Paste this into a test:\n\n{program}"
     )
 
@@ -124,7 +132,7 @@ def regression_test(machine: type, trials: Trials, trial: Trial, kind: Kind) -> 
     )
     if redacted != script and _reproduces(trials, redacted, trial, kind):
         script = redacted
-    return as_test(machine, script, trial.plan, test_name(*kind))
+    return as_test(machine, script, trial.plan, test_name(kind.problem), trials.settings.level)
 
 
 def _redact_turn(turn: Any, redactor: Redactor) -> Any:

@@ -65,7 +65,9 @@ def _inner(value: Any) -> Iterable[Any]:
     return getattr(value, "__dict__", {}).values()
 
 
-def as_test(machine: type, script: Script, plan: Plan, name: str = "test_found") -> str:
+def as_test(
+    machine: type, script: Script, plan: Plan, name: str = "test_found", level: str | None = None
+) -> str:
     """A whole module of pytest with one test, that replays a script under a plan.
 
     A machine over a scenario may have no name in its module: then it is made again, or the scenario replayed.
@@ -77,10 +79,11 @@ def as_test(machine: type, script: Script, plan: Plan, name: str = "test_found")
     imports = [*imports_of(script), f"from {module} import {made}"]
     if scenario is not None and id(machine) not in names:
         if id(scenario) not in names:
-            return as_replay(scenario.name, script, plan, name)
+            return as_replay(scenario.name, script, plan, name, level=level)
         made = f"AgentMachine.of({names[id(scenario)]})"
         imports[-1:] = ["from sagaproof import AgentMachine", f"from {module} import {names[id(scenario)]}"]
-    return _test(imports, f"def {name}() -> None:", script, f"{made}.replay(script, {str(plan)!r})")
+    at_level = "" if level is None else f", level={level!r}"
+    return _test(imports, f"def {name}() -> None:", script, f"{made}.replay(script, {str(plan)!r}{at_level})")
 
 
 def as_replay(

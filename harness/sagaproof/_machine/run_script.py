@@ -1,13 +1,13 @@
-"""Run and check a generated script as the explorer would, and turn a violation into an exception.
+"""Run and judge generated scripts, collect them into a campaign, and turn a problem into an exception.
 
-There is one exception class per check and kind of step. Hypothesis distinguishes failures by class and
-origin, so distinct findings stay distinct.
+There is one exception class per problem. Hypothesis distinguishes failures by class and origin, so it shrinks
+and reports each problem once.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Hashable, Sequence
+from collections.abc import Hashable, Iterable, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass
 from functools import cache, cached_property
@@ -23,11 +23,13 @@ from sagaproof._model.operation import EffectClass
 from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.point import Point, PointClass
 from sagaproof._model.script import Script
+from sagaproof._problems.diagnosis import Cause
+from sagaproof._problems.mistakes import harm_order
 from sagaproof._run.runner import Runner
-from sagaproof._search.campaign import SometimesCount
-from sagaproof._search.candidates import Candidates, point_class
-from sagaproof._search.facts import FactAccumulator
-from sagaproof._search.judge import Judge
+from sagaproof._search.campaign import Campaign, SometimesCount
+from sagaproof._search.candidates import point_class
+from sagaproof._search.judge import Verdicts
+from sagaproof._search.sampling import JudgedRun, Sampler
 from sagaproof._search.settings import DURATIONS, Settings
 from sagaproof._search.subject import Subject
 from sagaproof.errors import InternalError
@@ -36,7 +38,7 @@ __all__ = ["Found", "Kind", "Place", "Trial", "Trials", "classes_by_point", "kin
 
 
 class Place(NamedTuple):
-    """A point that a run came to, where in its history that was, and the faults that fit there."""
+    """A point that a run reached, its position in the history, and the faults that apply there."""
 
     at: int
     point: Point
@@ -45,32 +47,48 @@ class Place(NamedTuple):
 
 @dataclass(slots=True)
 class Trial:
-    """A script under a plan, and what it came to. `violated` is in the order in which checks are listed."""
+    """A judged run of a script under a plan.
+
+    Attributes:
+        script: The tool calls of the agent.
+        plan: The injected faults.
+        history: The run.
+        verdicts: The results of the checks.
+        causes: The cause of each violation, in the same order.
+        worst: The slug and the cause of the most harmful violation that the baseline does not accept.
+    """
 
     script: Script
     plan: Plan
     history: History
-    violated: dict[str, Verdict]
+    verdicts: Verdicts
+    causes: tuple[Cause, ...]
+    worst: tuple[str, Cause] | None
+
+    @property
+    def violated(self) -> dict[str, Verdict]:
+        """The violations by slug, in the order of the checks."""
+        return self.verdicts.violations
 
 
 class Trials:
-    """All runs of one machine."""
+    """All runs of one machine. `conclude` sets `campaign` and `sometimes`."""
 
     def __init__(self, subject: Subject, settings: Settings, runner: Runner) -> None:
         self.subject = subject
         self.settings = settings
         self.runner = runner
+        self.campaign: Campaign | None = None
         self.sometimes: dict[str, SometimesCount] = {}
         self.runs = 0
         self._watched: set[str] = set()
-        self.facts = FactAccumulator()
-        self._judge = Judge(subject.checks, settings, subject.sometimes)
-        self.candidates = Candidates(
-            settings, restarts=subject.driver.restarts, cancels=subject.driver.asynchronous
-        )
+        self._sampler = Sampler(subject, settings, runner)
+        self._judge = self._sampler.evaluator.judge
+        self.facts = self._sampler.evaluator.facts
+        self.candidates = self._sampler.evaluator.candidates
 
     def fault_free(self, script: Script) -> History:
-        """The run without faults, which is its own twin. The first one with a new tool is watched."""
+        """Run a script without faults. The first run of each tool is watched for calls that bypass us."""
         tools = {call.tool for call in script.every_call()}
         with nullcontext() if tools <= self._watched else self.runner.watching_bypasses():
             history = self.run(script, EMPTY, None)
@@ -79,35 +97,46 @@ class Trials:
         return history
 
     def run(self, script: Script, plan: Plan, twin: History | None) -> History:
-        """One run. Raises `NotInjected` if a planned fault never met its point."""
+        """Run a script under a plan. Raises `NotInjected` if a fault's point is never reached."""
         self.runs += 1
         return self.runner.run(script, plan, twin)
 
     def judged(self, history: History) -> Trial:
-        """The run with its verdicts. Raises `InternalError` if a check broke."""
-        violated = self._judge.judge(history).violations
+        """Apply the checks to a run and diagnose its violations. Raises `InternalError` if a check raises."""
+        verdicts = self._judge.judge(history)
         if self._judge.errors:
             raise InternalError(self._judge.errors[0].text)
-        return Trial(history.script, history.plan, history, violated)
+        causes = self._judge.diagnose(history, verdicts.violations)
+        new = (
+            (slug, cause)
+            for slug, cause in zip(verdicts.violations, causes, strict=True)
+            if not any(one.covers(cause.mistake, cause.operation) for one in self.settings.accepted)
+        )
+        worst = min(
+            new, key=lambda one: harm_order(one[1].mistake, one[1].severity(history.operations)), default=None
+        )
+        return Trial(history.script, history.plan, history, verdicts, causes, worst)
 
     def kept(self, trial: Trial) -> None:
-        """Count the facts of a run and the states that it reached."""
-        self.facts.add(trial.history)
-        self._judge.campaign_checks.observe(trial.history)
-        sometimes = self._judge.sometimes
-        sometimes.count(sometimes.stages(trial.history), (trial.script.name, trial.plan))
+        """Count a generated example in the campaign."""
+        self._sampler.add(*_sampled(trial))
 
     def of(self, script: Script, plan: Plan) -> Trial:
-        """A script under a plan, run and judged."""
+        """Run and judge a script under a plan."""
         twin = self.fault_free(script)
         return self.judged(self.run(script, plan, twin) if plan else twin)
 
-    def conclude(self) -> None:
-        """Count which states were reached at all."""
-        self.sometimes = self._judge.sometimes.conclude(self.facts.facts())
+    def conclude(self, found: Iterable[Trial] = ()) -> None:
+        """Finish the campaign, with the shrunk failing trials as the examples of its problems."""
+        self.campaign = self._sampler.conclude(map(_sampled, found))
+        self.sometimes = self.campaign.sometimes
+
+    def campaign_of(self, trial: Trial) -> Campaign:
+        """Return a campaign that consists of one trial."""
+        return Sampler(self.subject, self.settings, self.runner).conclude([_sampled(trial)])
 
     def places(self, history: History) -> list[Place]:
-        """The points after the last fault of a run, with what fits there, in the order of the trace."""
+        """Return the points after the last fault of a run, in trace order."""
         fitting = self.candidates.of(history)
         if not fitting:
             return []
@@ -119,30 +148,30 @@ class Trials:
 
     @cached_property
     def kinds(self) -> tuple[tuple[str, int], ...]:
-        """Every fault with how long it lasts, simplest first."""
+        """Every fault with each of its durations, simplest first."""
         durations = tuple(DURATIONS[name] for name in self.settings.durations)
         return tuple(
             (fault.name, times)
             for fault in self.settings.kinds()
-            if self._can_be_put(fault)
+            if self._is_injectable(fault)
             for times in (durations if fault.spans else (1,))
         )
 
     @property
     def is_orderly(self) -> bool:
-        """Whether calls of one turn come in one order: a saga that makes them in threads promises none."""
+        """Whether the parallel calls of a turn have a fixed order, which threads do not guarantee."""
         driver = self.subject.driver
         return driver.asynchronous or not getattr(driver, "has_threads", False)
 
     def kills(self, fault: str) -> bool:
-        """Whether a process dies of a fault."""
+        """Return whether a fault kills the process."""
         return FAULTS[fault].learnt is Learnt.DEATH
 
     def cancels(self, fault: str) -> bool:
-        """Whether a fault is that the user cancels."""
+        """Return whether a fault cancels the saga."""
         return FAULTS[fault].family == "cancel"
 
-    def _can_be_put(self, fault: Fault) -> bool:
+    def _is_injectable(self, fault: Fault) -> bool:
         driver = self.subject.driver
         if fault.learnt is Learnt.DEATH:
             return driver.restarts
@@ -150,7 +179,7 @@ class Trials:
 
     @cached_property
     def core_kinds(self) -> tuple[tuple[str, int], ...]:
-        """Of the faults that do the same, of those that kill and of those that last, the simplest each."""
+        """The simplest fault for each combination of effect, crash and duration."""
         alike: dict[Hashable, tuple[str, int]] = {}
         for name, times in self.plain_kinds:
             fault = FAULTS[name]
@@ -159,7 +188,7 @@ class Trials:
 
     @cached_property
     def plain_kinds(self) -> tuple[tuple[str, int], ...]:
-        """Of the faults that do and tell the same, and for as long, the simplest each."""
+        """The simplest fault for each combination of effect, response and duration."""
         alike: dict[Hashable, tuple[str, int]] = {}
         for name, times in self.kinds:
             fault = FAULTS[name]
@@ -167,8 +196,12 @@ class Trials:
         return tuple(alike.values())
 
 
+def _sampled(trial: Trial) -> tuple[JudgedRun, Iterable[PointClass]]:
+    return JudgedRun(trial.history, trial.verdicts, trial.causes), classes_by_point(trial.history).values()
+
+
 def _positions(history: History) -> dict[Point, int]:
-    """Where each point was met first."""
+    """Return the position at which each point was first reached."""
     at: dict[Point, int] = {}
     for position, event in enumerate(history.events):
         if isinstance(event, Called | Noted | Sent):
@@ -177,7 +210,7 @@ def _positions(history: History) -> dict[Point, int]:
 
 
 def classes_by_point(history: History) -> dict[Point, PointClass]:
-    """The class of each point that a run came to, in the order in which it did."""
+    """Return the class of each point that a run reached, in trace order."""
     classes: dict[Point, PointClass] = {}
     pivoted = False
     for event in history.events:
@@ -189,35 +222,27 @@ def classes_by_point(history: History) -> dict[Point, PointClass]:
 
 
 class Kind(NamedTuple):
-    """Which check was violated, and at which operation in which phase (both empty if it names no call)."""
+    """A kind of failure: the id of a problem, which is a `Mistake` or the slug of a custom check."""
 
-    check: str
-    operation: str
-    phase: str
+    problem: str
 
     def error(self, text: str) -> Found:
-        """An exception of the class for this kind."""
+        """Return an exception of this kind's class."""
         return _class(self)(text)
 
 
 class Found(AssertionError):
-    """A finding of a machine; its text is the report."""
+    """A problem that a machine found. The message is its report."""
 
     kind: ClassVar[Kind]
 
 
 def kind_of(trial: Trial) -> Kind | None:
-    """The kind of the first finding of a trial, in the order of the checks; None if nothing was violated."""
-    for check, verdict in trial.violated.items():
-        call = trial.history.calls[verdict.calls[0]] if verdict.calls else None
-        if call is None:
-            return Kind(check, "", "")
-        return Kind(check, call.operation.full, call.first.phase.value)
-    return None
+    """Return the most harmful problem of a trial, if it has one that the baseline does not accept."""
+    return None if trial.worst is None else Kind(str(trial.worst[1].mistake))
 
 
 @cache
 def _class(kind: Kind) -> type[Found]:
-    words = re.split(r"[^a-zA-Z0-9]+", " ".join(kind))
-    name = "".join(word.capitalize() for word in words)
+    name = "".join(word.capitalize() for word in re.split(r"[^a-zA-Z0-9]+", kind.problem))
     return type(name, (Found,), {"__module__": "sagaproof", "kind": kind})

@@ -23,9 +23,9 @@ from sagaproof._model.event import Answered, Died, Heard, Notified, Sent, Woke
 from sagaproof._model.fault import Learnt
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Call, History, cached
-from sagaproof._model.operation import EffectClass
+from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.point import Phase
-from sagaproof._problems.mistakes import Mistake
+from sagaproof._problems.mistakes import Mistake, Severity, severity_of
 
 __all__ = ["Cause", "diagnose"]
 
@@ -116,6 +116,12 @@ class Cause(NamedTuple):
     site: str = ""
     step: str = ""
     unless: tuple[str, ...] = ()
+
+    def severity(self, operations: Mapping[str, Operation]) -> Severity:
+        """Return the severity, which is higher if the step moves money or cannot be fully reversed."""
+        step = operations.get(self.step)
+        is_costly = step is not None and (step.cls >= EffectClass.COMPENSABLE or step.amount is not None)
+        return severity_of(self.mistake, is_costly=is_costly)
 
 
 def diagnose(history: History, violations: Mapping[str, Verdict]) -> tuple[Cause, ...]:

@@ -14,6 +14,7 @@ from sagaproof._checks.surfaced import Caveat
 from sagaproof._coverage.results import CodeFound
 from sagaproof._model.finding import Finding, FindingKey
 from sagaproof._model.history import History
+from sagaproof._model.operation import Operation
 from sagaproof._model.plan import Plan
 from sagaproof._model.point import PointClass
 from sagaproof._problems.diagnosis import Cause
@@ -26,6 +27,8 @@ __all__ = [
     "Gap",
     "Level",
     "Occurrence",
+    "RegressionTest",
+    "Sample",
     "SometimesCount",
     "StandIn",
     "Status",
@@ -180,6 +183,27 @@ class Occurrence:
     findings: set[FindingKey]
 
 
+class RegressionTest(NamedTuple):
+    """The name of a test function, and the source of a module that contains it."""
+
+    name: str
+    source: str
+
+
+@dataclass(slots=True)
+class Sample:
+    """What is particular to a campaign whose scripts and plans were generated, not enumerated.
+
+    `reached` has the classes of points that any run met. `shrunk` names the scripts that were minimized. A
+    generated script cannot be selected by name, so `tests` has a regression test for each one with a finding.
+    """
+
+    examples: int = 0
+    reached: dict[PointClass, Operation] = field(default_factory=dict)
+    shrunk: tuple[str, ...] = ()
+    tests: dict[str, RegressionTest] = field(default_factory=dict)
+
+
 @dataclass(slots=True)
 class Campaign:
     """The result of exploring one saga.
@@ -187,7 +211,7 @@ class Campaign:
     `seconds` is real time and `incomplete` lists what is missing. In a shard, `gaps` lists what may be
     missing as far as that shard can tell. `errors_of` maps an error to the run that raised it. `unchecked`
     names the gaps that do not fail a test; `notes` has their details. `warnings` has the smallest run that
-    shows each surfaced failure.
+    shows each surfaced failure. `sample` is set for an `AgentMachine`.
     """
 
     name: str
@@ -212,6 +236,7 @@ class Campaign:
     seconds: float = 0.0
     warnings: dict[Caveat, RunName] = field(default_factory=dict)
     occurrences: list[Occurrence] = field(default_factory=list)
+    sample: Sample | None = None
 
     @property
     def runs(self) -> int:

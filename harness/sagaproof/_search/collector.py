@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from functools import lru_cache
 from typing import Final
 
@@ -12,7 +12,9 @@ from sagaproof._checks.protocol import Facts, RunCheck, RunName, State, Verdict
 from sagaproof._coverage.results import CodeFound
 from sagaproof._model.finding import Finding, FindingKey
 from sagaproof._model.history import History
+from sagaproof._model.operation import Operation
 from sagaproof._model.plan import Plan
+from sagaproof._model.point import PointClass
 from sagaproof._problems.diagnosis import Cause
 from sagaproof._search.campaign import (
     Campaign,
@@ -51,7 +53,9 @@ class Collector:
     def begin(self, checks: Sequence[Check]) -> None:
         """Create the counters of the levels and the checks."""
         campaign, faults = self.campaign, self.campaign.settings.faults
-        campaign.levels = [*map(Level, range(faults + 1)), Level(faults + 1, bound="lower", attempted=False)]
+        if campaign.sample is None:
+            beyond = Level(faults + 1, bound="lower", attempted=False)
+            campaign.levels = [*map(Level, range(faults + 1)), beyond]
         campaign.checks = {check.slug: CheckCount() for check in checks}
         over_runs = {check.slug for check in checks if not isinstance(check, RunCheck)}
         self._run_checks = [(slug, count) for slug, count in campaign.checks.items() if slug not in over_runs]
@@ -100,6 +104,10 @@ class Collector:
 
     def record(self, result: RunResult, store: ResultStore) -> None:
         """Count a run's verdicts and cells, and keep the findings that no subset of its plan shows."""
+        self._count_verdicts(store.script.name, result)
+        self.add_findings(result, store)
+
+    def _count_verdicts(self, script: str, result: RunResult) -> None:
         for slug, count in self._run_checks:
             if slug in result.violations:
                 count.violated += 1
@@ -107,7 +115,7 @@ class Collector:
                 count.held += 1
             else:
                 count.not_reached += 1
-        run, failed = (store.script.name, result.plan), bool(result.violations)
+        run, failed = (script, result.plan), bool(result.violations)
         for at in result.cells:
             cell = self.campaign.cells.setdefault(at, Cell())
             cell.runs += 1
@@ -120,8 +128,11 @@ class Collector:
         for caveat in result.caveats:
             known = self.campaign.warnings.get(caveat, run)
             self.campaign.warnings[caveat] = run if _is_smaller(result.plan, known[1]) else known
+
+    def add_findings(self, result: RunResult, store: ResultStore, without: Container[Cause] = ()) -> None:
+        """Keep the findings of a run that no subset of its plan shows, except those of some causes."""
         for (slug, verdict), cause in zip(result.violations.items(), result.causes, strict=True):
-            if not store.subset_violates(result.plan, slug):
+            if cause not in without and not store.subset_violates(result.plan, slug):
                 key = FindingKey(slug, tuple(where for where, _ in result.cells), result.claim)
                 found = Finding(key, result.plan, store.script, verdict.claim, verdict.because, verdict.calls)
                 self._add_finding(found)
@@ -179,6 +190,15 @@ class Collector:
         levels[k].run += 1
         if k == self.campaign.settings.faults:
             levels[-1].skipped += result.extension_count
+
+    def count_sampled(self, script: str, result: RunResult, reached: Mapping[PointClass, Operation]) -> None:
+        """Count a generated run with its verdicts. The number of plans that it was drawn from is unknown."""
+        levels, k = self.campaign.levels, len(result.plan)
+        levels += [Level(faults, bound="lower") for faults in range(len(levels), k + 1)]
+        levels[k].run += 1
+        assert self.campaign.sample is not None
+        self.campaign.sample.reached.update(reached)
+        self._count_verdicts(script, result)
 
     def count_replay(self, plan: Plan, history: History | None) -> None:
         """Replace the levels with those of a replay, which is no complete search of any level."""

@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import Final
 
 from sagaproof._checks.campaign_check import Check
-from sagaproof._checks.protocol import Facts, RunName, violated
+from sagaproof._checks.protocol import Facts, RunCheck, RunName, violated
 from sagaproof._drivers.simpler_alternatives import advice_for
 from sagaproof._model.finding import Finding
 from sagaproof._model.history import History
@@ -65,6 +65,21 @@ class Conclusion:
             self._collector.note(f"a replay skips the checks that compare runs: {slugs}")
         self._publish(findings)
 
+    def conclude_sample(self, histories: Mapping[RunName, History]) -> None:
+        """Record the findings of generated runs, which are not run again. What they missed is not a gap.
+
+        Campaign checks compare the runs of one script, so they do not apply.
+        """
+        collector, facts = self._collector, self._evaluator.facts.facts()
+        self._histories.update(histories)
+        self._publish(collector.findings())
+        for check in self._subject.checks:
+            is_expected = isinstance(check, RunCheck) and self._is_expected(check, facts)
+            collector.set_applies(check.slug, applies=is_expected or self._was_reached(check))
+        collector.set_statistics(
+            facts, self._evaluator.candidates.excluded, self._judge.sometimes.conclude(facts)
+        )
+
     def conclude_campaign_checks(self) -> None:
         """Record the verdicts and findings of the checks that compare runs."""
         for check, verdict in self._judge.campaign_checks.conclude():
@@ -81,14 +96,18 @@ class Conclusion:
         was_cut = any(level.unfinished for level in campaign.levels)
         return campaign.settings.fail_fast and bool(campaign.findings) and was_cut
 
+    def _is_expected(self, check: Check, facts: Facts) -> bool:
+        return not self._campaign.settings.profile.is_lenient and self._judge.applies(check, facts)
+
+    def _was_reached(self, check: Check) -> bool:
+        count = self._campaign.checks[check.slug]
+        return bool(count.held or count.violated)
+
     def _report_unreached(self, facts: Facts) -> None:
-        is_lenient = self._campaign.settings.profile.is_lenient
         for check in self._subject.checks:
-            count = self._campaign.checks[check.slug]
-            reached = bool(count.held or count.violated)
-            is_expected = not is_lenient and self._judge.applies(check, facts)
+            reached, is_expected = self._was_reached(check), self._is_expected(check, facts)
             self._collector.set_applies(check.slug, applies=is_expected or reached)
-            if count.applies and not reached and not self._campaign.errors and not self._failed_fast:
+            if is_expected and not reached and not self._campaign.errors and not self._failed_fast:
                 self._collector.gap(self._unreached(check))
 
     def _unreached(self, check: Check) -> Gap:

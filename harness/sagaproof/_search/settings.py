@@ -19,7 +19,7 @@ from sagaproof._run.runner import Limits
 from sagaproof._search.levels import LEVELS, Profile
 from sagaproof.errors import UsageError, suggest
 
-__all__ = ["CRASHES", "DURATIONS", "Exclusion", "Settings", "Shard", "is_factory", "scheduler_of"]
+__all__ = ["CRASHES", "DURATIONS", "Accepted", "Exclusion", "Settings", "Shard", "is_factory", "scheduler_of"]
 
 
 _SHARD: Final = re.compile(r"(\d+)/(\d+)")
@@ -124,6 +124,18 @@ class Condition:
         return fnmatchcase(operation, self.operation) and fnmatchcase(fault, self.fault)
 
 
+class Accepted(NamedTuple):
+    """A problem that the baseline accepts at some `operations`, or with None at all of them."""
+
+    problem: str
+    operations: tuple[str, ...] | None
+
+    def covers(self, problem: str, operation: str) -> bool:
+        """Return whether a problem is accepted at an operation, which is "" if no call is to blame."""
+        is_elsewhere = self.operations is not None and operation not in {"", *self.operations}
+        return problem == self.problem and not is_elsewhere
+
+
 class _LevelDurations(tuple[str, ...]):
     """Durations that were not given, and so follow the level."""
 
@@ -162,6 +174,7 @@ class Settings(CampaignOptions):
         fail_fast: Whether to stop at the first new problem. The remaining plans count as skipped.
         has_baseline: Whether a baseline is read or written, so that a failing plan may be accepted.
         overrides_level: Whether `level` is not the saga's own, so that replay commands must name it.
+        accepted: The problems at which an `AgentMachine` does not stop.
     """
 
     # All fields are declared in the option table. These have types that it cannot import.
@@ -172,6 +185,7 @@ class Settings(CampaignOptions):
     durations: tuple[str, ...] = field(default_factory=_LevelDurations)
     overrides_level: bool = False
     has_baseline: bool = False
+    accepted: tuple[Accepted, ...] = ()
 
     def __post_init__(self) -> None:
         self._apply_level()

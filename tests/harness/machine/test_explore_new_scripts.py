@@ -52,7 +52,7 @@ def test_each_single_fault_is_tried_and_a_kind_is_told_once() -> None:
 
 def test_what_the_play_has_found_is_not_told_again() -> None:
     with session() as made:
-        made.passed_over.add(Kind("compensated-is-clean", "till.sell", "forward"))
+        made.passed_over.add(Kind("unknown-outcome"))
         assert told(made) == []
 
 

@@ -104,7 +104,7 @@ def test_a_script_with_every_word_is_printed_as_what_makes_it() -> None:
 
 
 def test_each_kind_of_finding_has_a_class_of_its_own() -> None:
-    one, other = Kind("a-check", "billing.pay", "forward"), Kind("a-check", "mail.send", "forward")
+    one, other = Kind("duplicate-write"), Kind("a-check")
     assert type(one.error("")) is type(one.error(""))
     assert type(one.error("")) is not type(other.error(""))
 

@@ -6,10 +6,8 @@ import linecache
 from dataclasses import replace
 
 from sagaproof._model.history import History
-from sagaproof._model.operation import EffectClass
 from sagaproof._problems.advice import advice_for
 from sagaproof._problems.diagnosis import Cause
-from sagaproof._problems.mistakes import severity_of
 from sagaproof._report.build.finding import finding_part
 from sagaproof._report.formatting import PathShortener, one_line
 from sagaproof._report.schema import LocationPart, OccurrencePart
@@ -26,8 +24,6 @@ def occurrence_part(
     After a harness error the example has no history, and so there is no advice.
     """
     cause, history = occurrence.cause, occurrence.example.history
-    step = None if history is None else history.operations.get(cause.step)
-    is_costly = step is not None and (step.cls >= EffectClass.COMPENSABLE or step.amount is not None)
     # The example is one run. Its count and its nearest passing run would differ between shards.
     example = replace(occurrence.example, plans=1)
     example.twin = example.twin if example.over_runs else None
@@ -35,7 +31,7 @@ def occurrence_part(
         mistake=cause.mistake,
         step=cause.step,
         unless=cause.unless,
-        severity=severity_of(cause.mistake, is_costly=is_costly),
+        severity=cause.severity({} if history is None else history.operations),
         location=_location(cause, history, sites) if cause.operation else None,
         advice=() if history is None else advice_for(cause, history.operations, campaign.settings.level),
         findings=tuple(sorted(map(str, occurrence.findings))),

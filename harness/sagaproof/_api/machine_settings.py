@@ -1,0 +1,49 @@
+"""Combine the options of an `AgentMachine` with those of the project and of the pytest session."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from typing import Final, NamedTuple
+
+from sagaproof._api.options import Options, ProjectOptions, merge_settings, validate
+from sagaproof._search.settings import Accepted, Settings
+
+__all__ = ["Invocation", "invoked", "machine_settings", "replay_settings"]
+
+
+class Invocation(NamedTuple):
+    """What a pytest session passes to the machines of one test: its command line and its baseline."""
+
+    options: Options
+    accepted: tuple[Accepted, ...] = ()
+
+
+_ACTIVE: Final = [Invocation(Options())]
+
+
+@contextmanager
+def invoked(invocation: Invocation) -> Iterator[None]:
+    """Apply an invocation to the machines that run in this context."""
+    _ACTIVE.append(invocation)
+    try:
+        yield
+    finally:
+        _ACTIVE.pop()
+
+
+def machine_settings(project: ProjectOptions, own: Options, base: Settings | None = None) -> Settings:
+    """Return the settings of a machine. The command line overrides its `own` options, and those the project.
+
+    `base` are the settings of its scenario. A machine runs whole, in one process and without line coverage.
+    """
+    options, accepted = _ACTIVE[-1]
+    settings = merge_settings([project, own, options], base=base)
+    return replace(settings, shard=None, workers=1, coverage=False, accepted=accepted)
+
+
+def replay_settings(settings: Settings, level: str | None) -> Settings:
+    """Return the settings of a regression test, which has its own level and ignores the baseline."""
+    options = validate({"level": level}, "the arguments of replay")
+    return replace(merge_settings([options], base=settings), accepted=())
