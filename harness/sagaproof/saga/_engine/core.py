@@ -130,7 +130,7 @@ class Core:
             self.lease.adopt(leases.begin(self.state.id, record, self.config.lease_s))
         self.state.apply(record)
 
-    async def send(self, function: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
+    async def send(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Confirm the lease, then call a function that has effects or whose response will be journalled."""
         self.lease.confirm()
         try:

@@ -36,7 +36,7 @@ class Latch(Protocol):
 class Port(Protocol):
     """The operations that differ between threads and an event loop."""
 
-    async def call(self, function: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
+    async def call(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Call a user's function."""
 
     async def sleep(self, seconds: float) -> None:
@@ -70,7 +70,7 @@ def is_async(function: Callable[..., Any]) -> bool:
 class SyncPort:
     """Blocks the calling thread, and uses one thread for each concurrent call."""
 
-    async def call(self, function: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
+    async def call(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Call a function. Raise `SagaMisuse` if it returns a coroutine."""
         answer = function(*args, **kwargs)
         if inspect.iscoroutine(answer):
@@ -146,7 +146,7 @@ class _CancelledWithin(Exception):
 class LoopPort:
     """Awaits async functions, and runs sync ones in a thread so that they do not block the loop."""
 
-    async def call(self, function: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
+    async def call(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Call a function, and await its result if it is awaitable."""
         try:
             if is_async(function):
