@@ -10,6 +10,7 @@ from sagaproof.saga._cases.case import Desk
 from sagaproof.saga._engine import calls as engine
 from sagaproof.saga._engine import ending
 from sagaproof.saga._engine.admission import Call
+from sagaproof.saga._engine.approval import awaits_approval
 from sagaproof.saga._engine.coordinator import DESK_RETRY, Coordinator, build_config
 from sagaproof.saga._engine.core import Core
 from sagaproof.saga._engine.ending import Ending, ending_of, require_ending, should_give_up
@@ -48,6 +49,11 @@ class AsyncSaga:
     def ending(self) -> Ending | None:
         """How the saga ended; None while it is running."""
         return ending_of(self._core)
+
+    @property
+    def waits(self) -> bool:
+        """Whether a call awaits approval, or is approved and still has to be repeated."""
+        return awaits_approval(self._core)
 
     async def call(
         self, tool: str, args: Mapping[str, Any] | None = None, call_id: str | None = None

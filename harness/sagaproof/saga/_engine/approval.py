@@ -16,7 +16,7 @@ from sagaproof.saga._tools.result import Outcome, Result, refused
 from sagaproof.saga.journal import to_text
 from sagaproof.saga.tool import Tool
 
-__all__ = ["approval_fields", "require_approval", "send_questions"]
+__all__ = ["approval_fields", "awaits_approval", "require_approval", "send_questions"]
 
 
 def approval_package(core: Core, tool: Tool, args: dict[str, Any], call_id: str) -> dict[str, Any]:
@@ -74,6 +74,12 @@ def approval_fields(core: Core, call_id: str) -> dict[str, Any]:
         if question.call_id == call_id and question.is_granted(now):
             return {"approval": index}
     return {}
+
+
+def awaits_approval(core: Core) -> bool:
+    """Return whether a running saga has a call that was held back for approval and may still be made."""
+    now = core.config.clock()
+    return not core.is_over and any(q.is_open or q.is_granted(now) for q in core.state.questions)
 
 
 async def send_questions(core: Core) -> bool:

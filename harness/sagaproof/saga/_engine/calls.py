@@ -110,9 +110,9 @@ def _attempts_for(core: Core, admitted: AdmittedCall, step: StepState | None = N
     return attempts
 
 
-async def call(core: Core, requested: Call) -> Result:
-    """Admit and execute one call."""
-    entry = await admit(core, requested, alone=True)
+async def call(core: Core, requested: Call, *, alone: bool = True) -> Result:
+    """Admit and execute one call. `alone` is false if its turn contains another write."""
+    entry = await admit(core, requested, alone=alone)
     return _finalize_result(
         core, requested, entry, await execute(core, entry) if isinstance(entry, AdmittedCall) else entry
     )

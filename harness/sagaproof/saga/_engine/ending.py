@@ -30,6 +30,7 @@ __all__ = [
     "ending_of",
     "finish",
     "give_up",
+    "last_error",
     "require_ending",
     "resume_ending",
     "should_give_up",
@@ -133,8 +134,8 @@ async def _give_up(core: Core, cause: BaseException | str | None) -> None:
     state = core.state
     if not state.is_unwinding and state.case is None:
         core.original_error = cause if isinstance(cause, BaseException) else None
-        text = describe_error(cause) if isinstance(cause, BaseException) else cause or _last_error(core)
-        core.write("unwinding", {"cause": text})
+        text = describe_error(cause) if isinstance(cause, BaseException) else cause or last_error(core)
+        core.write("unwinding", {"cause": text or "the agent gave up"})
     await core.in_flight.drain()
     await _continue_ending(core)
 
@@ -161,14 +162,14 @@ async def _finish(core: Core) -> None:
     return close_saga(core, "completed")
 
 
-def _last_error(core: Core) -> str:
-    """Infer why the agent gave up from the results that it received."""
+def last_error(core: Core) -> str | None:
+    """Infer why the agent gave up from the results that it received; None if no call has failed."""
     if core.last_failure is not None:
         return core.last_failure
     for step in reversed(list(core.state.steps.values())):
         if step.outcome is not Outcome.OK:
             return f"{step.tool} ({step.call_id}): {step.error or 'nothing was heard of it'}"
-    return "the agent gave up"
+    return None
 
 
 async def _acquire_ending(core: Core) -> bool:

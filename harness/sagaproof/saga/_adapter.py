@@ -1,0 +1,181 @@
+"""What the framework adapters share: the tools that a model is offered, and how their calls reach a saga."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from importlib import metadata
+from typing import Any, Final
+from uuid import uuid4
+
+from sagaproof.saga._engine import calls, ending
+from sagaproof.saga._engine.admission import Call
+from sagaproof.saga._engine.ending import Status
+from sagaproof.saga._engine.ports import run_sync, shielded
+from sagaproof.saga._tools.result import Outcome, Result, refused
+from sagaproof.saga._tools.schema import BadArguments
+from sagaproof.saga.aio import AsyncSaga
+from sagaproof.saga.errors import SagaMisuse, ToolMistake
+from sagaproof.saga.runtime import Saga
+from sagaproof.saga.tool import EffectClass, Tool
+
+__all__ = ["FINISH", "GIVE_UP", "SUPPORTED", "Adapter", "offered_tools", "requires"]
+
+SUPPORTED: Final = {
+    "langgraph": ("langgraph", (1, 2), (2,)),
+    "mcp": ("mcp", (2, 3), (3,)),
+    "openai-agents": ("openai-agents", (0, 24), (1,)),
+    "pydantic-ai": ("pydantic-ai-slim", (2, 68), (3,)),
+}
+"""For each extra: its distribution, the first supported version and the first unsupported one."""
+
+_TURN_WINDOW_S: Final = 0.05
+"""How long a write waits for the other calls of its turn, if the framework does not list them."""
+
+_ENDINGS: Final = {
+    Status.COMPLETED: "The task is complete, and its changes stay.",
+    Status.COMPENSATED: "The task was given up, and its changes were undone.",
+    Status.ESCALATED: "The task was handed to a person. Some of its changes may remain.",
+}
+
+
+@contextmanager
+def requires(extra: str) -> Iterator[None]:
+    """Guard the imports of a framework. Raise `ImportError` if it is missing or not supported."""
+    distribution, first, beyond = SUPPORTED[extra]
+    wanted = f"{distribution}>={'.'.join(map(str, first))},<{'.'.join(map(str, beyond))}"
+    needs, fix = f"this adapter needs {wanted}", f"Run: pip install 'sagaproof[{extra}]'"
+    try:
+        version = metadata.version(distribution)
+    except metadata.PackageNotFoundError:
+        raise ModuleNotFoundError(f"{needs}, which is not installed. {fix}") from None
+    if not first <= tuple(map(int, re.findall(r"\d+", version)[:2])) < beyond:
+        raise ImportError(f"{needs}, but {version} is installed. {fix}")
+    try:
+        yield
+    except ImportError as error:
+        raise ImportError(f"{needs}, which cannot be imported: {error}. {fix}") from error
+
+
+def give_up(reason: str) -> None:
+    """Give up the task if it cannot be completed. Your changes are undone, or handed to a person.
+
+    No tool can be called afterwards.
+    """
+
+
+def finish() -> None:
+    """Declare the task complete. Call this alone, after all other calls have returned."""
+
+
+# These two only describe themselves to the model and validate their arguments. `Adapter` executes them.
+GIVE_UP: Final = Tool(give_up, effect="convergent")
+FINISH: Final = Tool(finish, effect="irreversible")
+
+
+def offered_tools(tools: Iterable[Tool], endings: Iterable[Tool]) -> dict[str, Tool]:
+    """Return a saga's tools and those that end it, by name. Raise `ToolMistake` if two names clash."""
+    offered = {tool.name: tool for tool in tools}
+    for tool in endings:
+        if offered.setdefault(tool.name, tool) is not tool:
+            raise ToolMistake(
+                f"tool {tool.name!r} has the name of the tool with which the model ends the saga. "
+                "Pass another name=... to it"
+            )
+    return offered
+
+
+class Adapter:
+    """Executes a model's tool calls on one saga, one at a time or concurrently.
+
+    Frameworks execute the calls of a turn separately, in any order. To refuse an irreversible call next to
+    another write, as `Saga.call_all` does, each call is given the tool names of its whole `turn`.
+    """
+
+    def __init__(self, saga: Saga | AsyncSaga, endings: Iterable[Tool] = (GIVE_UP,)) -> None:
+        given: object = saga
+        if not isinstance(given, Saga | AsyncSaga):
+            raise SagaMisuse(
+                f"{saga!r} is not a saga. Pass the result of runtime.resume(id), awaited for an AsyncRuntime"
+            )
+        self.saga = saga
+        self.tools = offered_tools(saga.tools, endings)
+        self._core = saga._core  # noqa: SLF001 - the public `call` cannot be told about the turn
+        self._overlaps: dict[object, tuple[str, str, dict[str, str]]] = {}
+
+    def call(self, name: str, args: object, call_id: str | None, turn: Collection[str] | None) -> Result:
+        """Execute a call in this thread. Raise `SagaMisuse` if the saga is async."""
+        if isinstance(self.saga, AsyncSaga):
+            raise SagaMisuse(
+                f"tool {name!r} of the async saga {self.saga.id!r} was called synchronously. "
+                "Run the agent with await, or use Runtime instead of AsyncRuntime"
+            )
+        return run_sync(self._execute(name, args, call_id or _new_call_id(), turn or ()))
+
+    async def acall(
+        self, name: str, args: object, call_id: str | None, turn: Collection[str] | None = None
+    ) -> Result:
+        """Execute a call without blocking the loop. Without `turn`, calls that overlap count as one turn."""
+        call_id = call_id or _new_call_id()
+        if turn is not None or not self._is_write(name):
+            return await self._execute_async(name, args, call_id, turn or ())
+        with self._overlapping(name, call_id) as names:
+            await asyncio.sleep(_TURN_WINDOW_S)
+            return await self._execute_async(name, args, call_id, list(names.values()))
+
+    @contextmanager
+    def _overlapping(self, name: str, call_id: str) -> Iterator[dict[str, str]]:
+        """Collect the tool name of every write that overlaps this block, including its own, by call id."""
+        token, names = object(), {call_id: name}
+        for other_id, other_name, other_names in self._overlaps.values():
+            names[other_id], other_names[call_id] = other_name, name
+        self._overlaps[token] = (call_id, name, names)
+        try:
+            yield names
+        finally:
+            del self._overlaps[token]
+
+    async def _execute_async(self, name: str, args: object, call_id: str, turn: Collection[str]) -> Result:
+        if isinstance(self.saga, Saga):
+            return await asyncio.to_thread(self.call, name, args, call_id, turn)
+        work = self._execute(name, args, call_id, turn)
+        return await (shielded(work) if self.tools[name] in {GIVE_UP, FINISH} else work)
+
+    async def _execute(self, name: str, args: object, call_id: str, turn: Collection[str]) -> Result:
+        if not isinstance(args, Mapping):
+            return refused(f"{name} was not called: its arguments are not a JSON object")
+        tool, alone = self.tools[name], sum(map(self._is_write, turn)) < 2
+        if tool in {GIVE_UP, FINISH}:
+            return await self._end(tool, args, alone=alone)
+        return await calls.call(self._core, Call(name, args, call_id), alone=alone)
+
+    async def _end(self, tool: Tool, args: Mapping[str, Any], *, alone: bool) -> Result:
+        try:
+            kwargs, _ = tool.schema.check(args)
+        except BadArguments as error:
+            return refused(f"{tool.name} was not called: {error}")
+        if tool is GIVE_UP:
+            await ending.give_up(self._core, self._cause(kwargs["reason"]))
+        elif not alone:
+            return refused(f"{tool.name} was not called: call it alone, when the other calls have returned")
+        elif self.saga.waits:
+            return refused(f"{tool.name} was not called: repeat the call that needs approval, or give up")
+        else:
+            await ending.finish(self._core)
+        status = ending.require_ending(self._core).status
+        return Result(Outcome.OK, {"status": status.value, "detail": _ENDINGS[status]})
+
+    def _cause(self, reason: str) -> str:
+        """Add the last error to the model's reason, which may paraphrase or omit it."""
+        error = ending.last_error(self._core)
+        return reason if error is None or error in reason else f"{reason} (last error: {error})".lstrip()
+
+    def _is_write(self, name: str) -> bool:
+        return name in self.tools and self.tools[name].cls is not EffectClass.READ
+
+
+def _new_call_id() -> str:
+    """Return an id that, unlike the saga's own counter, is not used again after a restart."""
+    return f"call_{uuid4().hex}"

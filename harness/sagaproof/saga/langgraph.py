@@ -1,0 +1,106 @@
+"""Send the tool calls of a LangGraph or LangChain agent through a saga."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from typing import Any, Final
+
+from sagaproof.saga._adapter import Adapter, requires
+from sagaproof.saga._tools.result import Result
+from sagaproof.saga.aio import AsyncSaga
+from sagaproof.saga.journal import JournalError
+from sagaproof.saga.runtime import Saga
+from sagaproof.saga.tool import Tool
+
+with requires("langgraph"):
+    from langchain_core.messages import AIMessage, ToolMessage
+    from langchain_core.tools import BaseTool, StructuredTool
+    from langgraph.errors import GraphBubbleUp
+    from langgraph.prebuilt import ToolRuntime
+
+__all__ = ["tools"]
+
+_RUNTIME: Final = "sagaproof_runtime"
+"""The parameter into which `ToolNode` injects its runtime. It must differ from every tool argument."""
+
+
+def tools(saga: Saga | AsyncSaga) -> list[BaseTool]:
+    """Return the saga's tools and `give_up`, for `create_agent`, `ToolNode` and `bind_tools`.
+
+    A `Saga` works with `invoke` and `ainvoke`, an `AsyncSaga` with `ainvoke`. A `JournalError` stops the
+    graph, whatever its `handle_tool_errors` is.
+
+    Raises:
+        ToolMistake: If one of the saga's tools is named `give_up`.
+    """
+    adapter = Adapter(saga)
+    return [_convert(adapter, tool) for tool in adapter.tools.values()]
+
+
+class _FatalJournalError(JournalError, GraphBubbleUp):
+    """A journal error that LangGraph neither retries nor turns into a message for the model."""
+
+
+class _SagaTool(StructuredTool):
+    """Passes the arguments as one value, so that names such as `config` do not clash with LangChain's."""
+
+    def _to_args_and_kwargs(
+        self, tool_input: str | dict[str, Any], tool_call_id: str | None
+    ) -> tuple[tuple[Any, ...], dict[str, Any]]:
+        if isinstance(tool_input, str):
+            return (tool_input, tool_call_id, None), {}
+        args = dict(tool_input)
+        return (args, tool_call_id, args.pop(_RUNTIME, None)), {}
+
+
+def _convert(adapter: Adapter, tool: Tool) -> BaseTool:
+    def call(args: object, call_id: str | None, sagaproof_runtime: ToolRuntime) -> ToolMessage | str:
+        with _stop_on_journal_error():
+            result = adapter.call(tool.name, args, call_id, _turn(sagaproof_runtime, call_id))
+        return _message(tool, call_id, result)
+
+    async def acall(args: object, call_id: str | None, sagaproof_runtime: ToolRuntime) -> ToolMessage | str:
+        with _stop_on_journal_error():
+            result = await adapter.acall(tool.name, args, call_id, _turn(sagaproof_runtime, call_id))
+        return _message(tool, call_id, result)
+
+    return _SagaTool(
+        name=tool.name,
+        description=tool.description,
+        args_schema=tool.json_schema(),
+        func=call,
+        coroutine=acall,
+    )
+
+
+@contextmanager
+def _stop_on_journal_error() -> Iterator[None]:
+    try:
+        yield
+    except JournalError as error:
+        raise _FatalJournalError(str(error)) from error
+
+
+def _turn(runtime: object, call_id: str | None) -> list[str] | None:
+    """Return the tool names in the message that requested a call; None outside a `ToolNode`."""
+    if not isinstance(runtime, ToolRuntime):
+        return None
+    for messages in _lists_in(runtime.state):
+        for message in reversed(messages):
+            if isinstance(message, AIMessage) and any(call["id"] == call_id for call in message.tool_calls):
+                return [call["name"] for call in message.tool_calls]
+    return None
+
+
+def _lists_in(state: object) -> list[list[Any]]:
+    """Return the lists in a graph's state, which may keep its messages under any key."""
+    fields = state if isinstance(state, Mapping) else getattr(state, "__dict__", {})
+    return [value for value in (state, *fields.values()) if isinstance(value, list)]
+
+
+def _message(tool: Tool, call_id: str | None, result: Result) -> ToolMessage | str:
+    if call_id is None:
+        return result.text
+    status = "success" if result.ok else "error"
+    return ToolMessage(result.text, tool_call_id=call_id, name=tool.name, status=status)

@@ -1,0 +1,152 @@
+"""Serve a runtime's tools over MCP, so that the calls of any client go through a saga."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import AsyncIterator, Callable, Mapping
+from contextlib import asynccontextmanager, nullcontext
+from typing import Any, Final
+from weakref import WeakValueDictionary
+
+from sagaproof.saga._adapter import FINISH, GIVE_UP, Adapter, offered_tools, requires
+from sagaproof.saga._engine.ports import is_async
+from sagaproof.saga._journal.keys import id_problem
+from sagaproof.saga.aio import AsyncRuntime
+from sagaproof.saga.errors import SagaMisuse
+from sagaproof.saga.journal import JournalError
+from sagaproof.saga.runtime import Runtime
+from sagaproof.saga.tool import EffectClass
+
+with requires("mcp"):
+    from mcp import MCPError, types
+    from mcp.server.mcpserver import Context, MCPServer
+
+__all__ = ["server"]
+
+_SAGA_ID: Final = "sagaproof/saga"
+_CALL_ID: Final = "sagaproof/call_id"
+
+_LOG: Final = logging.getLogger("sagaproof.saga")
+
+
+def server(
+    runtime: Runtime | AsyncRuntime,
+    saga: str | Callable[[Context[Any, Any]], str] | None = None,
+    **options: Any,
+) -> MCPServer[Any]:
+    """Return a server that offers the runtime's tools, `give_up` and `finish`.
+
+    The server recovers open sagas when it starts. The first request for a saga starts or resumes it, and it
+    runs until the client calls `finish` or `give_up`. A request may carry a call id in
+    `_meta["sagaproof/call_id"]`, which makes it safe to send again. A `JournalError` becomes a protocol
+    error, not a tool result.
+
+    Args:
+        runtime: Runs the sagas.
+        saga: The id of the saga for all requests, or a function that returns it for a request's `Context`.
+            By default each request names its saga in `_meta["sagaproof/saga"]`.
+        options: Passed to `MCPServer`, such as `name` and `instructions`.
+
+    Raises:
+        ToolMistake: If one of the runtime's tools is named `give_up` or `finish`.
+    """
+    given: object = runtime
+    if not isinstance(given, Runtime | AsyncRuntime):
+        raise SagaMisuse(f"{runtime!r} is not a runtime. Pass a Runtime or an AsyncRuntime")
+    return _SagaServer(runtime, saga, options)
+
+
+class _SagaServer(MCPServer[Any]):
+    """Adds a runtime's tools to those that are registered in the usual way."""
+
+    def __init__(
+        self,
+        runtime: Runtime | AsyncRuntime,
+        saga: str | Callable[[Context[Any, Any]], str] | None,
+        options: dict[str, Any],
+    ) -> None:
+        self._runtime = runtime
+        self._saga = saga
+        self._saga_tools = offered_tools(runtime.tools, (GIVE_UP, FINISH))
+        self._running: dict[str, Adapter] = {}
+        self._resuming: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
+        self._own_lifespan = options.pop("lifespan", None)
+        super().__init__(lifespan=self._recover_first, **options)
+
+    async def list_tools(self) -> list[types.Tool]:
+        """List the runtime's tools, then the others."""
+        listed = [
+            types.Tool(
+                name=tool.name,
+                description=tool.description,
+                input_schema=tool.json_schema(),
+                annotations=types.ToolAnnotations(read_only_hint=tool.cls is EffectClass.READ),
+            )
+            for tool in self._saga_tools.values()
+        ]
+        return listed + [tool for tool in await super().list_tools() if tool.name not in self._saga_tools]
+
+    async def call_tool(
+        self, name: str, arguments: dict[str, Any], context: Context[Any, Any] | None = None
+    ) -> types.CallToolResult | types.InputRequiredResult:
+        """Execute a call on the saga of its request."""
+        if name not in self._saga_tools:
+            return await super().call_tool(name, arguments, context)
+        meta: Mapping[str, Any] = (None if context is None else context.request_context.meta) or {}
+        saga = self._saga_id(context, meta)
+        call_id = None if meta.get(_CALL_ID) is None else _valid_id(meta[_CALL_ID], f"_meta[{_CALL_ID!r}]")
+        try:
+            adapter = await self._adapter(saga)
+            result = await adapter.acall(name, arguments, call_id)
+        except JournalError as error:
+            self._running.pop(saga, None)  # the next request resumes it from the journal
+            _LOG.exception("the saga %r cannot continue", saga)
+            message = f"the saga {saga!r} cannot continue ({type(error).__name__}); see the server's log"
+            raise MCPError(types.INTERNAL_ERROR, message) from error
+        if adapter.saga.ending is not None:
+            self._running.pop(saga, None)
+        return types.CallToolResult(
+            content=[types.TextContent(type="text", text=result.text)], is_error=not result.ok
+        )
+
+    def _saga_id(self, context: Context[Any, Any] | None, meta: Mapping[str, Any]) -> str:
+        if isinstance(self._saga, str):
+            return self._saga
+        if self._saga is not None and context is not None:
+            return _valid_id(self._saga(context), "the saga id of this request")
+        if _SAGA_ID not in meta:
+            raise MCPError(
+                types.INVALID_PARAMS,
+                f"the request names no saga. Send its id in _meta[{_SAGA_ID!r}], or pass saga= to server()",
+            )
+        return _valid_id(meta[_SAGA_ID], f"_meta[{_SAGA_ID!r}]")
+
+    async def _adapter(self, saga: str) -> Adapter:
+        async with self._resuming.setdefault(saga, asyncio.Lock()):
+            if saga not in self._running:
+                self._running[saga] = Adapter(await _run(self._runtime.resume, saga), (GIVE_UP, FINISH))
+            return self._running[saga]
+
+    @asynccontextmanager
+    async def _recover_first(self, _server: MCPServer[Any]) -> AsyncIterator[Any]:
+        """Recover inside the caller's lifespan, which may open what the tools need."""
+        async with nullcontext({}) if self._own_lifespan is None else self._own_lifespan(self) as state:
+            try:
+                for saga in await _run(self._runtime.recover):
+                    self._running.setdefault(saga.id, Adapter(saga, (GIVE_UP, FINISH)))
+            except ExceptionGroup:  # the other sagas can still be served
+                _LOG.exception("some sagas could not be recovered")
+            yield state
+
+
+async def _run(method: Callable[..., Any], *args: Any) -> Any:
+    """Call a method of either kind of runtime without blocking the loop."""
+    return await (method(*args) if is_async(method) else asyncio.to_thread(method, *args))
+
+
+def _valid_id(value: object, place: str) -> str:
+    problem = id_problem(value) if isinstance(value, str) else "it is not a string"
+    if problem is not None:
+        raise MCPError(types.INVALID_PARAMS, f"{place} is {value!r}, which is not a valid id: {problem}")
+    return str(value)
