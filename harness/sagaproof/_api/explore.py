@@ -107,7 +107,7 @@ def explore(
         when: Restricts faults to some calls: `{"billing.charge=503": lambda call: call.args["amount"] > 9}`.
             A call has `args`, `key`, `phase` and `point`.
         agent: Builds the dispatcher that receives the tool calls of `scripts`, and may take the world. The
-            body then only sets up each run.
+            body then only sets up each run. For an agent in a framework, see `sagaproof.agents`.
         recover: The code that a new process runs after a crash, instead of the body; it may take the world.
             It returns the reported outcome or, with `agent`, the dispatcher that continues the script. Giving
             it enables crashes before and after each call and each write to `world.journal` or through

@@ -17,6 +17,8 @@ from sagaproof._checks.campaign_check import CampaignCheck, Check
 from sagaproof._checks.protocol import Facts, RunCheck
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._drivers.existing_test import HostedBody, HostedSaga, HostedTest, TestRuns
+from sagaproof._drivers.frameworks.driver import ModelDriver
+from sagaproof._drivers.frameworks.factory import Factory, load
 from sagaproof._drivers.protocol import Driver
 from sagaproof._drivers.tool_dispatcher import FedDriver
 from sagaproof._intercept.world_handle import WorldHandle
@@ -117,10 +119,38 @@ def subject_of_scenario(scenario: Scenario, skip_checks: Mapping[str, str] = Map
 
 
 def _driver_of_scenario(scenario: Scenario) -> Driver:
+    _check_recovery(scenario.agent, scenario.recover, scenario.name)
+    if isinstance(scenario.agent, Factory):
+        return _framework_driver(scenario.agent, scenario.recover, None)
     if scenario.agent is not None:
         return FedDriver(scenario.agent, scenario.recover)
     assert scenario.body is not None
     return CallableDriver(scenario.body, scenario.recover)
+
+
+def _framework_driver(
+    agent: Factory, recover: Callable[..., Any] | None, set_up: Callable[[WorldHandle], None] | None
+) -> Driver:
+    make: Callable[..., Driver] = load("mcp").McpDriver if agent.framework == "mcp" else ModelDriver
+    return make(agent, recover, set_up)
+
+
+def _check_recovery(agent: object, recover: object, where: str) -> None:
+    """Reject a `recover` that would be called with other arguments than it is written for."""
+    if isinstance(recover, Factory) and not (
+        isinstance(agent, Factory) and agent.framework == recover.framework
+    ):
+        raise UsageError(
+            f"recover= is made with agents.{recover.framework}(), but agent= is not",
+            where=where,
+            advice="Use the same framework for both.",
+        )
+    if isinstance(agent, Factory) and agent.framework != "mcp" and recover is agent.function:
+        raise UsageError(
+            "recover= is the agent's factory, but would be called without a model",
+            where=where,
+            advice=f"Wrap it too: recover=agents.{agent.framework}(...).",
+        )
 
 
 def _check_hosts(exploration: Exploration, known: Mapping[str, System]) -> None:
@@ -167,17 +197,24 @@ def _body(body: Callable[..., Any], arguments: Mapping[str, Any]) -> Callable[[W
 
 def _driver(exploration: Exploration, body: Callable[[WorldHandle], Any]) -> Driver:
     agent = exploration.agent
+    _check_recovery(agent, exploration.recover, exploration.name)
     if agent is None:
         return CallableDriver(body, _recovery(exploration))
-    takes_world = bool(inspect.signature(agent).parameters)
 
-    def make(world: WorldHandle) -> Any:
+    def set_up(world: WorldHandle) -> None:
         if body(world) is not None:
             raise UsageError(
                 "the test body returned a value, but with agent= it only sets up each run",
                 where=exploration.name,
                 advice="Return nothing; agent= creates the dispatcher.",
             )
+
+    if isinstance(agent, Factory):
+        return _framework_driver(agent, _recovery(exploration), set_up)
+    takes_world = bool(inspect.signature(agent).parameters)
+
+    def make(world: WorldHandle) -> Any:
+        set_up(world)
         return agent(world) if takes_world else agent()
 
     # The type of the dispatcher determines whether the runs need an event loop.

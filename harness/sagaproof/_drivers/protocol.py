@@ -47,6 +47,8 @@ class Driver(Protocol):
     """Starts, feeds and restarts a saga. If it is `asynchronous`, its methods may return awaitables.
 
     For an opaque script, `call` is not used: `start` only stores its arguments, and `claim` runs the body.
+
+    A driver may also have `process()`, an asynchronous context manager that encloses each process.
     """
 
     @property

@@ -11,7 +11,7 @@ from sagaproof._model.claim import CALL_HEADER, Claim, ErrorLink
 from sagaproof._sandbox.call_sites import is_foreign
 from sagaproof.errors import SagaproofError, UsageError
 
-__all__ = ["error_links", "read_claim"]
+__all__ = ["error_links", "is_claim", "read_claim"]
 
 _WORDS: Final = f"one of {', '.join(Claim)}"
 _RAISE_FROM: Final = bytes((opmap["RAISE_VARARGS"], 2))
@@ -30,13 +30,8 @@ def read_claim(value: object, claim: Callable[[Any], object] | None = None) -> C
         return Claim.COMPLETED
     if claim is not None and isinstance(said, bool):
         return Claim.COMPLETED if said else Claim.RAISED
-    named = getattr(said, "status", said)
-    named = getattr(named, "value", named)
-    if isinstance(named, str):
-        try:
-            return Claim(named.lower())
-        except ValueError:
-            pass
+    if (named := _named(said)) is not None:
+        return named
     if claim is not None:
         raise UsageError(
             f"claim= translated {value!r} to {said!r}, which is not an outcome",
@@ -46,6 +41,20 @@ def read_claim(value: object, claim: Callable[[Any], object] | None = None) -> C
         f"the saga returned {value!r}, which is not an outcome",
         advice=f"Return None or {_WORDS}, or translate it with claim=.",
     )
+
+
+def is_claim(value: object) -> bool:
+    """Return whether a value names an outcome by itself."""
+    return _named(value) is not None
+
+
+def _named(value: object) -> Claim | None:
+    name = getattr(value, "status", value)
+    name = getattr(name, "value", name)
+    try:
+        return Claim(name.lower()) if isinstance(name, str) else None
+    except ValueError:
+        return None
 
 
 def _translated(value: object, claim: Callable[[Any], object]) -> object:

@@ -40,6 +40,10 @@ class Agent:
 
     def __init__(self, world: WorldHandle, script: Script) -> None:
         self.gives_up = False
+        self.repeats_calls = True
+        """Whether it makes the calls of its script, as opposed to others or none after a restart."""
+        self.is_catching_up = False
+        """Set while it goes through turns that a checkpoint has kept. Waits and other writes are skipped."""
         self._world = world
         self._fixed = script
         self._live = world.gate.hooks.live
@@ -53,6 +57,7 @@ class Agent:
         """Return the agent of a restarted process, which does what `after_restart` says."""
         agent = cls(world, script)
         script = agent._script
+        agent.repeats_calls = script.after_restart is AfterRestart.GO_ON
         if script.after_restart is AfterRestart.GIVE_UP:
             agent._fixed, agent._live, agent.gives_up = Script(script.name), None, True
         elif isinstance(script.after_restart, tuple):
@@ -116,6 +121,8 @@ class Agent:
 
     def _turn(self, number: int) -> Turns:
         turn = self._script.calls[number - 1]
+        if self.is_catching_up and isinstance(turn, Wait | OtherWrite):
+            return True
         if isinstance(turn, Wait):
             self._world.gate.actor.process.raise_if_dead()
             self._world.gate.advance_time(turn.seconds)

@@ -5,14 +5,17 @@ from __future__ import annotations
 import asyncio
 import inspect
 from collections.abc import Awaitable, Callable, Iterator
+from contextlib import nullcontext
 from typing import Any
 
+from sagaproof._drivers.frameworks.driver import ModelDriver
 from sagaproof._drivers.protocol import Driver
 from sagaproof._drivers.reported_outcome import error_links, read_claim
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.claim import Claim, Ending
 from sagaproof._model.script import Script
 from sagaproof._run.agent import Agent
+from sagaproof._run.conversation import converse, converse_at_rest
 from sagaproof._run.feed import feed
 from sagaproof._run.steps import is_outcome, result_of, tells_pytest
 from sagaproof._sandbox.call_sites import is_of_user
@@ -29,21 +32,24 @@ ReadClaim = Callable[[Any], object] | None
 
 async def drive(driver: Driver, world: WorldHandle, script: Script, claim: ReadClaim) -> Ending:
     """Run the first process of a saga. Only exceptions that stop the whole session propagate."""
-    return await _ending(driver, _begin(driver, world, script), claim)
+    return await _ending(driver, _begin(driver, world, script, claim), claim)
 
 
 async def drive_after_crash(driver: Driver, world: WorldHandle, script: Script, claim: ReadClaim) -> Ending:
     """Recover a saga after a crash, and continue its script as `after_restart` says."""
-    return await _ending(driver, _continue(driver, world, script), claim)
+    return await _ending(driver, _continue(driver, world, script, claim), claim)
 
 
 async def recover_only(driver: Driver, world: WorldHandle) -> Ending:
     """Run the recovery of a saga that has ended. Its reported outcome is ignored."""
-    return await _ending(driver, _recover(driver, world), lambda _: Claim.COMPLETED)
+    steps = converse_at_rest(driver, world) if isinstance(driver, ModelDriver) else _recover(driver, world)
+    return await _ending(driver, steps, lambda _: Claim.COMPLETED)
 
 
-async def _begin(driver: Driver, world: WorldHandle, script: Script) -> Any:
+async def _begin(driver: Driver, world: WorldHandle, script: Script, claim: ReadClaim) -> Any:
     await result_of(driver, driver.start(world, script))
+    if isinstance(driver, ModelDriver):
+        return await converse(driver, world, Agent(world, script), restarted=False, has_claim=bool(claim))
     return await (result_of(driver, driver.claim()) if script.opaque else feed(driver, Agent(world, script)))
 
 
@@ -51,7 +57,10 @@ async def _recover(driver: Driver, world: WorldHandle) -> Any:
     return await result_of(driver, driver.restart(world))
 
 
-async def _continue(driver: Driver, world: WorldHandle, script: Script) -> Any:
+async def _continue(driver: Driver, world: WorldHandle, script: Script, claim: ReadClaim) -> Any:
+    if isinstance(driver, ModelDriver):
+        agent = Agent.after_crash(world, script)
+        return await converse(driver, world, agent, restarted=True, has_claim=bool(claim))
     recovered = await _recover_until_not_cancelled(driver, world)
     return recovered if script.opaque else await feed(driver, Agent.after_crash(world, script))
 
@@ -71,15 +80,17 @@ async def _recover_until_not_cancelled(driver: Driver, world: WorldHandle) -> An
 async def _ending(driver: Driver, steps: Awaitable[Any], claim: ReadClaim) -> Ending:
     has_returned = False
     try:
-        result = await steps
+        async with getattr(driver, "process", nullcontext)():
+            result = await steps
         has_returned = True
         return Ending("returned", read_claim(result, claim))
-    except SagaStopped as stop:
-        return Ending("hung", None, where=stop.why)
     except BaseException as error:  # noqa: BLE001  # any exception is a way for a saga to end
         for one in _members(error):
             if isinstance(one, KeyboardInterrupt | SagaproofError | GeneratorExit) or is_outcome(one):
                 raise one from one.__cause__  # not an error of the saga, even inside a group
+        for one in _members(error):
+            if isinstance(one, SagaStopped):
+                return Ending("hung", None, where=one.why)
         # After the saga has returned, only an assertion in the test's claim= can raise.
         how = "failed-assertion" if has_returned or _is_assertion_of(driver, error) else "raised"
         return Ending(how, Claim.RAISED, error_links(error), where=_innermost(error))

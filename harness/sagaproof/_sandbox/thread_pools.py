@@ -2,19 +2,22 @@
 
 The jobs of one pool take turns in the order of submission, so that they make their calls in the same order in
 every run. A job passes its turn on when it ends, sleeps, blocks or takes long, so jobs can still wait for
-each other.
+each other. In `lockstep`, the thread or event loop that submits a job also waits for it.
 """
 
 from __future__ import annotations
 
+import asyncio
 import itertools
 import sys
 import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from concurrent.futures.thread import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
+from contextvars import copy_context
 from functools import wraps
+from importlib import import_module
 from typing import Any, Final
 
 from sagaproof._sandbox import real_time
@@ -22,8 +25,17 @@ from sagaproof._sandbox.active_run import ActiveRun, run_of_thread
 from sagaproof._sandbox.call_sites import stacks
 from sagaproof._sandbox.cpu_time import cpu_times
 from sagaproof._sandbox.idle_threads import is_blocked
+from sagaproof._sandbox.patching import require
 
-__all__ = ["Job", "current_job", "jobs_about_to_start", "pending_jobs", "pools_follow_runs", "used_workers"]
+__all__ = [
+    "Job",
+    "current_job",
+    "jobs_about_to_start",
+    "lockstep",
+    "pending_jobs",
+    "pools_follow_runs",
+    "used_workers",
+]
 
 _STALLED_S: Final = 0.1
 """A job that hardly uses a processor for this long loses its turn: it is waiting on a lock or a socket."""
@@ -35,6 +47,9 @@ _TURN_S: Final = 2.0
 
 _LOOK_S: Final = 0.001
 
+_BLOCKED_LOOKS: Final = 20
+"""In lockstep, a job that is found stuck this often in a row may be waiting for its submitter."""
+
 used_workers: Final[set[threading.Thread]] = set()
 """The workers that have run a job. `ThreadsOfRun` clears it for each run."""
 
@@ -44,6 +59,7 @@ _pending: Final[list[Job]] = []
 _changed: Final = threading.Condition()
 _numbers: Final = itertools.count()
 _local: Final = threading.local()
+_lockstep: Final[list[None]] = []
 
 
 class Job:
@@ -58,6 +74,7 @@ class Job:
         self._takes_turns = True
         self._turn_began: float | None = None
         self._last_look = (0.0, 0.0)
+        self._is_submitting = False
 
     def call(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Call the function in its turn, with the worker thread as part of the run."""
@@ -96,6 +113,37 @@ class Job:
                 _pending.remove(self)
             _changed.notify_all()
 
+    def wait(self) -> None:
+        """Block until the job has ended and its worker is idle, or until it needs another thread to act."""
+        began, looks = real_time.monotonic(), 0
+        with _changed:
+            while self in _pending:
+                _changed.wait(_LOOK_S)
+                if self._is_submitting:
+                    began, looks = real_time.monotonic(), 0
+                    continue
+                is_queued = self.thread is None and not _has_free_worker(self.pool)
+                looks = looks + 1 if is_queued or self._is_blocked() else 0
+                if self in _pending and (
+                    looks >= _BLOCKED_LOOKS or self._is_stalled() or real_time.monotonic() - began > _TURN_S
+                ):
+                    return
+        # Otherwise chance decides whether the next job gets this worker or a new one.
+        idle: threading.Semaphore = self.pool._idle_semaphore  # noqa: SLF001
+        if idle.acquire(timeout=_STALLED_S):
+            idle.release()
+
+    @contextmanager
+    def submitting(self) -> Iterator[None]:
+        """Enclose this job's wait for one of its own, during which it does not count as stuck."""
+        self._is_submitting = True
+        try:
+            yield
+        finally:
+            self._turn_began = real_time.monotonic()
+            self._last_look = (self._turn_began, 0.0)
+            self._is_submitting = False
+
     def _wait_for_turn(self) -> None:
         ahead, since = self, 0.0
         with _changed:
@@ -120,13 +168,20 @@ class Job:
 
     def _is_stuck(self) -> bool:
         """Whether this job has its turn and may be waiting for one of the jobs behind it."""
+        return self._is_blocked() or self._is_stalled()
+
+    def _is_blocked(self) -> bool:
         ident = self.thread and self.thread.ident
         if not ident or self._turn_began is None:
             return False
-        now, frame = real_time.monotonic(), stacks().get(ident)
-        if frame is None or is_blocked(frame):
-            return True
-        then, used_then = self._last_look
+        frame = stacks().get(ident)
+        return frame is None or is_blocked(frame)
+
+    def _is_stalled(self) -> bool:
+        ident = self.thread and self.thread.ident
+        if not ident or self._turn_began is None:
+            return False
+        now, (then, used_then) = real_time.monotonic(), self._last_look
         if now - then < _STALLED_S / 2:
             return False
         used = sum(cpu_times(ident))
@@ -168,11 +223,23 @@ def pools_follow_runs() -> Iterator[None]:
             return original(pool, fn, *args, **kwargs)
         caller = sys._getframe(1)  # noqa: SLF001
         is_awaited = caller.f_code.co_name == "run_in_executor" and "self" in caller.f_locals
-        job = Job(run, pool, caller.f_locals["self"] if is_awaited else None)
+        loop = caller.f_locals["self"] if is_awaited else None
+        if not _lockstep:
+            return start(Job(run, pool, loop), fn, *args, **kwargs)
+        job, parent = Job(run, pool, None), current_job()  # a loop that waits for the job cannot take turns
+        if parent is not None and parent.pool is pool:
+            parent.leave_turn()
+        with nullcontext() if parent is None else parent.submitting():
+            future = start(job, fn, *args, **kwargs)
+            job.wait()
+        job.loop = loop
+        return future
+
+    def start(job: Job, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
         with _changed:
             _pending.append(job)
         try:
-            future = original(pool, job.call, fn, *args, **kwargs)
+            future = original(job.pool, job.call, fn, *args, **kwargs)
         except BaseException:
             job.end()
             raise
@@ -187,3 +254,41 @@ def pools_follow_runs() -> Iterator[None]:
         with _changed:
             _pending.clear()
         used_workers.clear()
+
+
+@contextmanager
+def lockstep() -> Iterator[None]:
+    """Make whoever submits a job to a pool or to anyio's workers wait until it ends or blocks.
+
+    Agent frameworks run tools in threads while they continue to schedule and cancel others. Without this, the
+    order of the calls would depend on the speed of the threads.
+    """
+    backend = require(import_module("anyio._backends._asyncio"), "AsyncIOBackend")
+    original = vars(backend)["run_sync_in_worker_thread"]
+    backend.run_sync_in_worker_thread = classmethod(_run_in_pool)
+    _lockstep.append(None)
+    try:
+        yield
+    finally:
+        _lockstep.pop()
+        backend.run_sync_in_worker_thread = original
+
+
+async def _run_in_pool(backend: Any, function: Callable[..., Any], args: Any, *_: Any, **__: Any) -> Any:
+    """Run a function for `anyio.to_thread` in the loop's own pool, where `anyio.from_thread` still works."""
+    module = sys.modules[backend.__module__]
+    loop, context = asyncio.get_running_loop(), copy_context()
+    if hasattr(module, "set_current_async_library"):
+        context.run(module.set_current_async_library, None)
+
+    def work() -> Any:
+        with require(module, "claim_worker_thread")(backend, loop):
+            module.threadlocals.current_cancel_scope = scope
+            try:
+                return context.run(function, *args)
+            finally:
+                del module.threadlocals.current_cancel_scope
+
+    await backend.checkpoint()
+    with backend.create_cancel_scope(shield=True) as scope:
+        return await loop.run_in_executor(None, work)

@@ -1,0 +1,84 @@
+"""The user's factory for an agent, and the loading of the framework that it needs."""
+
+from __future__ import annotations
+
+import inspect
+import re
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from functools import cache
+from importlib import import_module, metadata
+from typing import Any, Final, TypeAlias
+
+from sagaproof._intercept.world_handle import WorldHandle
+from sagaproof.errors import UsageError
+
+__all__ = ["Factory", "Output", "load"]
+
+Output: TypeAlias = Callable[[bool], str | Mapping[str, Any]]
+"""Returns the final response of the model, given whether it completed its script."""
+
+_VERSIONS: Final = {
+    "langgraph": ("langgraph", (1, 2), 2),
+    "pydantic_ai": ("pydantic-ai-slim", (2, 68), 3),
+    "openai_agents": ("openai-agents", (0, 24), 1),
+    "mcp": ("mcp", (2, 3), 3),
+}
+"""The distribution of each framework, its oldest supported version and its first unsupported major one."""
+
+
+@dataclass(frozen=True, slots=True)
+class Factory:
+    """A function that builds or runs an agent in a framework. Calling it calls the function."""
+
+    framework: str
+    function: Callable[..., Any]
+    output: Output | None = None
+
+    def __post_init__(self) -> None:
+        given: object = self.function
+        parameters = "[world]" if self.framework == "mcp" else "model[, world]"
+        if not callable(given) or not (self._accepts(self._arity) or self._accepts(self._arity + 1)):
+            raise UsageError(
+                f"agents.{self.framework}() was given {given!r}, which cannot be called with ({parameters})",
+                advice="Pass a function with these parameters. It is called again for each run.",
+            )
+
+    def __call__(self, *args: Any, **kwargs: Any) -> Any:
+        """Call the function, so that the wrappers of `sagaproof.agents` also work as decorators."""
+        return self.function(*args, **kwargs)
+
+    def build(self, world: WorldHandle, *model: object) -> Any:
+        """Call the function for one process, with the world if it takes one."""
+        names = list(inspect.signature(self.function).parameters)
+        takes_world = not self._accepts(self._arity) or names[self._arity : self._arity + 1] == ["world"]
+        return self.function(*model, world) if takes_world else self.function(*model)
+
+    @property
+    def _arity(self) -> int:
+        return 0 if self.framework == "mcp" else 1
+
+    def _accepts(self, count: int) -> bool:
+        try:
+            inspect.signature(self.function).bind(*[None] * count)
+        except TypeError:
+            return False
+        return True
+
+
+@cache
+def load(framework: str) -> Any:
+    """Import this package's module for a framework. Raises `UsageError` if the framework is unusable."""
+    distribution, oldest, unsupported = _VERSIONS[framework]
+    needs = f"agents.{framework}() needs {distribution}>={oldest[0]}.{oldest[1]},<{unsupported}"
+    advice = f"Install it: pip install 'sagaproof[{framework.replace('_', '-')}]'"
+    try:
+        version = metadata.version(distribution)
+    except metadata.PackageNotFoundError:
+        raise UsageError(f"{needs}, which is not installed", advice=advice) from None
+    if not oldest <= tuple(map(int, re.findall(r"\d+", version)[:2])) < (unsupported,):
+        raise UsageError(f"{needs}, but {version} is installed", advice=advice)
+    try:
+        return import_module(f"{__package__}.{framework}")
+    except ImportError as error:
+        raise UsageError(f"{needs}, which cannot be imported: {error}", advice=advice) from error

@@ -1,0 +1,168 @@
+"""Play the chat model of a LangGraph or LangChain agent."""
+
+from __future__ import annotations
+
+import copy
+from collections.abc import Mapping, Sequence
+from contextlib import AbstractContextManager
+from functools import partial
+from typing import Any, Final
+
+from langchain_core.language_models import BaseChatModel
+from langchain_core.messages import AIMessage, BaseMessage, HumanMessage, ToolMessage
+from langchain_core.outputs import ChatGeneration, ChatResult
+from langchain_core.runnables import Runnable
+from langchain_core.tools import BaseTool, StructuredTool
+from langchain_core.utils.function_calling import convert_to_openai_tool
+from langgraph.checkpoint.base import BaseCheckpointSaver
+from langgraph.types import Command
+from langsmith import tracing_context
+
+from sagaproof._drivers.frameworks.messages import PROMPT, OfferedTool, Request, Respond, ToolOutput
+from sagaproof.errors import UsageError
+
+__all__ = ["NEEDS_LOOP", "invoke", "is_agent", "model", "outputs_of", "without_tracing"]
+
+NEEDS_LOOP: Final = False
+
+_THREAD: Final = "sagaproof"
+
+
+class ScriptedChatModel(BaseChatModel):
+    """A chat model that follows a script. LangChain streams its response as a single chunk."""
+
+    respond: Any
+    offered: Any = ()
+    output: Any = None
+    cache: bool = False  # a global cache would answer in our place
+
+    @property
+    def _llm_type(self) -> str:
+        return "sagaproof"
+
+    def bind_tools(self, tools: Sequence[Any], **kwargs: Any) -> ScriptedChatModel:
+        """Return a copy of the model that is offered these tools."""
+        offered, output = [], _response_format(kwargs)
+        for tool in tools:
+            if _is_output(tool, forced=bool(kwargs.get("tool_choice"))):
+                output = output or _offered(tool)
+            elif isinstance(tool, BaseTool) or "function" in convert_to_openai_tool(
+                tool
+            ):  # else it is hosted
+                offered.append(_offered(tool))
+        return self.model_copy(update={"offered": offered, "output": output})
+
+    def _generate(self, messages: list[BaseMessage], *_: Any, **kwargs: Any) -> ChatResult:  # type: ignore[override]
+        bound = self.bind_tools(kwargs.pop("tools"), **kwargs) if "tools" in kwargs else self
+        response = self.respond(Request(bound.offered, _outputs(messages), bound.output))
+        if isinstance(response, str):
+            message = AIMessage(response)
+        else:
+            calls = [{"name": c.tool, "args": copy.deepcopy(dict(c.args)), "id": c.call_id} for c in response]
+            message = AIMessage("", tool_calls=calls)
+        return ChatResult(generations=[ChatGeneration(message=message)])
+
+    async def _agenerate(self, messages: list[BaseMessage], *_: Any, **kwargs: Any) -> ChatResult:  # type: ignore[override]
+        return self._generate(messages, **kwargs)
+
+
+def _is_output(tool: object, *, forced: bool) -> bool:
+    """Return whether a tool is only the schema of a structured response."""
+    if isinstance(tool, StructuredTool):
+        return forced and tool.func is None and tool.coroutine is None
+    return forced and isinstance(tool, type | dict)
+
+
+def _response_format(kwargs: Mapping[str, Any]) -> OfferedTool | None:
+    given = kwargs.get("response_format")
+    schema = given.get("json_schema", {}).get("schema") if isinstance(given, dict) else None
+    return None if schema is None else OfferedTool("", schema.copy)
+
+
+def _offered(tool: Any) -> OfferedTool:
+    name = tool.name if isinstance(tool, BaseTool) else convert_to_openai_tool(tool)["function"]["name"]
+    return OfferedTool(name, partial(_schema, tool))
+
+
+def _schema(tool: Any) -> dict[str, Any]:
+    return dict(convert_to_openai_tool(tool)["function"].get("parameters", {"type": "object"}))
+
+
+def _outputs(messages: Sequence[object]) -> dict[str, ToolOutput]:
+    return {
+        message.tool_call_id: ToolOutput(str(message.text), message.status == "error")
+        for message in messages
+        if isinstance(message, ToolMessage)
+    }
+
+
+def model(respond: Respond) -> BaseChatModel:
+    """Return a chat model that passes each request to `respond`."""
+    return ScriptedChatModel(respond=respond)
+
+
+def is_agent(value: object) -> bool:
+    """Return whether a value is a compiled graph, or another runnable."""
+    if not isinstance(value, Runnable) and hasattr(value, "add_node"):
+        raise UsageError(
+            "the factory returned a graph that is not compiled", advice="Return graph.compile()."
+        )
+    return isinstance(value, Runnable)
+
+
+async def invoke(agent: Any, *, asynchronous: bool, restarted: bool) -> Any:
+    """Invoke a graph, or continue it from its checkpoint after a restart, and approve each interrupt."""
+
+    async def call(owner: object, method: str, *args: object) -> Any:
+        return await getattr(owner, f"a{method}")(*args) if asynchronous else getattr(owner, method)(*args)
+
+    config = {"configurable": {"thread_id": _THREAD}}
+    saver = getattr(agent, "checkpointer", None)
+    has_saver = isinstance(saver, BaseCheckpointSaver)
+    given: object = {"messages": [HumanMessage(PROMPT)]}
+    if has_saver and restarted:
+        given = None if await call(saver, "get_tuple", config) else given
+    elif has_saver and await call(saver, "get_tuple", config):
+        await call(saver, "delete_thread", _THREAD)  # left by an earlier run
+    while True:
+        try:
+            result = await call(agent, "invoke", given, config)
+        except NotImplementedError as error:
+            if asynchronous or "sync" not in str(error):
+                raise
+            raise UsageError(
+                f"the graph cannot be invoked synchronously: {error}",
+                advice="Declare the factory with `async def`.",
+            ) from error
+        if not has_saver:
+            if isinstance(result, Mapping) and result.get("__interrupt__"):
+                raise UsageError(
+                    "the graph was interrupted, but cannot resume without a checkpointer",
+                    advice="Compile it with checkpointer=InMemorySaver().",
+                )
+            return result
+        state = await call(agent, "get_state", config)
+        if not state.next and not state.interrupts:
+            return result
+        approvals = {one.id: _approval(one.value) for one in state.interrupts}
+        given = Command(resume=approvals) if approvals else None
+
+
+def _approval(request: object) -> object:
+    """Return the response that `HumanInTheLoopMiddleware` expects, or True for any other interrupt."""
+    if isinstance(request, Mapping) and "action_requests" in request:
+        return {"decisions": [{"type": "approve"} for _ in request["action_requests"]]}
+    if isinstance(request, Mapping) and request.get("type") == "tool_approval":
+        return {"type": "approve"}
+    return True
+
+
+def outputs_of(result: object) -> Mapping[str, ToolOutput]:
+    """Return the tool messages in the final state of a graph."""
+    messages = result.get("messages") if isinstance(result, Mapping) else None
+    return _outputs(messages) if isinstance(messages, list) else {}
+
+
+def without_tracing() -> AbstractContextManager[object]:
+    """Turn LangSmith off."""
+    return tracing_context(enabled=False)

@@ -1,0 +1,143 @@
+"""The driver for an MCP server, to which it connects as a client in memory."""
+
+from __future__ import annotations
+
+import inspect
+import json
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager
+from typing import Any, Final
+
+from mcp import Client, types
+from mcp.server import Server
+from mcp.server.mcpserver import MCPServer
+
+from sagaproof._drivers.frameworks.factory import Factory
+from sagaproof._drivers.frameworks.messages import (
+    GIVE_UP,
+    OfferedTool,
+    Result,
+    ToolOutput,
+    give_up_arguments,
+    has_failure,
+    read_result,
+)
+from sagaproof._drivers.protocol import recovered
+from sagaproof._drivers.reported_outcome import is_claim
+from sagaproof._intercept.world_handle import WorldHandle
+from sagaproof._model.claim import Claim
+from sagaproof._model.script import Script, ToolCall
+from sagaproof._sandbox.thread_pools import lockstep
+from sagaproof.errors import UsageError
+
+__all__ = ["McpDriver"]
+
+_FINISH: Final = "finish"
+
+
+class McpDriver:
+    """Connects to the server of `agent`, or to that of `recover` after a crash."""
+
+    asynchronous = True
+
+    def __init__(
+        self,
+        agent: Factory,
+        recover: Callable[..., Any] | None,
+        set_up: Callable[[WorldHandle], None] | None,
+    ) -> None:
+        self.restarts = recover is not None
+        self._agent = agent
+        self._recover = recover
+        self._set_up = set_up
+        self._offered: dict[str, OfferedTool] = {}
+        self._stack: AsyncExitStack | None = None
+        self._connection: tuple[Client, WorldHandle] | None = None
+
+    def __getstate__(self) -> dict[str, Any]:
+        """Pickle without the state of a run."""
+        return {**vars(self), "_offered": {}, "_stack": None, "_connection": None}
+
+    @property
+    def tools(self) -> tuple[OfferedTool, ...]:
+        """The tools that the server listed, except those that end the task."""
+        return tuple(tool for tool in self._offered.values() if tool.name not in {GIVE_UP, _FINISH})
+
+    @asynccontextmanager
+    async def process(self) -> AsyncIterator[None]:
+        """Enclose one process of the server, and disconnect at its end."""
+        with lockstep():
+            try:
+                async with AsyncExitStack() as self._stack:
+                    yield
+            except ExceptionGroup as group:  # the client's task groups wrap whatever passes through them
+                error: Exception = group
+                while isinstance(error, ExceptionGroup) and len(error.exceptions) == 1:
+                    error = error.exceptions[0]
+                raise error from error.__cause__
+
+    async def start(self, world: WorldHandle, _script: Script) -> None:
+        """Set up the world, and connect."""
+        if self._set_up is not None:
+            self._set_up(world)
+        await self._connect(self._agent.build(world), world)
+
+    async def restart(self, world: WorldHandle) -> None:
+        """Connect to the server of a new process."""
+        recover = self._recover
+        await self._connect(
+            recovered(recover.build if isinstance(recover, Factory) else recover, world), world
+        )
+
+    async def _connect(self, server: Any, world: WorldHandle) -> None:
+        assert self._stack is not None
+        server = await server if inspect.isawaitable(server) else server
+        if not isinstance(server, MCPServer | Server):
+            raise UsageError(
+                f"the factory returned {server!r}, which is not an MCP server",
+                advice="Return an MCPServer or a low-level Server.",
+            )
+        client = await self._stack.enter_async_context(Client(server))
+        self._connection = (client, world)
+        offered, cursor = {}, None
+        while True:
+            page = await client.list_tools(cursor=cursor)
+            offered |= {tool.name: OfferedTool(tool.name, tool.input_schema.copy) for tool in page.tools}
+            if (cursor := page.next_cursor) is None:
+                break
+        self._offered = offered
+
+    async def call(self, call: ToolCall) -> Result:
+        """Call a tool. A protocol error is raised, and so counts as unknown."""
+        assert self._connection is not None
+        client, world = self._connection
+        began = len(world.state.log)
+        meta: Any = {"sagaproof/call_id": call.call_id} if call.call_id else None
+        result = await client.call_tool(
+            call.tool, json.loads(json.dumps(dict(call.args), default=str)), meta=meta
+        )
+        text = "\n".join(part.text for part in result.content if isinstance(part, types.TextContent))
+        output = ToolOutput(text or result.structured_content, result.is_error)
+        return read_result(output, after_failure=has_failure(world.state.log[began:]))
+
+    def call_all(self, _calls: Sequence[ToolCall]) -> None:
+        """Have the calls of a turn sent as concurrent requests."""
+
+    async def give_up(self) -> Any:
+        """Call the server's `give_up` tool if it has one."""
+        tool = self._offered.get(GIVE_UP)
+        return (
+            Claim.RAISED if tool is None else await self._end(GIVE_UP, give_up_arguments(tool), Claim.RAISED)
+        )
+
+    async def claim(self) -> Any:
+        """Call the server's `finish` tool if it has one."""
+        return await self._end(_FINISH, {}, Claim.COMPLETED) if _FINISH in self._offered else Claim.COMPLETED
+
+    async def _end(self, tool: str, args: Mapping[str, Any], default: Claim) -> Any:
+        """Return the outcome that the result of a tool names, or else `default` if the tool succeeded."""
+        result = await self.call(ToolCall(tool, args))
+        status = result.value.get("status") if isinstance(result.value, dict) else result.value
+        if is_claim(status):
+            return status
+        return default if result.outcome == "ok" else Claim.RAISED

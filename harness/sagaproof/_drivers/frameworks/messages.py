@@ -1,0 +1,163 @@
+"""What a model receives and returns, in a form that is the same for all frameworks."""
+
+from __future__ import annotations
+
+import ast
+import json
+import re
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
+from functools import reduce
+from operator import getitem
+from typing import Any, Final, NamedTuple, TypeAlias
+
+from sagaproof._model.event import Event, Told
+from sagaproof._model.script import ToolCall
+
+__all__ = [
+    "GIVE_UP",
+    "PROMPT",
+    "OfferedTool",
+    "Request",
+    "Respond",
+    "Response",
+    "Result",
+    "ToolOutput",
+    "give_up_arguments",
+    "has_failure",
+    "read_result",
+    "smallest_value",
+]
+
+PROMPT: Final = "Carry out the task."
+
+GIVE_UP: Final = "give_up"
+"""The tool with which an agent offers to compensate."""
+
+
+class OfferedTool(NamedTuple):
+    """A tool that the model may call. `json_schema()` returns the schema of its arguments."""
+
+    name: str
+    json_schema: Callable[[], dict[str, Any]]
+
+
+class ToolOutput(NamedTuple):
+    """The content of a tool's message, and whether the framework marked it as an error."""
+
+    content: Any
+    is_error: bool = False
+
+
+class Request(NamedTuple):
+    """One request to the model. `outputs` holds all tool messages of the conversation, by call id.
+
+    If the final response must be structured, `output` has its schema. It is given as a call of that tool, or
+    as JSON text if the name is empty.
+    """
+
+    tools: Sequence[OfferedTool]
+    outputs: Mapping[str, ToolOutput]
+    output: OfferedTool | None = None
+
+
+Response: TypeAlias = str | Sequence[ToolCall]
+Respond: TypeAlias = Callable[[Request], Response]
+
+
+class Result(NamedTuple):
+    """The model's reading of a tool's message. `outcome` is `ok`, `failed` or `unknown`."""
+
+    outcome: str
+    value: Any
+    text: str
+
+
+_PREFIXES: Final = {"ok: ": "ok", "failed, not applied: ": "failed", "unknown: ": "unknown"}
+"""How the results of `sagaproof.saga` begin."""
+
+_ERROR: Final = re.compile(
+    r"\W*((an? |tool )?\w*(error|exception)( ?[:(]|$| (occurred|while|executing|invoking|calling)\b)"
+    r"|(failed|unable) to\b|(failed|failure):|could not\b|tool '.*' (timed out|failed))",
+    re.IGNORECASE,
+)
+_TROUBLE: Final = re.compile(
+    r"error|exception|fail|time[d ]*out|unable|unavailable|reject|refus|declin|denied|invalid|wrong|problem"
+    r"|sorry|again|retry|\bdown\b|\bnot\b|cannot|n't|\b[45]\d\d\b",
+    re.IGNORECASE,
+)
+
+
+def read_result(output: ToolOutput, *, after_failure: bool) -> Result:
+    """Read a tool's message as a model would. An error does not say what was applied, so it is unknown.
+
+    `after_failure` says that a call to a system failed while the tool ran. Only then does a mere mention of
+    trouble count, since it may also be part of the data that a tool returns.
+    """
+    content = output.content
+    text = content if isinstance(content, str) else json.dumps(content, default=str)
+    for prefix, outcome in _PREFIXES.items():
+        if text.startswith(prefix):
+            rest = text.removeprefix(prefix)
+            with suppress(ValueError):  # a remark may follow the value
+                return Result(outcome, json.JSONDecoder().raw_decode(rest)[0], text)
+            return Result(outcome, rest, text)
+    value = _parse(text)
+    if isinstance(value, dict):
+        is_error = _is_error_object(value) or (after_failure and _TROUBLE.search(str(value.get("status"))))
+    else:
+        is_error = _ERROR.match(text) or (after_failure and _TROUBLE.search(text))
+    return Result("unknown" if output.is_error or is_error else "ok", value, text)
+
+
+def has_failure(events: Iterable[Event]) -> bool:
+    """Return whether a call to a system failed in this part of a log."""
+    return any(isinstance(event, Told) and not event.ok for event in events)
+
+
+def _parse(text: str) -> Any:
+    """Return the value of JSON or of a Python literal, which is how some frameworks show a dict."""
+    with suppress(ValueError):
+        return json.loads(text)
+    if text.startswith(("{", "[")):
+        with suppress(ValueError, SyntaxError, TypeError):
+            return ast.literal_eval(text)
+    return text
+
+
+def _is_error_object(value: Mapping[str, Any]) -> bool:
+    return (
+        bool(value.get("error") or value.get("errors"))
+        or value.get("status") == "error"
+        or any(value.get(name) is False for name in ("ok", "success"))
+    )
+
+
+def give_up_arguments(tool: OfferedTool) -> dict[str, Any]:
+    """Return the arguments for an agent's `give_up` tool."""
+    return dict(smallest_value(tool.json_schema(), "The task cannot be completed.", flag=True))
+
+
+def smallest_value(schema: Mapping[str, Any], text: str, *, flag: bool) -> Any:
+    """Return a value for a JSON Schema with only its required parts, using `text` and `flag` as leaves."""
+
+    def value(node: Any) -> Any:  # noqa: PLR0911  # one return for each keyword
+        if not isinstance(node, Mapping):
+            return None
+        if "$ref" in node:
+            return value(reduce(getitem, node["$ref"].split("/")[1:], schema))
+        if "const" in node or "enum" in node:
+            return node.get("enum", [node.get("const")])[0]
+        if options := node.get("anyOf") or node.get("oneOf") or node.get("allOf"):
+            return None if {"type": "null"} in options else value(options[0])
+        kind = node.get("type", "object")
+        kind = kind if isinstance(kind, str) else kind[-1]
+        if kind == "object":
+            return {name: value(node.get("properties", {}).get(name)) for name in node.get("required", ())}
+        if kind == "array":
+            return [value(node.get("items")) for _ in range(node.get("minItems", 0))]
+        number = node.get("minimum", node.get("exclusiveMinimum", -1) + 1)
+        string = text.ljust(node.get("minLength", 0), ".")[: node.get("maxLength")]
+        return {"integer": number, "number": number, "string": string, "boolean": flag}.get(kind)
+
+    return value(schema)

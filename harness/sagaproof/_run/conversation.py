@@ -1,0 +1,302 @@
+"""Answer a framework's requests to its model with the turns of an agent.
+
+The framework stays in control. Each time it calls the model, the agent receives the results that have
+arrived, and its next turn is the response.
+"""
+
+from __future__ import annotations
+
+import json
+import zlib
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any, Final
+
+from sagaproof._drivers.frameworks.driver import ModelDriver
+from sagaproof._drivers.frameworks.messages import (
+    GIVE_UP,
+    Request,
+    Response,
+    Result,
+    ToolOutput,
+    give_up_arguments,
+    has_failure,
+    read_result,
+    smallest_value,
+)
+from sagaproof._drivers.reported_outcome import is_claim
+from sagaproof._inject.logical_calls import RequestedCall
+from sagaproof._intercept.world_handle import WorldHandle
+from sagaproof._model.claim import Claim
+from sagaproof._model.event import Answered, Asked, Ended, Event
+from sagaproof._model.script import ToolCall
+from sagaproof._run.agent import Agent
+from sagaproof.errors import SagaproofError, UsageError
+
+__all__ = ["converse", "converse_at_rest"]
+
+_MISSING: Final = ToolOutput("the model received no result", is_error=True)
+_GIVE_UP_ID: Final = "call_give_up"
+_REPEATS_MAX: Final = 2
+"""How often a turn is sent again to a framework that shows none of its results."""
+
+
+async def converse(
+    driver: ModelDriver, world: WorldHandle, agent: Agent, *, restarted: bool, has_claim: bool
+) -> Any:
+    """Run the framework of one process, and return the outcome. `has_claim` says that `claim=` reads it."""
+    conversation = _Conversation(driver, world, agent, restarted=restarted)
+    try:
+        result = await driver.run(world, conversation.respond, restarted=restarted)
+    except Exception as error:
+        conversation.raise_own_error(error)
+        raise
+    finally:
+        world.gate.actor.process.raise_if_dead()
+        world.gate.actor.calls.requested.end()
+    conversation.raise_own_error(None)
+    outcome = conversation.end(driver.framework.outputs_of(result))
+    if has_claim or is_claim(result):
+        return result
+    if outcome is None:
+        raise UsageError(
+            f"the agent returned {result!r} before the model had finished, so its outcome is not known",
+            advice='Return the outcome ("completed", "compensated", "escalated", "raised") or the result of '
+            "the framework's run, or pass claim=. If the agent was interrupted, resume it first.",
+        )
+    return outcome
+
+
+async def converse_at_rest(driver: ModelDriver, world: WorldHandle) -> None:
+    """Run the recovery of a saga that has ended, with a model that has nothing more to do."""
+    claims = [event.ending.claim for event in world.state.log if isinstance(event, Ended)]
+    completed = claims[-1:] == [Claim.COMPLETED]
+    await driver.run(world, lambda request: _final(driver, request, completed=completed), restarted=True)
+
+
+class _Conversation:
+    """The model of one process."""
+
+    def __init__(self, driver: ModelDriver, world: WorldHandle, agent: Agent, *, restarted: bool) -> None:
+        self._driver = driver
+        self._world = world
+        self._agent = agent
+        self._restarted = restarted
+        self._turns = agent.turns()
+        self._log = world.state.log
+        self._start = self._turn_start = len(self._log)
+        self._start_time = world.clock.elapsed
+        self._pending: list[ToolCall] = []
+        self._repeats = 0
+        self._has_begun = self._has_finished = self._has_called_give_up = False
+        self._error: BaseException | None = None
+
+    def respond(self, request: Request) -> Response:
+        """Return the model's response. An exception is raised again later, in case it is swallowed."""
+        self._world.gate.actor.process.raise_if_dead()
+        self.raise_own_error(None)
+        try:
+            return self._respond(request)
+        except BaseException as error:
+            self._error = error
+            raise
+
+    def raise_own_error(self, caught: BaseException | None) -> None:
+        """Raise what the model raised, or an error of sagaproof that the framework wrapped in `caught`."""
+        if self._error is not None:
+            raise self._error
+        seen = set()
+        while caught is not None and id(caught) not in seen:
+            if isinstance(caught, SagaproofError):
+                raise caught from caught.__cause__
+            seen.add(id(caught))
+            caught = caught.__cause__
+
+    def end(self, outputs: Mapping[str, ToolOutput]) -> Claim | None:
+        """Return the outcome after the agent has returned, or None if nothing shows it."""
+        if not self._has_begun and not self._restarted:
+            raise UsageError(
+                f"the agent of agents.{self._driver.factory.framework}() never called the model with tools",
+                advice="The factory must build the agent with the model that it receives, and either return "
+                "the agent or run it.",
+            )
+        if not self._has_begun:
+            return self._end_restored(outputs)
+        if self._has_finished:
+            return Claim.RAISED if self._agent.gives_up else Claim.COMPLETED
+        # The agent ended by itself, as after a tool with `return_direct`.
+        is_known = any(call.call_id in outputs for call in self._pending)
+        outcome = _outcome(self._receive(outputs))
+        return outcome if is_known else None
+
+    def _end_restored(self, outputs: Mapping[str, ToolOutput]) -> Claim | None:
+        """Return the outcome of a conversation that a restarted process ended without the model."""
+        asked = _asked(self._log[: self._start])
+        if not any(call_id in outputs for call_id in _ids(asked)):
+            return None
+        self._log_resumed(outputs)
+        last = _ids(asked)[-1]
+        has_failed = self._read(outputs.get(last, _MISSING), since=0).outcome != "ok"
+        return Claim.RAISED if has_failed or _GIVE_UP_ID in outputs else Claim.COMPLETED
+
+    def _respond(self, request: Request) -> Response:
+        outputs = request.outputs
+        if self._pending and not any(call.call_id in outputs for call in self._pending):
+            if not {call.tool for call in self._pending} <= {tool.name for tool in request.tools}:
+                return _final(self._driver, request, completed=True)  # a summary, a guardrail or a subagent
+            if self._repeats < _REPEATS_MAX:  # the framework retries the request, or has started again
+                self._repeats += 1
+                return self._unanswered(outputs)
+        if not self._has_begun:
+            if not request.tools:
+                return _final(self._driver, request, completed=True)
+            self._has_begun = True
+            self._begin(outputs)
+        elif self._pending:
+            self._receive(outputs)
+            self._advance(outputs)
+        if self._pending:
+            return self._unanswered(outputs)
+        give_up = next((tool for tool in request.tools if tool.name == GIVE_UP), None)
+        if give_up and self._agent.gives_up and not self._has_called_give_up and _GIVE_UP_ID not in outputs:
+            self._has_called_give_up = True
+            return [ToolCall(GIVE_UP, give_up_arguments(give_up), _GIVE_UP_ID)]
+        return _final(self._driver, request, completed=not self._agent.gives_up)
+
+    def _begin(self, outputs: Mapping[str, ToolOutput]) -> None:
+        """Find the first turn that the conversation has no results for."""
+        if not self._restarted:
+            self._next_turn()
+            if any(call.call_id in outputs for call in self._pending):
+                raise UsageError(
+                    f"the conversation already has a result for call {self._pending[0].call_id!r}",
+                    advice="A checkpointer or session has kept an earlier run. Create it for each run, for "
+                    "example with a database below world.path, or clear it in the test's set-up.",
+                )
+            return
+        earlier = [one for one in _ids(_asked(self._log[: self._start])) if one in outputs]
+        if not self._agent.repeats_calls:
+            self._log_resumed(outputs)
+            earlier = []
+        restored, since = set(earlier), len(self._log)
+        was_in_turn = bool(_in_flight(self._log[: self._start]))
+        until = since
+        while restored:
+            self._agent.is_catching_up = True
+            self._next_turn()
+            if not self._pending or not all(call.call_id in outputs for call in self._pending):
+                break
+            restored -= {call.call_id for call in self._pending}
+            until, self._turn_start = len(self._log), 0
+            self._receive(outputs)
+            until = until if was_in_turn else len(self._log)
+        self._agent.is_catching_up = False
+        self._backdate(since, until)
+        if not self._pending and not self._has_finished:
+            self._advance(outputs)
+
+    def _log_resumed(self, outputs: Mapping[str, ToolOutput]) -> None:
+        """Log the results of the calls that the crash interrupted, for an agent that does not repeat them."""
+        before = self._log[: self._start]
+        asked, count = _asked(before), len(_in_flight(before))
+        pairs = list(zip(asked, _ids(asked), strict=True))[len(asked) - count :]
+        resumed = [(event, outputs[call_id]) for event, call_id in pairs if call_id in outputs]
+        since = len(self._log)
+        self._log.extend(event for event, _ in resumed)
+        self._backdate(since, len(self._log))
+        for event, output in resumed:
+            result = self._read(output, since=0)
+            is_ok = result.outcome == "ok"
+            text = "" if is_ok else result.text
+            self._log.append(Answered(self._world.clock.elapsed, event.step, result.outcome, text))
+            if is_ok:
+                request = RequestedCall(event.call_id or event.step, event.tool, repr(event.args))
+                self._world.gate.actor.calls.requested.mark_succeeded(request)
+
+    def _backdate(self, since: int, until: int) -> None:
+        """Move the agent's events in this range of the log to the start of the process.
+
+        A framework executes the pending calls of a checkpoint before it calls the model, so only afterwards
+        is it known that they were requested. The checks attribute effects to the requests that precede them.
+        """
+        events = self._log[since:until]
+        moved = [one._replace(at=self._start_time) for one in events if isinstance(one, Asked | Answered)]
+        others = [one for one in events if not isinstance(one, Asked | Answered)]
+        self._log[self._start : until] = [*moved, *self._log[self._start : since], *others]
+
+    def _advance(self, outputs: Mapping[str, ToolOutput]) -> None:
+        """Go to the next turn. A call that repeats an id gets the result that the conversation has."""
+        self._next_turn()
+        while self._pending and not self._unanswered(outputs):
+            self._receive(outputs)
+            self._next_turn()
+
+    def _next_turn(self) -> None:
+        calls = next(self._turns, None)
+        self._turn_start, self._repeats = len(self._log), 0
+        if calls is None:
+            self._has_finished = True
+            return
+        ids = _ids(_asked(self._log))[-len(calls) :]
+        self._pending = [call._replace(call_id=call_id) for call, call_id in zip(calls, ids, strict=True)]
+
+    def _unanswered(self, outputs: Mapping[str, ToolOutput]) -> list[ToolCall]:
+        return list({call.call_id: call for call in self._pending if call.call_id not in outputs}.values())
+
+    def _receive(self, outputs: Mapping[str, ToolOutput]) -> list[Result]:
+        pending, self._pending = self._pending, []
+        results = [self._read(outputs.get(call.call_id, _MISSING), self._turn_start) for call in pending]
+        for index, result in enumerate(results):
+            self._agent.receive(index, result)
+        return results
+
+    def _read(self, output: ToolOutput, since: int) -> Result:
+        return read_result(output, after_failure=has_failure(self._log[since:]))
+
+
+def _outcome(results: Iterable[Result]) -> Claim:
+    return Claim.COMPLETED if all(result.outcome == "ok" for result in results) else Claim.RAISED
+
+
+def _asked(log: Sequence[Event]) -> list[Asked]:
+    return [event for event in log if isinstance(event, Asked)]
+
+
+def _in_flight(log: Sequence[Event]) -> list[Asked]:
+    """Return the requests of the last turn if it has no results yet."""
+    turn: list[Asked] = []
+    for event in log:
+        if isinstance(event, Answered) or (isinstance(event, Asked) and turn and event.step <= turn[-1].step):
+            turn = []
+        if isinstance(event, Asked):
+            turn.append(event)
+    return turn
+
+
+def _ids(asked: Sequence[Asked]) -> list[str]:
+    """Return the id that the model sends for each request of a run.
+
+    Frameworks need an id for each call, and take calls with equal ids for the same call. So an id is derived
+    from the request if the script has none, or has used it for another request.
+    """
+    first: dict[str, str] = {}
+    ids = []
+    for event in asked:
+        request = repr((event.tool, event.args))
+        if event.call_id and first.setdefault(event.call_id, request) == request:
+            ids.append(event.call_id)
+        else:
+            ids.append(f"{event.call_id or f'call_{event.step}'}_{zlib.crc32(request.encode()):08x}")
+    return ids
+
+
+def _final(driver: ModelDriver, request: Request, *, completed: bool) -> Response:
+    """Return the response that ends the conversation."""
+    output = request.output
+    value: Any = "The task is complete." if completed else "The task could not be completed."
+    if driver.factory.output is not None:
+        value = driver.factory.output(completed)
+    if output is not None and isinstance(value, str):
+        value = smallest_value(output.json_schema(), value, flag=completed)
+    if output is not None and output.name:
+        return [ToolCall(output.name, value, "call_output")]
+    return value if isinstance(value, str) else json.dumps(value, default=str)

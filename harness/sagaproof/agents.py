@@ -1,0 +1,48 @@
+"""Test an agent inside its framework, with sagaproof as the model or as the MCP client.
+
+    def build_agent(model):
+        return create_agent(model, [issue_credit, reply])
+
+    @explore(agent=agents.langgraph(build_agent), scripts=[CREDIT_THEN_REPLY])
+    def test_agent(world):
+        world.billing.add_customer("cus_7")
+
+Pass the results to `agent=` and `recover=` of `@explore`, `AgentMachine` or `Scenario`.
+
+A factory takes the model, and the world if it has a second required parameter. It returns the framework's
+agent, or runs the agent itself and may return the outcome. If it is an `async def`, the run is asynchronous.
+
+The model ends with a fixed text, or with the smallest value that fits the agent's output schema. `output`
+replaces that: it is called with whether the model completed its script, and returns a text or a dict.
+
+Each framework is an extra, such as `sagaproof[langgraph]`, and is imported when a test uses it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from sagaproof._drivers.frameworks.factory import Factory, Output
+
+__all__ = ["langgraph", "mcp", "openai_agents", "pydantic_ai"]
+
+
+def langgraph(factory: Callable[..., Any], *, output: Output | None = None) -> Factory:
+    """Pass a LangChain chat model to `factory`, which returns a compiled graph or runs one."""
+    return Factory("langgraph", factory, output)
+
+
+def pydantic_ai(factory: Callable[..., Any], *, output: Output | None = None) -> Factory:
+    """Pass a pydantic-ai model to `factory`, which returns an `Agent` or runs one."""
+    return Factory("pydantic_ai", factory, output)
+
+
+def openai_agents(factory: Callable[..., Any], *, output: Output | None = None) -> Factory:
+    """Pass a model of the OpenAI Agents SDK to `factory`, which returns an `Agent` or runs one."""
+    return Factory("openai_agents", factory, output)
+
+
+def mcp(server_factory: Callable[..., Any]) -> Factory:
+    """Call the tools of the MCP server that `server_factory` returns. The factory may take the world."""
+    return Factory("mcp", server_factory)

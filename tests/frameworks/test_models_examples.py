@@ -1,0 +1,123 @@
+"""The example agents under `@explore`: the naive ones fail, and those behind an adapter pass."""
+
+from importlib import import_module
+from pathlib import Path
+
+import pytest
+
+from sagaproof import AfterRestart, Answer, Script, ToolCall, agents, explore
+from sagaproof._api.campaigns import campaign_of_call
+from sagaproof._api.explored_test import exploration_of
+from sagaproof.machine import IfFailed, around
+
+pytestmark = pytest.mark.integration
+
+FRAMEWORKS = ["langgraph", "pydantic_ai", "openai_agents", "mcp"]
+
+READ = ToolCall("read_order", {"order": "4921"}, "c1")
+CREDIT = ToolCall("issue_credit", {"customer": Answer("c1", "customer"), "amount": 250000}, "c2")
+SOLVE = ToolCall("set_status", {"ticket": "9104", "status": "solved"}, "c3")
+REPLY = ToolCall("reply", {"to": "ada@example.com", "text": "We have credited you."}, "c4")
+USUAL = Script("usual", (READ, CREDIT, SOLVE, REPLY), is_cut=False)
+
+
+@pytest.fixture(autouse=True)
+def examples(monkeypatch):
+    monkeypatch.syspath_prepend(Path(__file__).parents[2] / "docs/examples/frameworks")
+
+
+def campaign_of(agent, scripts, **options):
+    @explore(agent=agent, scripts=scripts, **options)
+    def test(world):
+        world.crm.add_contact("cus_7", email="ada@example.com")
+        world.billing.add_customer("cus_7")
+        world.crm.add_order("4921", total="2500.00", contact="cus_7")
+        world.crm.add_ticket("9104", order="4921")
+
+    return campaign_of_call(exploration_of(test), (), {})
+
+
+def require_clean(campaign):
+    assert (campaign.errors, campaign.findings, campaign.incomplete, campaign.unchecked) == ([], [], [], [])
+    assert campaign.baseline.claim == "completed"
+
+
+def behind_adapter(framework):
+    example = import_module(f"{framework}_saga")
+    if framework == "mcp":
+        return agents.mcp(lambda world: example.build_server(world.journal))
+
+    async def handle(model, world):
+        return await example.handle(model, world.journal)
+
+    return getattr(agents, framework)(handle)
+
+
+@pytest.mark.parametrize("framework", FRAMEWORKS)
+def test_naive_agent_fails_in_its_own_code(framework):
+    example = import_module(f"{framework}_naive")
+    agent = getattr(agents, framework)(example.build_server if framework == "mcp" else example.build_agent)
+    campaign = campaign_of(agent, [USUAL], faults=1, durations=["all"], families=["rejection"])
+
+    assert campaign.errors == []
+    assert campaign.baseline.claim == "completed"
+    checks = {finding.check for finding in campaign.findings}
+    assert "no-silent-residue" in checks
+    assert "truthful-to-agent" not in checks
+    sites = [call.arrivals[0].called.site for call in campaign.baseline.calls]
+    assert len(sites) == 5
+    assert all("docs/examples/frameworks" in site for site in sites)
+
+
+@pytest.mark.parametrize("framework", FRAMEWORKS)
+def test_agent_behind_the_adapter_passes(framework):
+    agent = behind_adapter(framework)
+    script = Script("parallel", (READ, (CREDIT, SOLVE), REPLY), is_cut=False)
+    campaign = campaign_of(agent, [script], recover=agent, faults=1, durations=["all"])
+
+    require_clean(campaign)
+    assert {"crash-before", "crash-after", "lost"} <= {fault for _, fault in campaign.cells}
+
+
+@pytest.mark.parametrize("framework", FRAMEWORKS)
+def test_deviations_pass_behind_the_adapter(framework):
+    require_clean(
+        campaign_of(behind_adapter(framework), [*around(Script("short", USUAL.calls[2:]))], faults=0)
+    )
+
+
+RETRIED = CREDIT._replace(if_failed=(CREDIT._replace(call_id="c5"),))
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize(
+    "script",
+    [
+        USUAL,
+        Script("tolerant", (READ, RETRIED, SOLVE._replace(if_failed=IfFailed.GO_ON), REPLY), is_cut=False),
+        Script("gives up", USUAL.calls, after_restart=AfterRestart.GIVE_UP),
+        Script("changes", USUAL.calls, after_restart=(READ, CREDIT._replace(call_id="c6"), REPLY)),
+    ],
+    ids=lambda script: script.name,
+)
+def test_checkpointed_agent_behind_the_adapter_passes(script):
+    from langchain.agents import create_agent  # noqa: PLC0415
+    from langgraph.checkpoint.memory import InMemorySaver  # noqa: PLC0415
+
+    from sagaproof.saga.langgraph import tools  # noqa: PLC0415
+
+    runtime = import_module("support_tools").runtime
+    saver, config = InMemorySaver(), {"configurable": {"thread_id": "9104"}}
+
+    async def resume(model, world):
+        async with await runtime(world.journal).resume("ticket-9104") as saga:
+            given = None if saver.get_tuple(config) else {"messages": [("user", "Help.")]}
+            await create_agent(model, tools(saga), checkpointer=saver).ainvoke(given, config)
+        return saga.ending
+
+    async def start(model, world):
+        saver.delete_thread("9104")
+        return await resume(model, world)
+
+    agent, recover = agents.langgraph(start), agents.langgraph(resume)
+    require_clean(campaign_of(agent, [script], recover=recover, faults=1, durations=["all"]))
