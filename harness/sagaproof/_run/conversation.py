@@ -83,11 +83,12 @@ class _Conversation:
         self._restarted = restarted
         self._turns = agent.turns()
         self._log = world.state.log
-        self._start = self._turn_start = len(self._log)
+        self._start, self._turn_start = len(self._log), 0
         self._start_time = world.clock.elapsed
         self._pending: list[ToolCall] = []
+        self._outputs: dict[str, ToolOutput] = {}
         self._repeats = 0
-        self._has_begun = self._has_finished = self._has_called_give_up = False
+        self._has_begun = self._has_finished = False
         self._error: BaseException | None = None
 
     def respond(self, request: Request) -> Response:
@@ -113,6 +114,7 @@ class _Conversation:
 
     def end(self, outputs: Mapping[str, ToolOutput]) -> Claim | None:
         """Return the outcome after the agent has returned, or None if nothing shows it."""
+        self._outputs.update(outputs)
         if not self._has_begun and not self._restarted:
             raise UsageError(
                 f"the agent of agents.{self._driver.factory.framework}() never called the model with tools",
@@ -120,62 +122,71 @@ class _Conversation:
                 "the agent or run it.",
             )
         if not self._has_begun:
-            return self._end_restored(outputs)
+            return self._end_restored()
         if self._has_finished:
             return Claim.RAISED if self._agent.gives_up else Claim.COMPLETED
         # The agent ended by itself, as after a tool with `return_direct`.
-        is_known = any(call.call_id in outputs for call in self._pending)
-        outcome = _outcome(self._receive(outputs))
+        is_known = not self._is_waiting
+        outcome = _outcome(self._receive())
         return outcome if is_known else None
 
-    def _end_restored(self, outputs: Mapping[str, ToolOutput]) -> Claim | None:
+    def _end_restored(self) -> Claim | None:
         """Return the outcome of a conversation that a restarted process ended without the model."""
         asked = _asked(self._log[: self._start])
-        if not any(call_id in outputs for call_id in _ids(asked)):
+        if not any(call_id in self._outputs for call_id in _ids(asked)):
             return None
-        self._log_resumed(outputs)
+        self._log_resumed()
         last = _ids(asked)[-1]
-        has_failed = self._read(outputs.get(last, _MISSING), since=0).outcome != "ok"
-        return Claim.RAISED if has_failed or _GIVE_UP_ID in outputs else Claim.COMPLETED
+        has_failed = self._read(last).outcome != "ok"
+        return Claim.RAISED if has_failed or _GIVE_UP_ID in self._outputs else Claim.COMPLETED
 
     def _respond(self, request: Request) -> Response:
-        outputs = request.outputs
-        if self._pending and not any(call.call_id in outputs for call in self._pending):
-            if not {call.tool for call in self._pending} <= {tool.name for tool in request.tools}:
-                return _final(self._driver, request, completed=True)  # a summary, a guardrail or a subagent
-            if self._repeats < _REPEATS_MAX:  # the framework retries the request, or has started again
-                self._repeats += 1
-                return self._unanswered(outputs)
+        self._outputs.update(request.outputs)
+        if self._is_side_request(request):
+            results = [self._read(one.call_id) for one in self._pending if one.call_id in self._outputs]
+            completed = not self._agent.gives_up and _outcome(results) is Claim.COMPLETED
+            return _final(self._driver, request, completed=completed)
         if not self._has_begun:
-            if not request.tools:
-                return _final(self._driver, request, completed=True)
             self._has_begun = True
-            self._begin(outputs)
+            self._begin()
+        elif self._is_waiting and self._repeats < _REPEATS_MAX:  # a retry, or the agent has started again
+            self._repeats += 1
         elif self._pending:
-            self._receive(outputs)
-            self._advance(outputs)
+            self._receive()
+            self._advance()
         if self._pending:
-            return self._unanswered(outputs)
+            return self._unanswered()
         give_up = next((tool for tool in request.tools if tool.name == GIVE_UP), None)
-        if give_up and self._agent.gives_up and not self._has_called_give_up and _GIVE_UP_ID not in outputs:
-            self._has_called_give_up = True
-            return [ToolCall(GIVE_UP, give_up_arguments(give_up), _GIVE_UP_ID)]
+        if give_up and self._agent.gives_up and _GIVE_UP_ID not in self._outputs:
+            self._repeats += 1
+            if self._repeats <= _REPEATS_MAX + 1:
+                return [ToolCall(GIVE_UP, give_up_arguments(give_up), _GIVE_UP_ID)]
         return _final(self._driver, request, completed=not self._agent.gives_up)
 
-    def _begin(self, outputs: Mapping[str, ToolOutput]) -> None:
+    @property
+    def _is_waiting(self) -> bool:
+        """Whether a turn was sent and none of its results has arrived."""
+        return bool(self._pending) and not any(call.call_id in self._outputs for call in self._pending)
+
+    def _is_side_request(self, request: Request) -> bool:
+        """Return whether a request is for something else, such as a summary, a guardrail or a subagent."""
+        offered = {tool.name for tool in request.tools}
+        return not offered or (self._is_waiting and any(call.tool not in offered for call in self._pending))
+
+    def _begin(self) -> None:
         """Find the first turn that the conversation has no results for."""
         if not self._restarted:
             self._next_turn()
-            if any(call.call_id in outputs for call in self._pending):
+            if any(call.call_id in self._outputs for call in self._pending):
                 raise UsageError(
                     f"the conversation already has a result for call {self._pending[0].call_id!r}",
                     advice="A checkpointer or session has kept an earlier run. Create it for each run, for "
                     "example with a database below world.path, or clear it in the test's set-up.",
                 )
             return
-        earlier = [one for one in _ids(_asked(self._log[: self._start])) if one in outputs]
+        earlier = [one for one in _ids(_asked(self._log[: self._start])) if one in self._outputs]
         if not self._agent.repeats_calls:
-            self._log_resumed(outputs)
+            self._log_resumed()
             earlier = []
         restored, since = set(earlier), len(self._log)
         was_in_turn = bool(_in_flight(self._log[: self._start]))
@@ -183,28 +194,28 @@ class _Conversation:
         while restored:
             self._agent.is_catching_up = True
             self._next_turn()
-            if not self._pending or not all(call.call_id in outputs for call in self._pending):
+            if not self._pending or not all(call.call_id in self._outputs for call in self._pending):
                 break
             restored -= {call.call_id for call in self._pending}
             until, self._turn_start = len(self._log), 0
-            self._receive(outputs)
+            self._receive()
             until = until if was_in_turn else len(self._log)
         self._agent.is_catching_up = False
         self._backdate(since, until)
         if not self._pending and not self._has_finished:
-            self._advance(outputs)
+            self._advance()
 
-    def _log_resumed(self, outputs: Mapping[str, ToolOutput]) -> None:
+    def _log_resumed(self) -> None:
         """Log the results of the calls that the crash interrupted, for an agent that does not repeat them."""
         before = self._log[: self._start]
         asked, count = _asked(before), len(_in_flight(before))
         pairs = list(zip(asked, _ids(asked), strict=True))[len(asked) - count :]
-        resumed = [(event, outputs[call_id]) for event, call_id in pairs if call_id in outputs]
+        resumed = [(event, call_id) for event, call_id in pairs if call_id in self._outputs]
         since = len(self._log)
         self._log.extend(event for event, _ in resumed)
         self._backdate(since, len(self._log))
-        for event, output in resumed:
-            result = self._read(output, since=0)
+        for event, call_id in resumed:
+            result = self._read(call_id)
             is_ok = result.outcome == "ok"
             text = "" if is_ok else result.text
             self._log.append(Answered(self._world.clock.elapsed, event.step, result.outcome, text))
@@ -223,11 +234,11 @@ class _Conversation:
         others = [one for one in events if not isinstance(one, Asked | Answered)]
         self._log[self._start : until] = [*moved, *self._log[self._start : since], *others]
 
-    def _advance(self, outputs: Mapping[str, ToolOutput]) -> None:
+    def _advance(self) -> None:
         """Go to the next turn. A call that repeats an id gets the result that the conversation has."""
         self._next_turn()
-        while self._pending and not self._unanswered(outputs):
-            self._receive(outputs)
+        while self._pending and not self._unanswered():
+            self._receive()
             self._next_turn()
 
     def _next_turn(self) -> None:
@@ -239,18 +250,21 @@ class _Conversation:
         ids = _ids(_asked(self._log))[-len(calls) :]
         self._pending = [call._replace(call_id=call_id) for call, call_id in zip(calls, ids, strict=True)]
 
-    def _unanswered(self, outputs: Mapping[str, ToolOutput]) -> list[ToolCall]:
-        return list({call.call_id: call for call in self._pending if call.call_id not in outputs}.values())
+    def _unanswered(self) -> list[ToolCall]:
+        return list(
+            {call.call_id: call for call in self._pending if call.call_id not in self._outputs}.values()
+        )
 
-    def _receive(self, outputs: Mapping[str, ToolOutput]) -> list[Result]:
+    def _receive(self) -> list[Result]:
         pending, self._pending = self._pending, []
-        results = [self._read(outputs.get(call.call_id, _MISSING), self._turn_start) for call in pending]
+        results = [self._read(call.call_id) for call in pending]
         for index, result in enumerate(results):
             self._agent.receive(index, result)
         return results
 
-    def _read(self, output: ToolOutput, since: int) -> Result:
-        return read_result(output, after_failure=has_failure(self._log[since:]))
+    def _read(self, call_id: str) -> Result:
+        after_failure = has_failure(self._log[self._turn_start :])
+        return read_result(self._outputs.get(call_id, _MISSING), after_failure=after_failure)
 
 
 def _outcome(results: Iterable[Result]) -> Claim:

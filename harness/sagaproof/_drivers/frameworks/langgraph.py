@@ -43,16 +43,15 @@ class ScriptedChatModel(BaseChatModel):
     def bind_tools(self, tools: Sequence[Any], **kwargs: Any) -> ScriptedChatModel:
         """Return a copy of the model that is offered these tools."""
         offered, output = [], _response_format(kwargs)
+        is_forced = kwargs.get("tool_choice") not in (None, False, "auto", "none")
         for tool in tools:
-            if _is_output(tool, forced=bool(kwargs.get("tool_choice"))):
+            if is_forced and _is_output(tool, is_alone=len(tools) == 1):
                 output = output or _offered(tool)
-            elif isinstance(tool, BaseTool) or "function" in convert_to_openai_tool(
-                tool
-            ):  # else it is hosted
+            elif not _is_hosted(tool):
                 offered.append(_offered(tool))
         return self.model_copy(update={"offered": offered, "output": output})
 
-    def _generate(self, messages: list[BaseMessage], *_: Any, **kwargs: Any) -> ChatResult:  # type: ignore[override]
+    def _generate(self, messages: list[BaseMessage], *_: Any, **kwargs: Any) -> ChatResult:
         bound = self.bind_tools(kwargs.pop("tools"), **kwargs) if "tools" in kwargs else self
         response = self.respond(Request(bound.offered, _outputs(messages), bound.output))
         if isinstance(response, str):
@@ -62,15 +61,20 @@ class ScriptedChatModel(BaseChatModel):
             message = AIMessage("", tool_calls=calls)
         return ChatResult(generations=[ChatGeneration(message=message)])
 
-    async def _agenerate(self, messages: list[BaseMessage], *_: Any, **kwargs: Any) -> ChatResult:  # type: ignore[override]
+    async def _agenerate(self, messages: list[BaseMessage], *_: Any, **kwargs: Any) -> ChatResult:
         return self._generate(messages, **kwargs)
 
 
-def _is_output(tool: object, *, forced: bool) -> bool:
+def _is_output(tool: object, *, is_alone: bool) -> bool:
     """Return whether a tool is only the schema of a structured response."""
     if isinstance(tool, StructuredTool):
-        return forced and tool.func is None and tool.coroutine is None
-    return forced and isinstance(tool, type | dict)
+        return tool.func is None and tool.coroutine is None
+    return isinstance(tool, type) or (is_alone and isinstance(tool, dict))
+
+
+def _is_hosted(tool: object) -> bool:
+    """Return whether the provider would execute a tool, as it does web search."""
+    return isinstance(tool, dict) and "function" not in convert_to_openai_tool(tool)
 
 
 def _response_format(kwargs: Mapping[str, Any]) -> OfferedTool | None:
