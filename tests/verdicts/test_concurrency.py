@@ -3,6 +3,7 @@
 import asyncio
 import time
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
 import httpx
 import pytest
@@ -46,6 +47,31 @@ def test_a_deadline_fires_during_a_slow_response(credit, system, deadline):
     found = findings(explored(saga, f"{system}.issue_credit.1=slow"))
     assert (f"compensated-is-clean {system}.issue_credit.1=slow" in found) == (deadline == 1)
     assert bool(found) == (deadline == 1)
+
+
+@pytest.mark.parametrize(
+    ("credit", "system"), [(over_http, "billing"), (in_a_thread, "billing"), (through_a_tool, "tools")]
+)
+def test_other_tasks_keep_their_pace_during_a_slow_response(credit, system):
+    ticks = []
+
+    async def tick():
+        for _ in range(3):
+            await asyncio.sleep(1)
+            await asyncio.to_thread(lambda: None)
+            ticks.append(time.monotonic())
+
+    async def saga(world):
+        world.billing.add_customer("c")
+        ticks.clear()
+        ticker = asyncio.create_task(tick())
+        await credit(world)
+        ticks.append("response")
+        await ticker
+
+    explored(saga, f"{system}.issue_credit.1=slow")
+    first, second, third, last = ticks
+    assert (second - first, third - second, last) == (pytest.approx(1), pytest.approx(1), "response")
 
 
 @pytest.mark.parametrize("fault", ["slow", "timeout"])
@@ -176,3 +202,20 @@ def test_a_queue_worker_does_the_work_that_is_ready():
         queue.put_nowait("credit")
 
     assert [effect.operation for effect in explored(saga, faults=0).baseline.effects] == ["issue_credit"]
+
+
+@pytest.mark.slow
+def test_a_slow_call_ends_although_the_loop_waits_for_a_job_that_is_queued_behind_it():
+    async def saga(world):
+        world.billing.add_customer("c")
+        loop, began = asyncio.get_running_loop(), time.monotonic()
+        with ThreadPoolExecutor(1) as pool:
+            credit = partial(httpx.post, "https://billing.test/credits", json=CREDIT, timeout=5)
+            _, ended = await asyncio.gather(
+                *(loop.run_in_executor(pool, job) for job in (credit, time.monotonic))
+            )
+        waits.append(ended - began)
+
+    waits = []
+    assert findings(explored(saga, "billing.issue_credit.1=slow")) == set()
+    assert waits[-1] == pytest.approx(5, abs=0.1)

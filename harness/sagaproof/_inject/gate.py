@@ -123,11 +123,15 @@ class Gate:
     def call(
         self, system: System, delivery: Delivery, timeout_s: float | None = None, *, blocks: bool = False
     ) -> Reply:
-        """Admit, resolve and reply without releasing the lock in between."""
+        """Admit, resolve and reply without releasing the lock, unless the caller has to wait."""
         self._deliver_events()
         with self._lock:
             admission = self._admit(system, delivery, timeout_s)
-            reply = self._reply(admission, self._resolve(admission), blocks=blocks)
+            reply = self._resolve(admission)
+            if not (waits := reply.wait_s):
+                reply = self._reply(admission, reply, blocks=blocks)
+        if waits:
+            return self.reply(admission, reply, blocks=blocks)
         self._yield_to_others(admission)
         return reply
 
@@ -155,6 +159,8 @@ class Gate:
 
         A caller that `blocks` its thread cannot be cancelled during the call.
         """
+        if reply.wait_s and not admission.awaits and self.hooks.delay is not None:
+            self.hooks.delay.block(reply.wait_s)
         with self._lock:
             reply = self._reply(admission, reply, blocks=blocks)
         self._yield_to_others(admission)
@@ -374,7 +380,7 @@ class Gate:
             wait_s = max(0.0, wait_s - LATENCY_S)
         if fault.outlasts_key:
             wait_s = max(wait_s, admission.system.key_lifetime_s + 1.0)
-        elif admission.awaits and self.hooks.delay is not None:
+        elif self.hooks.delay is not None and (admission.awaits or self.hooks.delay.is_awaited_thread()):
             return wait_s
         clock.elapsed += wait_s
         return 0.0

@@ -50,6 +50,12 @@ class Delay(Protocol):
     async def wait(self, seconds: float) -> None:
         """Wait in the running event loop."""
 
+    def is_awaited_thread(self) -> bool:
+        """Whether an event loop awaits the calling thread."""
+
+    def block(self, seconds: float) -> None:
+        """Wait in such a thread, while the loop's tasks go on."""
+
     def give_way(self) -> None:
         """Let others go first, after a wait that blocked the calling thread."""
 

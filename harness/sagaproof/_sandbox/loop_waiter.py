@@ -16,10 +16,10 @@ from sagaproof._sandbox.call_sites import frames_of, is_of_user, stacks, tasks_o
 from sagaproof._sandbox.cpu_time import CpuAwareStopwatch
 from sagaproof._sandbox.idle_threads import is_blocked, is_idle, is_polling
 from sagaproof._sandbox.interrupts import SagaStopped
-from sagaproof._sandbox.thread_pools import current_job, jobs_about_to_start, pending_jobs
+from sagaproof._sandbox.thread_pools import Job, current_job, jobs_about_to_start, pending_jobs
 from sagaproof._world.clock import Clock
 
-__all__ = ["GRACE_S", "Events", "LoopWaiter", "next_timer", "too_long"]
+__all__ = ["GRACE_S", "Events", "LoopWaiter", "delayed_jobs", "next_timer", "too_long"]
 
 Events = list[tuple[selectors.SelectorKey, int]]
 
@@ -34,6 +34,9 @@ _HANDOVER_S: Final = 0.001
 
 _waiting: Final[dict[int, tuple[LoopWaiter, Clock, float]]] = {}
 """The loops that are waiting now, by thread, each with its clock and the elapsed time of its next timer."""
+
+delayed_jobs: Final[set[Job]] = set()
+"""The jobs that wait for a timer of the loop that awaits them. They do not keep its time from jumping."""
 
 _jumping: Final = threading.Lock()
 
@@ -65,8 +68,8 @@ class LoopWaiter(ABC):
         """The threads that never delay a jump."""
 
     @abstractmethod
-    def _awaits_executor(self) -> bool:
-        """Whether work from `run_in_executor` is pending."""
+    def _executor_jobs(self) -> int:
+        """How many jobs from `run_in_executor` are pending."""
 
     @abstractmethod
     def _advance(self, clock: Clock, seconds: float) -> float:
@@ -79,6 +82,10 @@ class LoopWaiter(ABC):
     @abstractmethod
     def _without_timer(self) -> Events:
         """Handle a wait that no timer, socket or thread of the run can end."""
+
+    def _awaits_executor(self) -> bool:
+        """Whether work from `run_in_executor` is pending that does not wait for the clock."""
+        return self._executor_jobs() > sum(job.loop is self._loop for job in delayed_jobs.copy())
 
     def _may_jump(self) -> bool:
         """Whether the loop may advance the clock now. If not, `_hold` decides when its next timer is due."""
@@ -190,6 +197,7 @@ class LoopWaiter(ABC):
         others = frames.keys() - {get_ident()}
         if others:
             others -= self._unrelated_threads()
+            others -= {job.thread.ident for job in delayed_jobs.copy() if job.thread}
         busy = self._has_io() or (bool(others) and jobs_about_to_start(ActiveRun.current))
         for ident in others:
             waiter, its_clock, due = _waiting.get(ident, (None, None, math.inf))

@@ -9,7 +9,8 @@ from typing import Any, Final
 
 from sagaproof._sandbox.call_sites import tasks_of_user
 from sagaproof._sandbox.cpu_time import CpuAwareStopwatch
-from sagaproof._sandbox.loop_waiter import next_timer
+from sagaproof._sandbox.idle_threads import polling
+from sagaproof._sandbox.loop_waiter import delayed_jobs, next_timer
 from sagaproof._sandbox.thread_pools import current_job
 from sagaproof._sandbox.user_loops import follows_run
 from sagaproof._sandbox.virtual_loop import VirtualLoop
@@ -22,6 +23,12 @@ _LOOP_TURNS: Final = 4
 """How many turns a loop needs to fire a timer and pass the cancellation on to the task that waits."""
 
 _BLOCKED_LOOP_S: Final = 0.25
+
+_STILL_CLOCK_S: Final = 0.5
+"""The real time for which a thread waits for a loop to advance the clock. The loop may be waiting for it."""
+
+_BLOCK_MAX_S: Final = 2.0
+"""The real time after which a thread skips the rest of its wait, as when a loop has very many timers."""
 
 
 class ResponseDelay:
@@ -38,7 +45,7 @@ class ResponseDelay:
     async def wait(self, seconds: float) -> None:
         """Wait in the running loop."""
         loop = asyncio.get_running_loop()
-        if not ((isinstance(loop, VirtualLoop) or follows_run(loop)) and _has_other_work(loop, seconds)):
+        if not (_is_virtual(loop) and _has_other_work(loop, seconds)):
             self._clock.advance(seconds)
             await asyncio.sleep(0)
             return
@@ -50,6 +57,48 @@ class ResponseDelay:
         finally:
             self._due.remove(due)
 
+    def is_awaited_thread(self) -> bool:
+        """Whether an event loop awaits the calling thread, so that its tasks can go on during `block`."""
+        job = current_job()
+        return job is not None and job.loop is not None and _is_virtual(job.loop)
+
+    def block(self, seconds: float) -> None:
+        """Wait in a thread that a loop awaits, until a timer of that loop fires."""
+        job: Any = current_job()
+        clock, loop = self._clock, job.loop
+        due, done = clock.elapsed + seconds, threading.Event()
+
+        def start() -> None:
+            if not done.is_set():
+                delayed_jobs.add(job)
+                loop.call_later(due - clock.elapsed, wake)
+
+        def wake() -> None:
+            if not done.is_set():
+                delayed_jobs.discard(job)
+                done.set()
+
+        clock.timed = True
+        self._due.append(due)
+        try:
+            job.leave_turn()
+            with polling(), suppress(RuntimeError):  # the loop is closed
+                loop.call_soon_threadsafe(start)
+                self._wait_while_time_passes(done)
+        finally:
+            wake()
+            self._due.remove(due)
+        clock.advance(max(0.0, due - clock.elapsed))
+
+    def _wait_while_time_passes(self, done: threading.Event) -> None:
+        patience, moved_at, seen = CpuAwareStopwatch(), 0.0, self._clock.elapsed
+        while not done.wait(0.01):
+            now = patience.elapsed()
+            if self._clock.elapsed != seen:
+                moved_at, seen = now, self._clock.elapsed
+            if now > min(moved_at + _STILL_CLOCK_S, _BLOCK_MAX_S):
+                return
+
     def give_way(self) -> None:
         """After a wait that blocked a pool's worker, let the pool's other jobs and due timers go first."""
         job: Any = current_job()
@@ -58,6 +107,10 @@ class ResponseDelay:
         job.give_way()
         if job.loop is not None:
             _wait_for_turns(job.loop)
+
+
+def _is_virtual(loop: Any) -> bool:
+    return isinstance(loop, VirtualLoop) or follows_run(loop)
 
 
 def _has_other_work(loop: asyncio.AbstractEventLoop, seconds: float) -> bool:

@@ -79,8 +79,8 @@ class _UserLoop(LoopWaiter):
         run = self._source.run
         return frozenset() if run is None else run.unrelated_threads()
 
-    def _awaits_executor(self) -> bool:
-        return any(job.loop is self._loop for job in pending_jobs(self._source.run))
+    def _executor_jobs(self) -> int:
+        return sum(job.loop is self._loop for job in pending_jobs(self._source.run))
 
     def _may_jump(self) -> bool:
         run = self._source.run

@@ -129,8 +129,8 @@ class _Waiter(LoopWaiter):
     def _unrelated_threads(self) -> frozenset[int]:
         return self._threads_before
 
-    def _awaits_executor(self) -> bool:
-        return bool(self._at_work)
+    def _executor_jobs(self) -> int:
+        return len(self._at_work)
 
     def _advance(self, clock: Clock, seconds: float) -> float:
         clock.advance(seconds)
