@@ -7,9 +7,3 @@ from support_tools import runtime
 
 def build_server(journal):
     return server(runtime(journal), "ticket-9104", name="support", instructions=INSTRUCTIONS, log_level=None)
-
-
-async def handle(client, journal):
-    """Let `client`, an async function that takes a server, work on the ticket."""
-    await client(build_server(journal))
-    return runtime(journal).saga("ticket-9104").ending
