@@ -14,7 +14,7 @@ import os
 import sys
 from collections.abc import Generator, Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import pytest
 
@@ -25,6 +25,9 @@ if TYPE_CHECKING:
     from sagaproof._plugin.session import PytestSession
 
 _SETTINGS_BYTES_MAX = 16 * 1024 * 1024
+
+_MACHINES = "sagaproof._api.machine_results"
+"""The module that collects the results of machines. It is loaded with `AgentMachine`."""
 
 _SYSMON_SINCE = (3, 14)
 """From this version on, the default core of coverage.py cannot tell under which plan a line ran."""
@@ -92,7 +95,7 @@ def pytest_pycollect_makeitem(collector: pytest.Collector, obj: object) -> None:
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Read the options and, for a replay, deselect the tests that the plan does not fit."""
-    if _has_options(config) or any(_needs_session(item) for item in items):
+    if _has_options(config) or _MACHINES in sys.modules or any(_needs_session(item) for item in items):
         _session(config).select(items)
 
 
@@ -101,43 +104,26 @@ class _ReportListener:
 
     def __init__(self, config: pytest.Config) -> None:
         self._config = config
-        self._machines: list[Any] = []
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         if hasattr(report, "sagaproof"):
             _session(self._config).record(report)
-        self._machines += getattr(report, "sagaproof_machines", ())
+        if machines := getattr(report, "sagaproof_machines", ()):
+            _session(self._config).record_machines(machines)
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_makereport(
         self, item: pytest.Item, call: pytest.CallInfo[None]
     ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
         report = yield
-        is_machine = hasattr(getattr(item, "cls", None), "sagaproof_machine")
-        if is_machine and report.failed and call.excinfo is not None and self._config.option.verbose < 2:
-            from sagaproof._plugin.machines import machine_failure
-
-            report.longrepr = machine_failure(call.excinfo.value, item) or report.longrepr
-        machine_results = sys.modules.get("sagaproof._api.machine_results")
-        if call.when == "call" and machine_results is not None and machine_results.RESULTS:
-            results = [result.as_json() for result in machine_results.RESULTS]
-            machine_results.RESULTS.clear()
-            report.sagaproof_machines = results  # type: ignore[attr-defined]  # travels with the report
+        if call.when != "call" or _MACHINES not in sys.modules:
+            return report
+        pending = sys.modules[_MACHINES].RESULTS
+        results, pending[:] = list(pending), []
+        if results or hasattr(getattr(item, "cls", None), "sagaproof_machine"):
+            error = None if call.excinfo is None else call.excinfo.value
+            _session(self._config).conclude_machines(item, results, report, error)
         return report
-
-    def pytest_terminal_summary(self, terminalreporter: Any) -> None:
-        if not self._machines or hasattr(self._config, "workerinput"):
-            return
-        from sagaproof._plugin.machines import keep_findings, machine_lines, write_results
-
-        terminalreporter.section("sagaproof machines", sep="-")
-        for line in machine_lines(self._machines, verbose=self._config.option.verbose > 0):
-            terminalreporter.write_line(line)
-        file, report = self._config.getoption("saga_keep"), self._config.getoption("saga_report")
-        if file:
-            terminalreporter.write_line(f"{keep_findings(Path(file), self._machines)} tests kept in {file}")
-        if report:
-            write_results(Path(report), self._machines)
 
 
 @pytest.fixture

@@ -129,7 +129,7 @@ def test_machine_and_recorded_run(page, walk):
     assert re.search(r"1 explored test: .*\d+ runs, [1-9]\d* problems?", walk.pytest("-q", "test_around.py"))
     # Use a subprocess, so that the Hypothesis state of this process stays untouched.
     played = walk.pytester.runpytest_subprocess("-q", "test_machine.py", "-p", "_sagaproof_pytest")
-    played.stdout.re_match_lines([r"SupportAgent  \d+ examples in \d+ runs: [1-5] findings?"])
+    played.stdout.re_match_lines([r"SupportAgent  \d+ examples in \d+ runs: \d+ problems?"])
 
 
 @slow

@@ -84,8 +84,10 @@ def test_the_saved_example_of_a_machine_is_kept(project: Any) -> None:
     project.run("test_machine.py", "--saga-report=out", apart=True).came_to(1, failed=1)
     from_database = project.command("keep", "test_machine.py::TestAgent", "--into", "test_one.py")
     assert from_database.result.ret == 0, from_database.errors
-    from_database.shows(r"^kept: test_one\.py::test_compensated_is_clean")
-    project.command("keep", "out", "--into", "test_two.py").shows(r"^kept: test_two\.py::test_compensated")
+    from_database.shows(r"^kept: test_one\.py::test_missing_compensation")
+    project.command("keep", "out", "--into", "test_two.py").shows(
+        r"^kept: test_two\.py::test_missing_compensation"
+    )
     assert from_database.text("test_one.py") == from_database.text("test_two.py")
     project.run("test_one.py", apart=True).came_to(1, failed=1).says("compensated-is-clean")
     mend(project)

@@ -1,12 +1,18 @@
-"""A machine in a user's project: found, told at the end, kept as a test, also by a worker of pytest-xdist."""
+"""A machine in a user's project: its failure message, reports, levels, baseline and regression tests."""
 
 from __future__ import annotations
 
 import json
+import re
+import shlex
 from collections.abc import Callable
 from typing import Any
 
 import pytest
+
+import sagaproof._api.agent_machine  # noqa: F401  # a nested run would unload half of Hypothesis afterwards
+from sagaproof._cli.main import main
+from sagaproof._report.json_file import from_json
 
 TESTS = """
     from hypothesis import settings
@@ -25,11 +31,14 @@ TESTS = """
 def test_a_finding_is_told_and_kept_as_a_test_that_fails(example: Callable[..., Any]) -> None:
     made = example({"test_it": TESTS})
     ran = made.run("-n1", "--saga-keep=test_kept.py", "--saga-report=out", "--hypothesis-seed=1", apart=True)
-    ran.came_to(1, failed=1).shows(r"A05  \d+ examples in \d+ runs: \d finding", r"\d tests kept")
+    ran.came_to(1, failed=1).shows(r"A05  \d+ examples in \d+ runs: \d problem", r"\d tests kept")
     ran.does_not_say("Traceback").does_not_say("state.decide(")  # of Hypothesis: ours is smaller
     (machine,) = json.loads(ran.text("out/machines.json"))
     kept = len(machine["findings"])
-    assert kept
+    assert kept == len({one["problem"] for one in machine["findings"]}) > 0
+    (scenario,) = from_json(ran.text("out/report.json")).scenarios
+    assert scenario.examples == machine["examples"]
+    assert scenario.problems
     again = made.pytester.runpytest_subprocess("test_kept.py", "-p", "no:asyncio")
     assert again.ret == 1
     again.stdout.fnmatch_lines([f"*{kept} failed*"])
@@ -81,3 +90,174 @@ def test_the_nightly_profile_is_known_and_changes_no_other_test(example: Callabl
     """
     made = example({"test_plain": plain})
     made.run("--hypothesis-profile=nightly", apart=True).came_to(0, passed=1)
+
+
+DESK = """
+    import logging
+    from hypothesis import settings
+    from sagaproof import AgentMachine
+    from shop import Shop, send
+
+    class Desk:
+        '''Voids its orders, but takes a lost response for a failure.'''
+
+        def __init__(self):
+            self.placed, self.results, self.ended = [], {}, False
+
+        def call(self, tool, args, call_id):
+            if self.ended:
+                raise ValueError("the saga has ended")
+            if call_id not in self.results:
+                try:
+                    self.results[call_id] = send("POST", "/orders", args)
+                except Exception:
+                    LOG("placing an order failed")
+                    self.ended = True
+                    raise
+                self.placed.append(self.results[call_id]["id"])
+            return self.results[call_id]
+
+        def give_up(self):
+            self.ended = True
+            for order in reversed(self.placed):
+                send("POST", f"/orders/{order}/void")
+            return "compensated"
+
+        def finish(self):
+            if self.ended:
+                return self.give_up()
+            self.ended = True
+            return "completed"
+
+    class Agent(AgentMachine):
+        agent = Desk
+        systems = (Shop,)
+        tools = {"order": {"amount": [300]}}
+        options = OPTIONS
+
+    TestAgent = Agent.TestCase
+    TestAgent.settings = settings(max_examples=40, stateful_step_count=5, database=None, derandomize=True)
+"""
+BASIC = {"level": "basic"}
+BASIC_FAULTS = {"503", "422", "timeout", "lost"}
+
+
+def desk(example, options, *, logs=False, **files):
+    """With `logs` the agent surfaces its failures, which is enough for level basic."""
+    source = DESK.replace("OPTIONS", repr(options)).replace("LOG", "logging.exception" if logs else "str")
+    return example({"test_desk": source, **files})
+
+
+def scenario_of(ran, folder="out"):
+    (scenario,) = from_json(ran.text(f"{folder}/report.json")).scenarios
+    return scenario
+
+
+def test_a_machine_is_in_every_report_with_a_card_and_a_replay_that_works(example):
+    project = desk(example, BASIC)
+    ran = project.run("--saga-report=out", "--saga-junit=j.xml", "--saga-markdown=m.md").came_to(1, failed=1)
+
+    scenario = scenario_of(ran)
+    (problem,) = (one for one in scenario.problems if one.id == "unknown-outcome")
+    assert (scenario.name, scenario.status) == ("test_desk.py::TestAgent::runTest", "findings")
+    assert (problem.example.origin, problem.locations[0].operation) == ("shrunk", "shop.place")
+    assert scenario.cells.violated
+    assert scenario.cells.held
+    ran.says(problem.title, "   --> ", "   fix     ", problem.example.check, problem.example.snippet)
+    ran.does_not_say("never succeeded")
+    assert len(re.findall(r"^Agent  \d+ examples", ran.output, re.MULTILINE)) == 1
+    for name in ("out/report.html", "out/console.txt", "j.xml", "m.md"):
+        assert f"{scenario.examples} generated examples" in ran.text(name)
+        assert "def test_unknown_outcome()" in ran.text(name)
+
+    (project.path / "test_pasted.py").write_text(problem.example.snippet)
+    _, *arguments = shlex.split(problem.example.replay)
+    assert "level='basic'" in problem.example.snippet
+    again = project.run(*arguments, "--saga-level=strict").came_to(1, failed=1, deselected=1)
+    again.says(problem.title, "level='basic'")
+
+
+def test_a_passing_machine_has_warnings_and_claims_no_complete_search(example):
+    ran = desk(example, BASIC, logs=True).run("--saga-report=out").came_to(0, passed=1)
+
+    scenario = scenario_of(ran)
+    assert (scenario.status, scenario.incomplete) == ("clean", ())
+    assert not any(row.complete for row in scenario.tally)
+    assert sum(row.run for row in scenario.tally) == scenario.runs > 0
+    assert "unknown-outcome" in {one.kind for one in scenario.warnings}
+    ran.says("  warning: ", "passed at level basic").does_not_say("explored test")
+
+
+@pytest.mark.parametrize(
+    ("options", "configured", "arguments", "level"),
+    [
+        ({}, "basic", (), "basic"),
+        (BASIC, "strict", (), "basic"),
+        ({"level": "strict"}, "strict", ("--saga-level=basic",), "basic"),
+        (BASIC, "basic", ("--saga-level=strict",), "strict"),
+    ],
+)
+def test_the_level_selects_faults_and_checks(example, options, configured, arguments, level):
+    project = desk(example, options, **{"pyproject.toml": f'[tool.sagaproof]\nlevel = "{configured}"\n'})
+    scenario = scenario_of(project.run("--saga-report=out", *arguments))
+
+    checks = {one.check: one.state for one in scenario.checks}
+    assert scenario.level == level
+    assert (set(scenario.grid.faults) <= BASIC_FAULTS) == (level == "basic")
+    assert ("errors-classified" in checks) == (level == "strict")
+    assert checks.get("undo-tries-as-hard", "not applicable") == "not applicable"  # it compares runs
+    assert all(f"level={level!r}" in one.snippet for one in scenario.findings)
+
+
+def test_a_machine_with_a_scenario_takes_its_level_from_its_options(example):
+    source = TESTS.replace('== "A05")', '== "A05")\n        options = {"level": "basic"}').replace(
+        "=60", "=10"
+    )
+    scenario = scenario_of(example({"test_it": source}).run("--saga-report=out"))
+    assert scenario.level == "basic"
+    assert set(scenario.grid.faults) <= BASIC_FAULTS
+
+
+def test_a_machine_searches_past_the_problems_that_a_baseline_accepts(example):
+    entry = '[[known]]\nproblem = "{}"\nreason = "OPS-7"\nexpires = {}\n'
+    project = desk(example, BASIC)
+    found = [one.id for one in scenario_of(project.run("--saga-report=out")).problems]
+
+    baseline = project.path / "known.toml"
+    baseline.write_text("".join(entry.format(one, "2999-01-01") for one in {*found, "late-effect"}))
+    ran = project.run("--saga-baseline=known.toml", "--saga-report=out").came_to(0, passed=1)
+    ran.shows(r"Agent  \d+ examples in \d+ runs: \d known problem").does_not_say("no longer found")
+    assert {(one.known, one.example.origin) for one in scenario_of(ran).problems} == {("OPS-7", "generated")}
+
+    baseline.write_text("".join(entry.format(one, "2001-01-01") for one in found))
+    project.run("--saga-baseline=known.toml").came_to(1, failed=1)
+
+
+def test_reports_of_machines_can_be_merged_and_compared(example, capsys):
+    failing = desk(example, BASIC).run("--saga-report=failing")
+    desk(example, BASIC, logs=True).run("--saga-report=passing").came_to(0, passed=1)
+    capsys.readouterr()
+
+    assert main(["report", "--diff", "passing", "failing"]) == 1
+    assert "unknown-outcome" in capsys.readouterr().out
+    assert main(["report", "--diff", "failing", "passing"]) == 0
+    output = capsys.readouterr().out
+    assert "not found again" in output
+    assert "fixed problems" not in output
+    assert main(["report", "--merge", "passing", "failing", "--json"]) == 1
+    (merged,) = from_json(capsys.readouterr().out).scenarios
+    assert merged.examples
+    assert merged.problems == scenario_of(failing, "failing").problems
+
+
+def test_the_cells_of_a_machine_do_not_count_for_gates(example):
+    project = desk(example, BASIC, logs=True, **{"pyproject.toml": "[tool.sagaproof]\nfail_under = 100\n"})
+    project.run().came_to(0, passed=1)
+    project.run("--saga-fail-under=1").came_to(1, passed=1).says("gate not passed: no explored test finished")
+
+
+def test_a_machine_that_tests_nothing_is_not_reported_as_clean(example):
+    ran = desk(example, {**BASIC, "exclude": {"*=*": "none"}}).run("--saga-report=out").came_to(1, failed=1)
+    scenario = scenario_of(ran)
+    assert scenario.status == "incomplete"
+    assert "no fault was injected" in scenario.incomplete[0]

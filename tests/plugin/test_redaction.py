@@ -94,7 +94,8 @@ def test_the_program_of_a_machine_keeps_a_credential_only_if_it_needs_it(needed)
     with pytest.raises(AssertionError) as caught:
         machine(needed).replay(Script("s", (ToolCall("credit", {"password": "made-up"}, "c1"),)))
     report, _, program = str(caught.value).partition("Paste this")
-    assert "credit {'password': '<redacted>'}" in report
+    assert "credit <redacted>" in report
+    assert "made-up" not in report
     assert repr({"password": needed or "<redacted>"}) in program
 
 

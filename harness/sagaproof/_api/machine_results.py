@@ -1,19 +1,25 @@
-"""The statistics of an `AgentMachine` run, and the report and regression test of each finding."""
+"""The statistics and the campaign of an `AgentMachine`, and the report and regression test of a problem."""
 
 from __future__ import annotations
 
+import re
 from dataclasses import asdict, dataclass, replace
 from typing import Any, Final
 
 from sagaproof._machine.codegen import as_test, test_name
 from sagaproof._machine.run_script import Kind, Trial, Trials, kind_of
 from sagaproof._machine.session import Session
-from sagaproof._model.event import Answered, Asked, Restarted
+from sagaproof._model.history import History
 from sagaproof._model.script import Answer, OtherWrite, Script, ToolCall
 from sagaproof._printable import printable
 from sagaproof._problems.diagnosis import Cause
+from sagaproof._report.build.scenario import build_scenario
 from sagaproof._report.formatting import to_json_value
 from sagaproof._report.redactor import Redactor
+from sagaproof._report.text.card import problem_card
+from sagaproof._search.campaign import Campaign, RegressionTest
+from sagaproof._search.collector import Collector
+from sagaproof._search.expected_findings import Outcome
 from sagaproof.errors import SagaproofError
 from sagaproof.saga.redaction import redact_text
 
@@ -49,6 +55,32 @@ class MachineResult:
             raise VacuousMachine(f"{self.name}: no call took effect, so nothing was tested. {why}")
         if not tables.steps:
             raise VacuousMachine(f"{self.name}: no fault was injected, so nothing was tested")
+
+    def campaign(self, name: str) -> Campaign:
+        """Return the campaign of the finished machine under a name, with a test for each failing example."""
+        trials, found = self.session.trials, self.session.found
+        if trials.campaign is None or trials.campaign.sample is None:
+            return Campaign(name, trials.settings, (), incomplete=["the machine did not finish"])
+        shown = (*trials.campaign.findings, *(one.example for one in trials.campaign.occurrences))
+        programs = {found[kind].history: program for kind, program in self.programs.items() if kind in found}
+        tests = {
+            one.script.name: _named(programs.get(one.history) or self._program(one.history, one.script.name))
+            for one in shown
+            if one.history is not None
+        }
+        sample = replace(trials.campaign.sample, examples=self.session.tables.examples, tests=tests)
+        campaign = replace(trials.campaign, name=name, sample=sample, notes=[], errors=[], incomplete=[])
+        skipped = getattr(self.machine, "skip_checks", {}).items()
+        Collector(campaign).note(
+            *trials.campaign.notes, *(f"check {slug} is skipped: {reason}" for slug, reason in skipped)
+        )
+        return campaign
+
+    def _program(self, history: History, name: str) -> str:
+        """Return the test for an example that was not shrunk. Its credentials are always redacted."""
+        settings = self.session.trials.settings
+        script = _redact_script(history.script, Redactor(settings.redact, [history]))
+        return as_test(self.machine, script, history.plan, test_name(name), settings.level)
 
     def _blocked_rules(self) -> dict[str, str]:
         return {rule: self._redacted(why) for rule, why in self.session.tables.never().items()}
@@ -92,47 +124,41 @@ RESULTS: Final[list[MachineResult]] = []
 """The results of the machines that ran in this process, in order."""
 
 
-_NO_RESPONSE = "no response"
-
-
 def _worst(trial: Trial) -> tuple[str, Cause]:
     assert trial.worst is not None
     return trial.worst
 
 
+def _named(program: str) -> RegressionTest:
+    return RegressionTest(re.findall(r"^def (\w+)\(", program, re.MULTILINE)[-1], program)
+
+
 def failure_report(trials: Trials, trial: Trial, kind: Kind, program: str) -> str:
-    """Return the report of a trial that violates a check, ending with the regression test `program`."""
-    redactor = Redactor(trials.settings.redact, [trial.history])
-    verdict = trial.violated[check := _worst(trial)[0]]
-    because = f"\n  because {verdict.because}" if verdict.because else ""
-    others = [slug for slug in trial.violated if slug != check]
-    also = f"\n  also violated: {', '.join(others)}" if others else ""
-    steps = "\n".join(_step_lines(trial, redactor))
-    plan = str(trial.plan) or "no fault"
-    return printable(
-        f"{check} [{kind.problem}]: {redactor.text(verdict.claim + because)}{also}\n\n"
-        f"{steps}\n  plan {plan}\n\n"
-        f"Paste this into a test:\n\n{program}"
-    )
+    """Return the card of a trial's problem, which ends with the regression test `program`."""
+    campaign = trials.campaign_of(trial)
+    assert campaign.sample is not None
+    campaign.sample.tests = dict.fromkeys(campaign.sample.shrunk, _named(program))
+    problems = build_scenario(Outcome(campaign)).problems
+    problem = next((one for one in problems if one.id == kind.problem), problems[0])
+    headline = f"{problem.id} under {trial.plan or 'no fault'}; violated: {', '.join(trial.violated)}"
+    return printable("\n".join([headline, "", *problem_card(problem), ""]))
 
 
 def regression_test(machine: type, trials: Trials, trial: Trial, kind: Kind) -> str:
-    """Return the source of a test that reproduces a finding.
+    """Return the source of a test that reproduces a problem at the level at which it was found.
 
     Credentials are redacted unless the test needs them to fail.
     """
-    redactor = Redactor(trials.settings.redact, [trial.history])
     script = trial.script
-    redacted = replace(
-        script,
-        **{
-            name: _redact_turn(getattr(script, name), redactor)
-            for name in ("calls", "after_restart", "afterwards")
-        },
-    )
+    redacted = _redact_script(script, Redactor(trials.settings.redact, [trial.history]))
     if redacted != script and _reproduces(trials, redacted, trial, kind):
         script = redacted
     return as_test(machine, script, trial.plan, test_name(kind.problem), trials.settings.level)
+
+
+def _redact_script(script: Script, redactor: Redactor) -> Script:
+    names = ("calls", "after_restart", "afterwards")
+    return replace(script, **{name: _redact_turn(getattr(script, name), redactor) for name in names})
 
 
 def _redact_turn(turn: Any, redactor: Redactor) -> Any:
@@ -152,20 +178,3 @@ def _reproduces(trials: Trials, script: Script, trial: Trial, kind: Kind) -> boo
         return kind_of(trials.of(script, trial.plan)) == kind
     except SagaproofError:  # the calls that the plan names are no longer made
         return False
-
-
-def _step_lines(trial: Trial, redactor: Redactor) -> list[str]:
-    """Return a line for each tool call with its outcome. Each process numbers its steps from 1."""
-    lines: list[str] = []
-    waiting: dict[int, int] = {}
-    for event in trial.history.events:
-        if isinstance(event, Asked):
-            waiting[event.step] = len(lines)
-            lines.append(f"  {event.step} {event.tool} {dict(redactor.data(event.args))}  {_NO_RESPONSE}")
-        elif isinstance(event, Answered) and event.step in waiting:
-            at = waiting.pop(event.step)
-            lines[at] = lines[at].removesuffix(_NO_RESPONSE) + event.outcome
-        elif isinstance(event, Restarted) and not event.at_rest:
-            lines.append(f"  restart {event.restart}")
-    ending = trial.history.ending
-    return [*lines, f"  the saga {ending.how}; reported outcome: {trial.history.claim}"]

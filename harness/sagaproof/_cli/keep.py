@@ -131,7 +131,7 @@ class _Collector:
         self.items = list(session.items)
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
-        self.machines += getattr(report, "sagaproof_machines", ())
+        self.machines += [one["result"] for one in getattr(report, "sagaproof_machines", ())]
 
 
 def _from_machines(target: str, plan: str | None) -> list[str]:

@@ -3,50 +3,74 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, TypedDict
 
 import pytest
 
 from sagaproof._api.pytest_compat import plain_failure
 from sagaproof._machine.run_script import Found
 from sagaproof._plugin.regression_file import append_tests
-from sagaproof._printable import printable
+from sagaproof._plugin.reports import CampaignSummary
 from sagaproof._report.check_docs import explain_command
 from sagaproof._report.files import write_atomically
+from sagaproof._report.formatting import plural
+from sagaproof._search.campaign import Campaign
+from sagaproof._search.collector import Collector
 from sagaproof.errors import SagaproofError
 from sagaproof.saga.redaction import redact_text
 
-__all__ = ["keep_findings", "machine_failure", "machine_lines", "write_results"]
+__all__ = [
+    "MachineSummary",
+    "are_problems",
+    "keep_findings",
+    "machine_failure",
+    "machine_lines",
+    "record_failure",
+    "write_results",
+]
 
 
-def machine_lines(machines: Sequence[Mapping[str, Any]], *, verbose: bool) -> list[str]:
-    """Return a line for each `MachineResult.as_json()`, and with `verbose` its tables."""
-    found: list[str] = []
-    for one in machines:
-        count = len(one["findings"])
-        found.append(
-            f"{one['name']}  {one['examples']} examples in {one['runs']} runs: "
-            f"{count or 'no'} finding{'' if count == 1 else 's'}"
+class MachineSummary(TypedDict):
+    """The result of a machine as attached to a test report. It is plain JSON for pytest-xdist.
+
+    `name` is that of its scenario in the report, and `result` is its entry in machines.json.
+    """
+
+    name: str
+    result: dict[str, Any]
+    campaign: CampaignSummary
+
+
+def machine_lines(machines: Sequence[MachineSummary], *, verbose: bool) -> list[str]:
+    """Return a line for each machine, with its notes and warnings, and with `verbose` its tables."""
+    blocks = (tuple(_lines(one["result"], one["campaign"], verbose=verbose)) for one in machines)
+    return [line for block in dict.fromkeys(blocks) for line in block]
+
+
+def _lines(result: Mapping[str, Any], campaign: CampaignSummary, *, verbose: bool) -> Iterator[str]:
+    count, status, gaps = campaign["problems"], campaign["status"], result["unchecked"]
+    found = plural(count, "known problem" if status == "known" else "problem") if count else "no problems"
+    found = {"error": "harness error", "incomplete": "incomplete"}.get(status, found)
+    effort = f"{plural(result['examples'], 'example')} in {plural(result['runs'], 'run')}"
+    yield f"{result['name']}  {effort}: {found}" + (f"; gaps: {', '.join(gaps)}" if gaps else "")
+    yield from (f"  note: {note}" for note in campaign["notes"] if verbose or not campaign["failed"])
+    yield from (f"  {line}" for line in (*campaign["warnings"], campaign["level"]) if line)
+    promoted = result["promoted"]
+    if promoted and promoted["scripts"]:
+        left = f", {promoted['left']} faults skipped" if promoted["left"] else ""
+        yield (
+            f"  {promoted['scripts']} of {promoted['of']} new scripts were run with each single fault: "
+            f"{promoted['runs']} runs{left}"
         )
-        if gaps := one.get("unchecked"):
-            found[-1] += f"; gaps: {', '.join(gaps)}"
-            found += [f"  note: {note}" for note in gaps.values()]
-        promoted = one["promoted"]
-        if promoted and promoted["scripts"]:
-            left = f", {promoted['left']} faults skipped" if promoted["left"] else ""
-            found.append(
-                f"  {promoted['scripts']} of {promoted['of']} new scripts were run with each single fault: "
-                f"{promoted['runs']} runs{left}"
-            )
-        found += [f"  {rule} never succeeded: {why}" for rule, why in one["never_went_through"].items()]
-        if verbose:
-            found += _table("rule", ("drawn", "ran", "refused", "failed"), one["rules"])
-            found += _table("step", ("injected", "held", "violated"), one["steps"])
-            reached = [f"{slug} {n}" for slug, n in one["sometimes"].items() if n]
-            found.append(f"  reached: {', '.join(reached) or 'none'}")
-    return list(map(printable, found))
+    if verbose or status == "incomplete":
+        yield from (f"  {rule} never succeeded: {why}" for rule, why in result["never_went_through"].items())
+    if verbose:
+        yield from _table("rule", ("drawn", "ran", "refused", "failed"), result["rules"])
+        yield from _table("step", ("injected", "held", "violated"), result["steps"])
+        reached = [f"{slug} {n}" for slug, n in result["sometimes"].items() if n]
+        yield f"  reached: {', '.join(reached) or 'none'}"
 
 
 def _table(title: str, columns: Sequence[str], rows: Mapping[str, Mapping[str, int]]) -> list[str]:
@@ -56,34 +80,50 @@ def _table(title: str, columns: Sequence[str], rows: Mapping[str, Mapping[str, i
     return [head, *body]
 
 
-def keep_findings(file: Path, machines: Sequence[Mapping[str, Any]]) -> int:
-    """Append a test for each finding that the file lacks, and return their number."""
-    return len(append_tests(file, [finding["program"] for one in machines for finding in one["findings"]]))
+def keep_findings(file: Path, machines: Sequence[MachineSummary]) -> int:
+    """Append a test for each problem that the file lacks, and return their number."""
+    programs = [finding["program"] for one in machines for finding in one["result"]["findings"]]
+    return len(append_tests(file, programs))
 
 
-def write_results(folder: Path, machines: Sequence[Mapping[str, Any]]) -> None:
+def write_results(folder: Path, machines: Sequence[MachineSummary]) -> None:
     """Write machines.json atomically to the report directory."""
-    write_atomically({folder / "machines.json": json.dumps(machines, indent=2) + "\n"})
+    results = [one["result"] for one in machines]
+    write_atomically({folder / "machines.json": json.dumps(results, indent=2) + "\n"})
 
 
-def machine_failure(error: BaseException, item: pytest.Item) -> Any:
-    """Return a `longrepr` of the findings or the harness error, without the frames of Hypothesis.
+def _leaves(error: BaseException) -> list[BaseException]:
+    if isinstance(error, BaseExceptionGroup):
+        return [leaf for one in error.exceptions for leaf in _leaves(one)]
+    return [error]
+
+
+def are_problems(error: BaseException | None) -> bool:
+    """Return whether an exception consists only of problems that a machine found."""
+    return error is not None and all(isinstance(one, Found) for one in _leaves(error))
+
+
+def record_failure(campaign: Campaign, error: BaseException) -> None:
+    """Add to a campaign whatever else failed its test, such as an invariant, so that it is not clean."""
+    for one in _leaves(error):
+        if isinstance(one, SagaproofError):
+            Collector(campaign).error(f"{one.slug}: {one}")
+        elif not isinstance(one, Found):
+            first_line = str(one).partition("\n")[0]
+            Collector(campaign).incomplete(f"the test ended with {type(one).__name__}: {first_line}")
+
+
+def machine_failure(error: BaseException, item: pytest.Item, problems: str = "") -> Any:
+    """Return a `longrepr` of the `problems` or of a harness error, without the frames of Hypothesis.
 
     For any other exception return None, so that its traceback is shown.
     """
-    text = _failure_text(error)
-    return None if text is None else plain_failure(text, item.location[0], (item.location[1] or 0) + 1)
-
-
-def _failure_text(error: BaseException) -> str | None:
     if isinstance(error, SagaproofError):
-        return (
+        text = (
             f"harness error: {error.slug}: {redact_text(str(error))}\n explain {explain_command(error.slug)}"
         )
-    found = error.exceptions if isinstance(error, ExceptionGroup) else (error,)
-    if not all(isinstance(one, Found) for one in found):
+    elif problems and are_problems(error):
+        text = problems
+    else:
         return None
-    if len(found) == 1:
-        return str(found[0])
-    rule = "\n" + "-" * 60 + "\n"
-    return f"{len(found)} findings\n\n" + rule.join(str(one) for one in found)
+    return plain_failure(text, item.location[0], (item.location[1] or 0) + 1)

@@ -11,12 +11,13 @@ import pytest
 from _sagaproof_options import PYTEST, options_for, parse_arguments
 from sagaproof._api.campaigns import Selection, deferred_operations, has_crash
 from sagaproof._api.explored_test import Exploration, exploration_of
+from sagaproof._api.machine_settings import Invocation
 from sagaproof._api.options import ProjectOptions, campaign_options, merge_settings, read_project_options
 from sagaproof._api.report_outputs import Publisher
 from sagaproof._api.subjects import systems_of_test
 from sagaproof._model.operation import event_source
 from sagaproof._model.plan import Plan
-from sagaproof._search.settings import Settings
+from sagaproof._search.settings import Accepted, Settings
 from sagaproof._world.system import System
 from sagaproof.errors import UsageError, suggest
 
@@ -52,6 +53,16 @@ class PytestOptions:
     def settings_for(self, exploration: Exploration) -> Settings:
         """Return the settings of a test: the command line overrides the decorator, and that the project."""
         return self.publisher.adjust(exploration.settings(below=[self.project], above=[self._command_line]))
+
+    def invocation_for(self, name: str) -> Invocation:
+        """Return the command line and the accepted problems for a machine whose report has this name."""
+        publisher = self.publisher
+        accepted = (
+            Accepted(one.problem, one.operations)
+            for one in (() if publisher.baseline is None else publisher.known)
+            if one.problem is not None and one.covers(name) and one.expires >= publisher.day
+        )
+        return Invocation(self._command_line, tuple(accepted))
 
     def _path(self, name: str) -> Path | None:
         """Resolve a path from the command line against the working directory, else against the project."""

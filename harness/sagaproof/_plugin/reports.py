@@ -5,6 +5,7 @@ from __future__ import annotations
 import shutil
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final, NamedTuple, TypedDict
 
@@ -60,7 +61,7 @@ class Line(NamedTuple):
 
 
 class SessionReport:
-    """Merges and publishes the reports of all explored tests, including those that ran in workers.
+    """Merges and publishes the reports of all explored tests and machines, including those of workers.
 
     `is_nested` is true if the `sagaproof` command started the session; it writes the step summary itself.
     """
@@ -83,7 +84,11 @@ class SessionReport:
         if not report.scenarios and not report.problems:
             yield from self._lines_without_report()
             return
-        report = self.publisher.evaluate(report)
+        publisher = self.publisher
+        if report.scenarios and all(one.examples is not None for one in report.scenarios):
+            yield from self._unmet_gates()  # the cells of machines do not count
+            publisher = replace(publisher, gates=Gates())
+        report = publisher.evaluate(report)
         self.gates = report.gates
         if self._folder is not None:
             yield from (Line(f"report: {_relative_path(path)}") for path in self._folder.write(report))
@@ -96,10 +101,13 @@ class SessionReport:
                 yield Line(gate.text)
 
     def _lines_without_report(self) -> Iterator[Line]:
+        yield from self._unmet_gates()
+        if self.publisher.gates == Gates() and (self._folder is not None or self.publisher.files):
+            yield Line("no explored test finished, so there is no report")
+
+    def _unmet_gates(self) -> Iterator[Line]:
         if self.publisher.gates != Gates():
             yield Line("gate not passed: no explored test finished", fails=self.publisher.gates_are_explicit)
-        elif self._folder is not None or self.publisher.files:
-            yield Line("no explored test finished, so there is no report")
 
 
 def _relative_path(path: Path) -> str:

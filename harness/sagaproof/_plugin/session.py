@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Generator, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
+from contextlib import contextmanager, nullcontext
 from functools import partial
-from typing import Any
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from sagaproof._api.campaigns import failed_campaign, plan_did_not_apply, run_campaign
 from sagaproof._api.explored_test import Exploration, exploration_of
 from sagaproof._api.failure import CampaignFailed, failure_text, first_line
+from sagaproof._api.machine_settings import invoked
 from sagaproof._api.options import merge_hosts
 from sagaproof._api.progress import ProgressLine
 from sagaproof._api.pytest_compat import (
@@ -31,6 +33,15 @@ from sagaproof._intercept.network_guard import LeakGuard
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.plan import EMPTY
 from sagaproof._plugin.early_report import early_report, remember_failures
+from sagaproof._plugin.machines import (
+    MachineSummary,
+    are_problems,
+    keep_findings,
+    machine_failure,
+    machine_lines,
+    record_failure,
+    write_results,
+)
 from sagaproof._plugin.options import PytestOptions, select_for_plan
 from sagaproof._plugin.reports import (
     CampaignSummary,
@@ -43,13 +54,16 @@ from sagaproof._printable import printable
 from sagaproof._report.build.scenario import build
 from sagaproof._report.json_file import as_json
 from sagaproof._report.redactor import Redactor
-from sagaproof._report.schema import Report
+from sagaproof._report.schema import Report, ScenarioPart
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.collector import Collector
 from sagaproof._search.expected_findings import Outcome
 from sagaproof._search.settings import Settings
 from sagaproof._world.system import System
 from sagaproof.errors import SagaproofError, UsageError
+
+if TYPE_CHECKING:
+    from sagaproof._api.machine_results import MachineResult
 
 __all__ = ["PytestSession", "session_of", "show_progress"]
 
@@ -86,6 +100,7 @@ class PytestSession:
         self._running: WorldHandle | None = None
         self._unreported: dict[str, CampaignSummary] = {}
         self._summaries: dict[str, CampaignSummary] = {}
+        self._machines: dict[str, MachineSummary] = {}
         self._replayed_in = 0
         self.listeners: list[Callable[[Report], object]] = []
         """Called with the report of each campaign that this process runs."""
@@ -174,7 +189,8 @@ class PytestSession:
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_call(self, item: pytest.Item) -> Generator[None, object, object]:
         __tracebackhide__ = True
-        result = yield
+        with nullcontext() if self._options is None else invoked(self._options.invocation_for(item.nodeid)):
+            result = yield
         if item.nodeid in self._worlds:
             self._worlds.pop(item.nodeid).fail_on_leaks()
         return result
@@ -264,13 +280,11 @@ class PytestSession:
 
     def _conclude(self, item: pytest.Function, campaign: Campaign) -> None:
         """Record the result of a campaign, and fail the test unless it is clean."""
-        report = build([Outcome(campaign)], stable=self._options is not None and self._options.stable)
-        report = self.session_report.publisher.mark_known(report)
+        report = self._report_of(campaign)
         part, plan = report.scenarios[0], self._plan
         if plan is None:
             remember_failures(item, part)
-        whole = as_json(report) if self.session_report.publisher.wants_report() else ""
-        self._unreported[item.nodeid] = summarize_campaign(part, first_line(part, replayed=plan), whole)
+        self._unreported[item.nodeid] = self._summary_of(report)
         try:
             for listener in self.listeners:
                 listener(report)
@@ -279,9 +293,20 @@ class PytestSession:
         if "interrupted" in campaign.incomplete:
             item.session.shouldstop = "interrupted while exploring"
         if part.exit_code:
-            width = min(self._config.get_terminal_writer().fullwidth, _WIDTH_MAX)
-            in_full = self._config.option.verbose > 1
-            raise CampaignFailed(failure_text(part, replayed=plan, width=width, in_full=in_full), campaign)
+            raise CampaignFailed(self._failure_text(part), campaign)
+
+    def _report_of(self, campaign: Campaign) -> Report:
+        report = build([Outcome(campaign)], stable=self._options is not None and self._options.stable)
+        return self.session_report.publisher.mark_known(report)
+
+    def _summary_of(self, report: Report) -> CampaignSummary:
+        part = report.scenarios[0]
+        whole = as_json(report) if self.session_report.publisher.wants_report() else ""
+        return summarize_campaign(part, first_line(part, replayed=self._plan), whole)
+
+    def _failure_text(self, part: ScenarioPart) -> str:
+        width = min(self._config.get_terminal_writer().fullwidth, _WIDTH_MAX)
+        return failure_text(part, replayed=self._plan, width=width, in_full=self._config.option.verbose > 1)
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_makereport(
@@ -307,6 +332,57 @@ class PytestSession:
         self._summaries[report.nodeid] = summary
         self.session_report.record(report.nodeid, summary["whole"])
 
+    # Machines -------------------------------------------------------------------------------------------
+
+    def conclude_machines(
+        self,
+        item: pytest.Item,
+        results: Sequence[MachineResult],
+        report: pytest.TestReport,
+        error: BaseException | None,
+    ) -> None:
+        """Attach the results of the machines that a test ran to its report. `error` is what it raised."""
+        summaries: list[MachineSummary] = []
+        part = None
+        for number, result in enumerate(results, start=1):
+            campaign = result.campaign(item.nodeid if number == 1 else f"{item.nodeid} ({number})")
+            if error is not None and number == len(results):
+                record_failure(campaign, error)
+            whole = self._report_of(campaign)
+            part = whole.scenarios[0]
+            summaries.append(
+                {"name": part.name, "result": result.as_json(), "campaign": self._summary_of(whole)}
+            )
+            try:
+                for listener in self.listeners:
+                    listener(whole)
+            except SagaproofError as unwritten:
+                report.outcome, report.longrepr = "failed", machine_failure(unwritten, item)
+                return
+        report.sagaproof_machines = summaries  # type: ignore[attr-defined]  # travels with the report
+        if error is None or not report.failed or not hasattr(getattr(item, "cls", None), "sagaproof_machine"):
+            return
+        if part is not None and part.findings and not part.exit_code and are_problems(error):
+            report.outcome, report.longrepr = "passed", None  # the baseline accepts them all
+        elif self._config.option.verbose < 2:
+            problems = "" if part is None else printable(self._failure_text(part))
+            report.longrepr = machine_failure(error, item, problems) or report.longrepr
+
+    def record_machines(self, summaries: Sequence[MachineSummary]) -> None:
+        """Record the results of machines that ran in this process or in a worker."""
+        for one in summaries:
+            self._machines[one["name"]] = one
+            self.session_report.record(one["name"], one["campaign"]["whole"])
+
+    def _write_machines(self) -> None:
+        machines = list(self._machines.values())
+        if machines and (file := self._config.getoption("saga_keep")):
+            self._final_lines.append(f"{keep_findings(Path(file), machines)} tests kept in {file}")
+        if machines and self._options is not None and self._options.report is not None:
+            write_results(self._options.report, machines)
+
+    # The end of the session -----------------------------------------------------------------------------
+
     @pytest.hookimpl(tryfirst=True)
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
         if self._is_worker or self._config.getoption("collectonly"):
@@ -316,6 +392,7 @@ class PytestSession:
         try:
             for line, fails in self.session_report.finish(verbose=self._config.option.verbose > 0):
                 self._add_final_line(session, line, fails=fails)
+            self._write_machines()
         except SagaproofError as error:
             self._add_final_line(session, f"harness error: {error.slug}: {error}")
 
@@ -325,9 +402,12 @@ class PytestSession:
             session.exitstatus = pytest.ExitCode.TESTS_FAILED
 
     def pytest_terminal_summary(self, terminalreporter: Any) -> None:
-        lines = [*self._final_lines]
-        if self._summaries:
-            lines = [*summary_lines(self._summaries, verbose=self._config.option.verbose > 0), *lines]
+        verbose = self._config.option.verbose > 0
+        lines = [
+            *machine_lines(list(self._machines.values()), verbose=verbose),
+            *(summary_lines(self._summaries, verbose=verbose) if self._summaries else ()),
+            *self._final_lines,
+        ]
         if not lines or self._config.option.verbose < -1:
             return
         terminalreporter.section("sagaproof", sep="-")

@@ -101,7 +101,10 @@ class _CellKey(NamedTuple):
 
 
 def difference(old: Report, new: Report) -> Diff:
-    """Compare two reports, matching scenarios by name."""
+    """Compare two reports, matching scenarios by name.
+
+    Only the problems of an `AgentMachine` are compared. Its cells, findings and locations vary by chance.
+    """
     was, now = ({one.name: one for one in report.scenarios} for report in (old, new))
     cells, others = _cells(was.values()), _cells(now.values())
     pairs = {place: (cells.get(place), others.get(place)) for place in dict.fromkeys((*cells, *others))}
@@ -151,6 +154,7 @@ def _cells(scenarios: Iterable[ScenarioPart]) -> dict[_CellKey, GridCellPart]:
     return {
         _CellKey(scenario.name, *row.key, fault): cell
         for scenario in scenarios
+        if scenario.examples is None
         for row in scenario.grid.rows
         for fault, cell in zip(scenario.grid.faults, row.cells, strict=True)
         if cell.state != "not applicable"
@@ -184,7 +188,7 @@ def _new_problems(old: ScenarioPart | None, new: ScenarioPart) -> Iterator[Probl
     before = {} if old is None else {problem.id: _operations(problem) for problem in old.problems}
     for problem in new.problems:
         added = tuple(name for name in _operations(problem) if name not in before.get(problem.id, ()))
-        if added or problem.id not in before:
+        if (added and new.examples is None) or problem.id not in before:
             yield _problem_change(new.name, problem, added)
 
 
@@ -217,6 +221,7 @@ def _findings(was: Mapping[str, ScenarioPart], now: Mapping[str, ScenarioPart]) 
     return tuple(
         FindingChange(scenario=name, known=finding.known is not None, **finding.model_dump(include=_SHARED))
         for name, scenario in now.items()
+        if scenario.examples is None
         for finding in scenario.findings
         if name not in was or finding_key(finding) not in set(map(finding_key, was[name].findings))
     )
@@ -245,6 +250,9 @@ def _setup_differences(old: ScenarioPart, new: ScenarioPart) -> Iterator[str]:
             yield f"{part.name}: the {when} report has only shard {numbers} of {part.shard.of}"
         if part.replayed is not None:
             yield f"{part.name}: the {when} report is a replay of one plan"
+    gone = [one.id for one in old.problems if all(one.id != other.id for other in new.problems)]
+    if gone and new.examples is not None:
+        yield f"{new.name}: not found again in {new.examples} generated examples: {', '.join(gone)}"
     if old.settings is None or new.settings is None:
         return
     mine, yours = old.settings.model_dump(), new.settings.model_dump()

@@ -65,7 +65,10 @@ class _Cell(NamedTuple):
 
 
 def apply_gates(report: Report, gates: Gates) -> Report:
-    """Add the result of each gate to the report, counting the cells of all scenarios together."""
+    """Add the result of each gate to the report, counting the cells of all scenarios together.
+
+    The cells of an `AgentMachine` do not count, because they differ from run to run.
+    """
     cells = list(_cells(report))
     parts = [*report.gates]
     if gates.fail_under is not None:
@@ -76,7 +79,7 @@ def apply_gates(report: Report, gates: Gates) -> Report:
 
 def _cells(report: Report) -> Iterator[_Cell]:
     for scenario in report.scenarios:
-        for row in scenario.grid.rows:
+        for row in scenario.grid.rows if scenario.examples is None else ():
             for fault, cell in zip(scenario.grid.faults, row.cells, strict=True):
                 where = f"{fault} at {row.operation} ({row.phase}, {row.attempt}) in {scenario.name}"
                 yield _Cell(CellState(cell.state), fault, row.phase, where, cell.reason)

@@ -34,6 +34,7 @@ def _example_order(one: OccurrencePart) -> tuple[object, ...]:
     except PlanError:  # such as a fault that only another version knows
         size = (inf,)
     return (
+        example.origin == "generated",  # a shrunk example is easier to read
         SEVERITIES.index(one.severity),
         size,
         example.script,
@@ -65,7 +66,7 @@ def _problem(mistake: str, occurrences: Sequence[OccurrencePart]) -> ProblemPart
     return ProblemPart(
         id=mistake,
         title=title_of(mistake, lead.step),
-        severity=lead.severity,
+        severity=min((one.severity for one in own), key=SEVERITIES.index),
         locations=tuple(dict.fromkeys(locations)),
         plan=lead.example.plan,
         fix=_fix(own),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import sys
 from types import ModuleType
 from typing import Any, ClassVar
@@ -170,6 +171,6 @@ def test_each_process_has_its_own_steps_and_nothing_private_is_imported() -> Non
     script = Script("s", (customer, mail), after_restart=(refused,))
     with pytest.raises(Found) as found:
         machine_of("A06").replay(script, "mail.send.1=crash-before")
-    steps = str(found.value).split("\n\n")[1].splitlines()[:4]
-    assert [line.rpartition("  ")[2] for line in steps] == ["ok", "no response", "restart 1", "failed"]
+    steps = re.findall(r"> agent, step (\d): (\w+)", str(found.value))
+    assert steps == [("1", "customer"), ("2", "mail"), ("1", "book")], str(found.value)
     assert "sagaproof._" not in "".join(imports_of(script))

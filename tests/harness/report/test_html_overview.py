@@ -46,12 +46,12 @@ def test_the_title_counts_only_new_problems() -> None:
 @pytest.mark.parametrize(
     ("update", "title"),
     [
-        ({"status": "clean", "incomplete": ()}, "No problems"),
-        ({"status": "incomplete"}, "Incomplete: no problems"),
-        ({"status": "error"}, "Harness error: no problems"),
-        ({"status": "clean", "expected_met": False}, "Not as expected: no problems"),
+        ({"status": "clean", "incomplete": ()}, "No problems in"),
+        ({"status": "incomplete"}, "Incomplete: no problems in"),
+        ({"status": "error"}, "Harness error after"),
+        ({"status": "clean", "expected_met": False}, "Not as expected: no problems in"),
     ],
 )
 def test_the_title_does_not_make_a_failed_run_look_like_a_pass(update: dict[str, object], title: str) -> None:
     scenario = SCENARIO.model_copy(update={"problems": (), "findings": (), **update})
-    assert overview(Report(scenarios=(scenario,))).title == f"{title} in 1200 runs"
+    assert overview(Report(scenarios=(scenario,))).title == f"{title} 1200 runs"

@@ -42,7 +42,9 @@ def test_the_headline_speaks_proper_english(scenario: ScenarioPart, count: int, 
     assert headline(fewer).startswith(words)
 
 
-@pytest.mark.parametrize(("status", "head"), [("error", "harness error: "), ("incomplete", "incomplete: ")])
+@pytest.mark.parametrize(
+    ("status", "head"), [("error", "harness error after "), ("incomplete", "incomplete: ")]
+)
 def test_the_headline_begins_with_what_spoils_the_result(
     scenario: ScenarioPart, status: str, head: str
 ) -> None:
@@ -137,3 +139,8 @@ def test_what_is_left_out_everywhere_is_told_once_with_its_reason(explored: Call
     ]
     assert as_html(report).count("<td>everywhere</td><td>crash-*</td>") == 1
     assert "crash-before" not in report.scenarios[0].grid.faults
+
+
+def test_the_headline_of_a_harness_error_does_not_say_that_there_are_no_problems(scenario):
+    broken = scenario.model_copy(update={"status": "error", "problems": (), "findings": (), "runs": 2})
+    assert headline(broken).startswith("harness error after 2 runs (")

@@ -9,7 +9,7 @@ from typing import Final
 from sagaproof._model.fault import REDIRECTS, applicable
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import Operation
-from sagaproof._model.point import PointClass
+from sagaproof._model.point import Phase, PointClass
 from sagaproof._report.formatting import one_line
 from sagaproof._report.schema import GridCellPart
 from sagaproof._search.campaign import Campaign, Cell
@@ -59,6 +59,13 @@ def grid_cell(campaign: Campaign, operation: Operation, where: PointClass, fault
         return _counted(cell, reason)
     if reason:
         return empty_cell(CellState.EXCLUDED, reason)
+    if campaign.sample is not None:
+        return _unsampled(campaign, where, fault)
+    return _unexplored(campaign, where, fault)
+
+
+def _unexplored(campaign: Campaign, where: PointClass, fault: str) -> GridCellPart:
+    """Return a cell for which a systematic search counted no plan."""
     if unfinished := _why_unfinished(campaign):
         return empty_cell(CellState.SKIPPED, unfinished)
     why = _why_unreachable(campaign, where, fault)
@@ -107,6 +114,16 @@ def _counted(cell: Cell, reason: str) -> GridCellPart:
         rule=None if pruned is None else pruned.rule,
         representative=None if pruned is None else str(pruned.instead),
     )
+
+
+def _unsampled(campaign: Campaign, where: PointClass, fault: str) -> GridCellPart:
+    """Return a cell that no generated example met. It counts as skipped unless none could have."""
+    follows_a_fault = where.attempt == "retry" and where.phase is not Phase.UNDO
+    if follows_a_fault and campaign.settings.profile.is_lenient:
+        return empty_cell(CellState.UNREACHABLE, "at this level, only compensations get a second fault")
+    if FAULTS[fault].needs_key and campaign.facts is not None and not campaign.facts.keys:
+        return empty_cell(CellState.UNREACHABLE, "no call here carries a key")
+    return empty_cell(CellState.SKIPPED, "no generated example had this fault here")
 
 
 def _why_unfinished(campaign: Campaign) -> str:

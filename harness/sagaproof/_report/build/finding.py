@@ -20,6 +20,7 @@ from sagaproof._report.formatting import PathShortener, one_line, printable, to_
 from sagaproof._report.schema import Case, ErrorPart, FindingPart, Residue, Step, ToldPart, TwinPart, WorldRow
 from sagaproof._report.timeline.faults import fault_parts
 from sagaproof._report.timeline.rows import timeline
+from sagaproof._search.campaign import Sample
 
 __all__ = ["finding_part", "replay_line", "snippet", "world_rows"]
 
@@ -27,15 +28,17 @@ _RowKey = tuple[str, str, str]
 _SAFE: Final = re.compile(r"[\w@%+=:,./-]+")
 
 
-def finding_part(finding: Finding, name: str, sites: PathShortener, level: str = "") -> FindingPart:
+def finding_part(
+    finding: Finding, name: str, sites: PathShortener, level: str = "", sample: Sample | None = None
+) -> FindingPart:
     """Convert a finding of the scenario `name`. Without a history it has no timeline or state diff.
 
-    `level` is the level that its replay must name, if any.
+    `level` is the level that its replay must name, if any. `sample` is given if its script was generated.
     """
     history = finding.history
     steps = () if history is None else timeline(history, sites, finding.calls)
     runs = (history, finding.twin_history) if finding.over_runs else (history,)
-    return FindingPart(
+    part = FindingPart(
         check=finding.check,
         claim=None if finding.claim is None else finding.claim.value,
         where=tuple(map(str, finding.key.classes)),
@@ -63,6 +66,12 @@ def finding_part(finding: Finding, name: str, sites: PathShortener, level: str =
         residue=() if history is None else tuple(_residue(e, history) for e in history.residue),
         told=None if history is None else _reported_outcome(history, sites),
         twin=_twin(finding, sites),
+    )
+    if sample is None:
+        return part
+    test, origin = sample.tests[part.script], "shrunk" if part.script in sample.shrunk else "generated"
+    return part.model_copy(
+        update={"replay": f"pytest -k {test.name}", "snippet": test.source, "origin": origin}
     )
 
 

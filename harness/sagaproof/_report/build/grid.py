@@ -25,12 +25,17 @@ _POSITIONS: Final = ("before-pivot", "pivot", "after-pivot")
 
 def grid(campaign: Campaign) -> GridPart:
     """Build the grid of a campaign, without empty columns. It is empty if the fault-free run did not end."""
-    if campaign.baseline is None:
+    operations: Mapping[str, Operation]
+    if campaign.sample is not None:
+        operations = {one.full: one for one in campaign.sample.reached.values()}
+        classes = sorted(((where, 0) for where in campaign.sample.reached), key=lambda row: row_order(*row))
+    elif campaign.baseline is not None:
+        operations, classes = campaign.baseline.operations, _row_classes(campaign)
+    else:
         return GridPart(faults=(), rows=())
-    operations = campaign.baseline.operations
     faults = _columns(campaign)
     rows, used = [], set()
-    for where, step in _row_classes(campaign):
+    for where, step in classes:
         cells = {fault: grid_cell(campaign, operations[where.operation], where, fault) for fault in faults}
         applying = {fault for fault, cell in cells.items() if cell.state != "not applicable"}
         used |= applying

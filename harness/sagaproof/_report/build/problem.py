@@ -35,7 +35,7 @@ def occurrence_part(
         location=_location(cause, history, sites) if cause.operation else None,
         advice=() if history is None else advice_for(cause, history.operations, campaign.settings.level),
         findings=tuple(sorted(map(str, occurrence.findings))),
-        example=finding_part(example, campaign.name, sites, level),
+        example=finding_part(example, campaign.name, sites, level, campaign.sample),
     )
 
 

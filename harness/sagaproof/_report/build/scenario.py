@@ -86,7 +86,7 @@ def _scenario(outcome: Outcome, campaign: Campaign, *, stable: bool) -> Scenario
         runs=campaign.runs,
         problems=group(occurrences),
         findings=tuple(
-            finding_part(finding, campaign.name, sites, _replay_level(campaign))
+            finding_part(finding, campaign.name, sites, _replay_level(campaign), campaign.sample)
             for finding in campaign.findings
         ),
         tally=rows(campaign),
@@ -109,6 +109,7 @@ def _scenario(outcome: Outcome, campaign: Campaign, *, stable: bool) -> Scenario
         fault_free=_history_digest(campaign.baseline),
         revision=None if stable else next(filter(None, map(os.environ.get, REVISION_NAMES)), None),
         warnings=_warnings(campaign),
+        examples=None if campaign.sample is None else campaign.sample.examples,
     )
 
 
@@ -140,7 +141,7 @@ def _warnings(campaign: Campaign) -> tuple[WarningPart, ...]:
             text=caveat.text,
             plan=str(plan),
             script=script,
-            replay=_replay(campaign, script, plan),
+            replay=_replay(campaign, script, plan) if campaign.sample is None else "",
         )
         for caveat, (script, plan) in sorted(campaign.warnings.items())
     )

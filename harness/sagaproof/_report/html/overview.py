@@ -10,6 +10,7 @@ from sagaproof._report.formatting import plural
 from sagaproof._report.html.problem import classification
 from sagaproof._report.problems import problems_of
 from sagaproof._report.schema import CellsPart, Report, ScenarioPart
+from sagaproof._report.text.console import effort_text
 
 __all__ = ["overview", "verdict"]
 
@@ -30,12 +31,13 @@ class Plans(NamedTuple):
 
 
 class Overview(NamedTuple):
-    """The totals. `problems` counts the new, known and expected ones."""
+    """The totals. `problems` counts the new, known and expected ones. `plans` omits generated examples."""
 
     problems: Counter[str]
     findings: int
     warnings: int
-    runs: int
+    effort: str
+    examples: int
     plans: Plans
     cells: dict[str, int]
     verdicts: Counter[str]
@@ -47,9 +49,10 @@ class Overview(NamedTuple):
         """The result in a few words, such as `2 problems in 281 runs`."""
         new = self.problems["new"]
         noun = "new problem" if self.problems.total() > new else "problem"
-        found = f"{plural(new, noun) if new else f'no {noun}s'} in {plural(self.runs, 'run')}"
+        found = f"{plural(new, noun) if new else f'no {noun}s'} in {self.effort}"
+        if self.has_errors:
+            return f"Harness error after {self.effort}" + (f", with {plural(new, noun)}" if new else "")
         caveats = (
-            ("harness error", self.has_errors),
             ("incomplete", self.verdicts["incomplete"]),
             ("not as expected", self.verdicts["not as expected"] and not new),
         )
@@ -59,7 +62,7 @@ class Overview(NamedTuple):
 def overview(report: Report) -> Overview:
     """Add up the scenarios of a report."""
     scenarios = report.scenarios
-    rows = [row for one in scenarios for row in one.tally if row.attempted]
+    rows = [row for one in scenarios if one.examples is None for row in one.tally if row.attempted]
     plans = Plans(
         reachable=sum(row.reachable for row in rows),
         run=sum(row.run for row in rows),
@@ -73,7 +76,8 @@ def overview(report: Report) -> Overview:
         problems=Counter(classification(problem, one) for one in scenarios for problem in problems_of(one)),
         findings=sum(len(one.findings) for one in scenarios),
         warnings=sum(len(one.warnings) for one in scenarios),
-        runs=sum(one.runs for one in scenarios),
+        effort=effort_text(scenarios),
+        examples=sum(one.examples or 0 for one in scenarios),
         plans=plans,
         cells={name: sum(getattr(one.cells, name) for one in scenarios) for name in CellsPart.model_fields},
         verdicts=Counter(verdict(one) for one in scenarios),

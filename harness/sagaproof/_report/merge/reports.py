@@ -129,7 +129,7 @@ def _comparable_groups(originals: Sequence[Original], layers: Sequence[Layer]) -
     yield [
         _Labelled(layer.label, layer.part)
         for layer in layers
-        if layer.part.shard is None and layer.part.replayed is None
+        if layer.part.shard is None and layer.part.replayed is None and layer.part.examples is None
     ]
     # Complete sets of shards were compared as a whole above.
     cut = [one for layer in layers if layer.part.shard is not None for one in layer.originals]

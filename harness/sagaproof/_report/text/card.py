@@ -56,7 +56,21 @@ def problem_card(problem: ProblemPart, *, width: int = 100) -> list[str]:
         *_wrapped("   fix     ", problem.fix, width),
         *_wrapped("   checks  ", ", ".join(checks), width),
         *([f"   explain {example.help}"] if example.help else []),
-        f"   replay  {example.replay}",
+        *_replay(example, [example.replay]),
+    ]
+
+
+def _replay(finding: FindingPart, commands: Sequence[str]) -> list[str]:
+    """Return the replay commands. For a generated script they are followed by the test that they run."""
+    if finding.origin == "given":
+        return [f"   replay  {command}" for command in commands]
+    test = finding.snippet.rstrip("\n").split("\n")
+    return [
+        f"   replay  add the test below, then run: {finding.replay}",
+        "",
+        "Paste this into a test:",
+        "",
+        *test,
     ]
 
 
@@ -80,7 +94,7 @@ def card(finding: FindingPart, also: Sequence[FindingPart] = (), *, width: int =
         *_wrapped("   because ", finding.because, width),
         *(line for other in also for line in _wrapped(f"   also: {other.check}  ", other.says, width)),
         *([f"   explain {finding.help}"] if finding.help else []),
-        *(f"   replay  {line}" for line in Group(finding, tuple(also)).replays),
+        *_replay(finding, Group(finding, tuple(also)).replays),
     ]
 
 

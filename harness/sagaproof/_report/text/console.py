@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from io import StringIO
 from typing import Final
 
@@ -25,6 +25,7 @@ __all__ = [
     "EscapingConsole",
     "as_text",
     "count_text",
+    "effort_text",
     "gaps_text",
     "headline",
     "level_line",
@@ -59,9 +60,19 @@ def headline(scenario: ScenarioPart) -> str:
     """Return a line like `1 problem from 2 findings in 281 runs`, followed by the tally and the gaps."""
     if scenario.status == "empty":
         return f"nothing to run: {tally_line(scenario)}"
-    head = {"error": "harness error: ", "incomplete": "incomplete: "}.get(scenario.status, "")
-    runs = plural(scenario.runs, "run")
-    return f"{head}{count_text(scenario)} in {runs} ({tally_line(scenario)}){gaps_text(scenario)}"
+    found, effort = count_text(scenario), effort_text([scenario])
+    result = f"{'incomplete: ' if scenario.status == 'incomplete' else ''}{found} in {effort}"
+    if scenario.status == "error":
+        result = f"harness error after {effort}" + (f", with {found}" if scenario.findings else "")
+    return f"{result} ({tally_line(scenario)}){gaps_text(scenario)}"
+
+
+def effort_text(scenarios: Sequence[ScenarioPart]) -> str:
+    """Return a phrase like `281 runs`, `200 generated examples`, or both."""
+    runs = [one.runs for one in scenarios if one.examples is None]
+    examples = [one.examples for one in scenarios if one.examples is not None]
+    parts = [plural(sum(runs), "run")] if runs or not examples else []
+    return " and ".join([*parts, *([plural(sum(examples), "generated example")] if examples else [])])
 
 
 def count_text(scenario: ScenarioPart) -> str:
@@ -99,6 +110,8 @@ def tally_line(scenario: ScenarioPart) -> str:
     if not tried:
         return "nothing was attempted"
     depth = f"with up to {plural(tried[-1].k, 'fault')}" if tried[-1].k else "without faults"
+    if scenario.examples is not None:
+        return f"a random sample of the plans {depth}"
     if scenario.status == "empty":
         return f"{_shard_prefix(scenario)}empty: all plans {depth} belong to other shards"
     reachable, run, pruned, skipped = (

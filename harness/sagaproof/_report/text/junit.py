@@ -44,6 +44,7 @@ def _suite(scenario: ScenarioPart) -> ET.Element:
     if scenario.seconds is not None:
         suite.set("time", f"{scenario.seconds:.3f}")
     texts = {f"plans of {row.k} faults": row.text for row in scenario.tally}
+    texts |= {} if scenario.examples is None else {"generated examples": str(scenario.examples)}
     texts["cells"] = f"{scenario.cells.covered} of {scenario.cells.coverable} covered"
     properties = ET.SubElement(suite, "properties")
     for name, value in texts.items():

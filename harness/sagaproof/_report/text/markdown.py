@@ -12,7 +12,7 @@ from sagaproof._report.formatting import plural
 from sagaproof._report.problems import new_problems, problems_of
 from sagaproof._report.schema import ProblemPart, Report, ScenarioPart
 from sagaproof._report.text.card import place_of
-from sagaproof._report.text.console import gaps_text, tally_line
+from sagaproof._report.text.console import effort_text, gaps_text, tally_line
 
 __all__ = ["BYTES_MAX", "as_markdown"]
 
@@ -45,9 +45,11 @@ def as_markdown(report: Report, *, bytes_max: int = BYTES_MAX) -> str:
 def _headline(report: Report) -> str:
     failing = sum(scenario.exit_code != 0 for scenario in report.scenarios)
     found = sum(len(new_problems(scenario)) for scenario in report.scenarios)
-    runs = sum(scenario.runs for scenario in report.scenarios)
     many = f"{failing} of {len(report.scenarios)} scenarios failed, " if failing else ""
-    return f"## sagaproof: {many}{plural(found, 'problem') if found else 'no problems'} in {runs} runs"
+    effort = effort_text(report.scenarios)
+    if not found and any(scenario.status == "error" for scenario in report.scenarios):
+        return f"## sagaproof: {many}harness error after {effort}"
+    return f"## sagaproof: {many}{plural(found, 'problem') if found else 'no problems'} in {effort}"
 
 
 def _table(report: Report) -> Iterator[str]:
@@ -97,8 +99,14 @@ def _block(problem: ProblemPart, scenario: ScenarioPart) -> Iterator[str]:
         yield f"- {_code(place)}{f' {_code(source)}' if source else ''}"
     if problem.fix:
         yield f"\n**Fix:** {_escaped(problem.fix)}"
-    fence = _fence(problem.example.replay).ljust(3, "`")
-    yield f"\n{fence}sh\n{problem.example.replay}\n{fence}"
+    if problem.example.origin != "given":
+        yield _code_block("python", problem.example.snippet.rstrip())
+    yield _code_block("sh", problem.example.replay)
+
+
+def _code_block(language: str, text: str) -> str:
+    fence = _fence(text).ljust(3, "`")
+    return f"\n{fence}{language}\n{text}\n{fence}"
 
 
 def _fence(text: str) -> str:
