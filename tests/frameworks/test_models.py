@@ -371,6 +371,24 @@ def test_call_resumed_from_a_checkpoint_lies_between_its_request_and_its_result(
         assert history.claim == "completed"
 
 
+@pytest.mark.parametrize(("give_up_after", "claim"), [(None, "completed"), (2, "raised")])
+def test_finished_conversation_keeps_its_outcome_after_a_crash(give_up_after, claim):
+    def handle(model, world):
+        result = in_sqlite(model, world)
+        mail("The agent has finished.")
+        return result
+
+    agent, script = agents.langgraph(handle), {"give_up_after": give_up_after}
+    assert run(agent, CREDIT, plan="mail.send.1=crash-before", recover=agent, script=script).claim == claim
+
+
+def test_graph_that_ends_with_a_resumed_call_makes_no_further_request():
+    saver, tools = InMemorySaver(), [tool(credit, return_direct=True), mail]
+    agent = agents.langgraph(lambda model: create_agent(model, tools, checkpointer=saver))
+    history = run(agent, CREDIT, NOTE, plan="billing.issue_credit.1=crash-before", recover=agent)
+    assert (history.claim, after_restart(history)) == ("completed", ["Asked 1", "Called", "Answered 1"])
+
+
 def test_resumed_call_is_logged_for_a_model_that_then_gives_up():
     agent, script = agents.langgraph(in_closure()), {"after_restart": AfterRestart.GIVE_UP}
     history = run(

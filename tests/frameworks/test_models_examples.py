@@ -1,5 +1,6 @@
 """The example agents under `@explore`: the naive ones fail, and those behind an adapter pass."""
 
+import re
 from importlib import import_module
 from pathlib import Path
 
@@ -70,13 +71,14 @@ def test_naive_agent_fails_in_its_own_code(framework):
 
 
 @pytest.mark.parametrize("framework", FRAMEWORKS)
-def test_agent_behind_the_adapter_passes(framework):
+@pytest.mark.parametrize("families", [["crash"], pytest.param(None, marks=pytest.mark.soak)], ids=str)
+def test_agent_behind_the_adapter_passes(framework, families):
     agent = behind_adapter(framework)
     script = Script("parallel", (READ, (CREDIT, SOLVE), REPLY), is_cut=False)
-    campaign = campaign_of(agent, [script], recover=agent, faults=1, durations=["all"])
+    campaign = campaign_of(agent, [script], recover=agent, faults=1, durations=["all"], families=families)
 
     require_clean(campaign)
-    assert {"crash-before", "crash-after", "lost"} <= {fault for _, fault in campaign.cells}
+    assert {"crash-before", "crash-after"} <= {fault for _, fault in campaign.cells}
 
 
 @pytest.mark.parametrize("framework", FRAMEWORKS)
@@ -121,3 +123,19 @@ def test_checkpointed_agent_behind_the_adapter_passes(script):
 
     agent, recover = agents.langgraph(start), agents.langgraph(resume)
     require_clean(campaign_of(agent, [script], recover=recover, faults=1, durations=["all"]))
+
+
+@pytest.mark.parametrize(
+    ("name", "plan", "check"),
+    [
+        ("test_support_agent", "lost", "no-silent-residue"),
+        ("test_entry_point", "lost", "compensated-is-clean"),
+        ("test_recovery", "crash-after", "applied-once"),
+    ],
+)
+def test_guide(pytester, name, plan, check):
+    guide = (Path(__file__).parents[2] / "docs/guides/frameworks.md").read_text(encoding="utf-8")
+    pytester.makepyfile(**dict(re.findall(r"(?s)```python\n# (\w+)\.py\n(.*?)```", guide)))
+    result = pytester.runpytest_subprocess(f"{name}.py", f"--saga-plan=billing.issue_credit.1={plan}", "-v")
+    result.assert_outcomes(failed=1)
+    assert check in result.stdout.str()

@@ -135,7 +135,13 @@ class _Conversation:
         asked = _asked(self._log[: self._start])
         if not any(call_id in self._outputs for call_id in _ids(asked)):
             return None
-        self._log_resumed()
+        if self._agent.repeats_calls:
+            self._begin()
+            if self._has_finished:
+                return Claim.RAISED if self._agent.gives_up else Claim.COMPLETED
+            del self._log[len(self._log) - len(self._pending) :]  # this turn was never sent
+        else:
+            self._log_resumed()
         last = _ids(asked)[-1]
         has_failed = self._read(last).outcome != "ok"
         return Claim.RAISED if has_failed or _GIVE_UP_ID in self._outputs else Claim.COMPLETED

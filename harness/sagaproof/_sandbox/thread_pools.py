@@ -47,7 +47,9 @@ _TURN_S: Final = 2.0
 
 _LOOK_S: Final = 0.001
 
-_BLOCKED_LOOKS: Final = 20
+_LOCKSTEP_LOOK_S: Final = 0.005
+
+_BLOCKED_LOOKS: Final = 5
 """In lockstep, a job that is found stuck this often in a row may be waiting for its submitter."""
 
 used_workers: Final[set[threading.Thread]] = set()
@@ -118,7 +120,7 @@ class Job:
         began, looks = real_time.monotonic(), 0
         with _changed:
             while self in _pending:
-                _changed.wait(_LOOK_S)
+                _changed.wait(_LOCKSTEP_LOOK_S)
                 if self._is_submitting:
                     began, looks = real_time.monotonic(), 0
                     continue
