@@ -99,7 +99,8 @@ class McpDriver:
             )
         client = await self._stack.enter_async_context(Client(server))
         self._connection = (client, world)
-        offered, cursor = {}, None
+        offered: dict[str, OfferedTool] = {}
+        cursor = None
         while True:
             page = await client.list_tools(cursor=cursor)
             offered |= {tool.name: OfferedTool(tool.name, tool.input_schema.copy) for tool in page.tools}
