@@ -11,6 +11,7 @@ from sagaproof._checks.analysis.wording import call_at, effect_text, intent_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
+from sagaproof._model.event import Meddled
 from sagaproof._model.history import History
 
 __all__ = ["CompletedIsComplete"]
@@ -46,6 +47,8 @@ class CompletedIsComplete:
         if twin is history or history.is_like_twin:
             return HELD
         missing = twin.net - history.net - left_unasked(history, twin) - _escalated_later(history, twin)
+        if missing:
+            missing -= _done_by_another_writer(history, twin)
         return _lacks(history, twin, next(iter(missing))) if missing else HELD
 
 
@@ -55,6 +58,20 @@ def _escalated_later(history: History, twin: History) -> Counter[Hashable]:
     if here is None or there is None or all(history.applied_at[case.id] < here for case in history.cases):
         return Counter()
     return Counter(twin.meaning(effect) for effect in twin.standing if twin.applied_at[effect.id] >= there)
+
+
+def _done_by_another_writer(history: History, twin: History) -> Counter[Hashable]:
+    """Return the fault-free effects whose calls succeeded here, but found the change already made."""
+    done: Counter[Hashable] = Counter()
+    since = next((at for at, event in enumerate(history.events) if isinstance(event, Meddled)), None)
+    if since is None:
+        return done
+    for call in history.calls:
+        last = call.arrivals[-1]
+        if call.ok and not call.effects and last.position > since and last.called.fault is None:
+            same = (e for e in twin.standing if e.full == call.operation.full)
+            done.update({twin.meaning(e) for e in same if twin.calls[e.call].first.args == call.first.args})
+    return done
 
 
 def _judge_undone(history: History, *, of_its_own: bool) -> Verdict | None:
