@@ -21,6 +21,7 @@ async def screen_with_async_client(_world):
 
 
 async def screen_in_a_thread(_world):
+    await asyncio.sleep(0.1)  # the model's timer is set before the thread's call moves the clock
     await asyncio.to_thread(httpx.get, URL, timeout=5)
 
 

@@ -65,6 +65,7 @@ def test_other_tasks_keep_their_pace_during_a_slow_response(credit, system):
         world.billing.add_customer("c")
         ticks.clear()
         ticker = asyncio.create_task(tick())
+        await asyncio.sleep(0)  # its first timer is set before a thread's call moves the clock
         await credit(world)
         ticks.append("response")
         await ticker
@@ -219,3 +220,16 @@ def test_a_slow_call_ends_although_the_loop_waits_for_a_job_that_is_queued_behin
     waits = []
     assert findings(explored(saga, "billing.issue_credit.1=slow")) == set()
     assert waits[-1] == pytest.approx(5, abs=0.1)
+
+
+@pytest.mark.parametrize(
+    ("also", "is_complete"), [("", True), (",crm.set_ticket_status.2=soft-error", False)]
+)
+def test_a_change_that_another_writer_has_already_made_is_not_missing(also, is_complete):
+    def saga(world):
+        world.crm.add_ticket("9104")
+        for status in ("solved", "pending"):  # the other writer makes it pending
+            httpx.put("https://crm.test/tickets/9104/status", json={"status": status})
+
+    found = findings(explored(saga, f"crm.set_ticket_status.1=meddled{also}"))
+    assert any(finding.startswith("completed-is-complete") for finding in found) != is_complete
