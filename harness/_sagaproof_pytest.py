@@ -95,7 +95,7 @@ def pytest_pycollect_makeitem(collector: pytest.Collector, obj: object) -> None:
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Read the options and, for a replay, deselect the tests that the plan does not fit."""
-    if _has_options(config) or _MACHINES in sys.modules or any(_needs_session(item) for item in items):
+    if _has_options(config) or any(map(_needs_session, items)) or _has_machines(items):
         _session(config).select(items)
 
 
@@ -173,6 +173,17 @@ def _is_xdist_controller(config: pytest.Config) -> bool:
 def _needs_session(item: pytest.Item) -> bool:
     explored = hasattr(getattr(item, "obj", None), "sagaproof_exploration")
     return explored or "world" in getattr(item, "fixturenames", ())
+
+
+def _has_machines(items: list[pytest.Item]) -> bool:
+    """Return whether the module of any test has an `AgentMachine` or the `TestCase` of one."""
+    if _MACHINES not in sys.modules:
+        return False
+    from sagaproof import AgentMachine
+
+    modules = {getattr(item, "module", None) for item in items}
+    classes = (one for module in modules if module for one in vars(module).values() if inspect.isclass(one))
+    return any(AgentMachine in one.__mro__ or "sagaproof_machine" in vars(one) for one in classes)
 
 
 def _session(config: pytest.Config) -> PytestSession:
