@@ -453,6 +453,31 @@ def test_other_requests_to_the_model_do_not_advance_the_script():
     assert (history.claim, applied(history)) == ("completed", ["billing.issue_credit", "mail.send"])
 
 
+def test_fault_may_end_the_agent_before_it_calls_the_model():
+    def handle(model):
+        try:
+            mail("Starting.")
+        except httpx.HTTPError:
+            return "refused"
+        return graph(model, [credit])
+
+    assert run(agents.langgraph(handle), CREDIT, plan="mail.send.1=503").claim == "refused"
+
+
+@pytest.mark.parametrize("framework", ["pydantic_ai", "openai_agents", "mcp"])
+def test_parallel_call_overtakes_one_whose_thread_waits_for_a_slow_response(framework):
+    finished = []
+
+    def pay(amount: int) -> None:
+        """Credit the customer."""
+        credit(amount)
+        finished.append(amount)
+
+    turn = (ToolCall("pay", {"amount": 1}), ToolCall("pay", {"amount": 2}))
+    run(agent_with(framework, pay), turn, plan="billing.issue_credit.1=slow")
+    assert finished == [2, 1]
+
+
 def test_script_can_hand_off():
     def build(model):
         billing = openai.Agent("billing", model=model, tools=[openai.function_tool(credit)])
@@ -508,6 +533,7 @@ async def only_async(amount: int) -> dict:
     ("factory", "calls", "options", "message"),
     [
         (lambda _: None, [CREDIT], {}, "never called the model"),
+        (lambda model: model.nope, [CREDIT], {}, "never called the model.*raised AttributeError"),
         (lambda _: StateGraph(MessagesState), [CREDIT], {}, "not compiled"),
         (lambda model: stream_langgraph(model), [CREDIT], {}, "returned an awaitable"),  # noqa: PLW0108
         (lambda m: create_agent(m, [only_async]), [CREDIT._replace(tool="only_async")], {}, "synchronously"),

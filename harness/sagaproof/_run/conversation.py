@@ -49,11 +49,13 @@ async def converse(
         result = await driver.run(world, conversation.respond, restarted=restarted)
     except Exception as error:
         conversation.raise_own_error(error)
+        conversation.require_use(error)
         raise
     finally:
         world.gate.actor.process.raise_if_dead()
         world.gate.actor.calls.requested.end()
     conversation.raise_own_error(None)
+    conversation.require_use(None)
     outcome = conversation.end(driver.framework.outputs_of(result))
     if has_claim or is_claim(result):
         return result
@@ -112,15 +114,21 @@ class _Conversation:
             seen.add(id(caught))
             caught = caught.__cause__
 
+    def require_use(self, error: Exception | None) -> None:
+        """Raise `UsageError` if the agent ended without the model, although no fault kept it from that."""
+        gate = self._world.gate
+        if self._has_begun or self._restarted or gate.plan or gate.injected:
+            return
+        how = "returned" if error is None else f"raised {type(error).__name__} ({error})"
+        raise UsageError(
+            f"the agent never called the model with tools, and {how}",
+            advice="The factory must build the agent with the model that it receives, and either return the "
+            "agent or run it.",
+        ) from error
+
     def end(self, outputs: Mapping[str, ToolOutput]) -> Claim | None:
         """Return the outcome after the agent has returned, or None if nothing shows it."""
         self._outputs.update(outputs)
-        if not self._has_begun and not self._restarted:
-            raise UsageError(
-                f"the agent of agents.{self._driver.factory.framework}() never called the model with tools",
-                advice="The factory must build the agent with the model that it receives, and either return "
-                "the agent or run it.",
-            )
         if not self._has_begun:
             return self._end_restored()
         if self._has_finished:

@@ -66,17 +66,22 @@ class ResponseDelay:
         """Wait in a thread that a loop awaits, until a timer of that loop fires."""
         job: Any = current_job()
         clock, loop = self._clock, job.loop
-        due, done = clock.elapsed + seconds, threading.Event()
+        due, done, was_held = clock.elapsed + seconds, threading.Event(), job.is_held
 
         def start() -> None:
             if not done.is_set():
                 delayed_jobs.add(job)
-                loop.call_later(due - clock.elapsed, wake)
+                loop.call_later(due - clock.elapsed, on_time)
 
         def wake() -> None:
             if not done.is_set():
                 delayed_jobs.discard(job)
                 done.set()
+
+        def on_time() -> None:
+            if was_held and not done.is_set():
+                job.hold(wake)
+            wake()
 
         clock.timed = True
         self._due.append(due)
@@ -84,6 +89,7 @@ class ResponseDelay:
             job.leave_turn()
             with polling(), suppress(RuntimeError):  # the loop is closed
                 loop.call_soon_threadsafe(start)
+                job.release()
                 self._wait_while_time_passes(done)
         finally:
             wake()
@@ -105,7 +111,7 @@ class ResponseDelay:
         if job is None:
             return
         job.give_way()
-        if job.loop is not None:
+        if job.loop is not None and not job.is_held:
             _wait_for_turns(job.loop)
 
 

@@ -24,7 +24,7 @@ from sagaproof._sandbox import real_time
 from sagaproof._sandbox.active_run import ActiveRun, run_of_thread
 from sagaproof._sandbox.call_sites import stacks
 from sagaproof._sandbox.cpu_time import cpu_times
-from sagaproof._sandbox.idle_threads import is_blocked
+from sagaproof._sandbox.idle_threads import is_blocked, is_idle
 from sagaproof._sandbox.patching import require
 
 __all__ = [
@@ -77,6 +77,8 @@ class Job:
         self._turn_began: float | None = None
         self._last_look = (0.0, 0.0)
         self._is_submitting = False
+        self.is_held = False
+        """Whether its submitter or loop waits for it in lockstep."""
 
     def call(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Call the function in its turn, with the worker thread as part of the run."""
@@ -115,25 +117,45 @@ class Job:
                 _pending.remove(self)
             _changed.notify_all()
 
-    def wait(self) -> None:
-        """Block until the job has ended and its worker is idle, or until it needs another thread to act."""
-        began, looks = real_time.monotonic(), 0
+    def hold(self, start: Callable[[], object]) -> None:
+        """Start or wake the job, and wait until it has ended, is released or needs another thread to act."""
+        parent = current_job()
+        if parent is not None and parent.pool is self.pool:
+            parent.leave_turn()
+        self.is_held = True
+        with nullcontext() if parent is None else parent.submitting():
+            start()
+            if self._wait_for_end():
+                self._wait_for_idle_worker()
+        self.is_held = False
+
+    def release(self) -> None:
+        """Let whoever holds the job continue."""
         with _changed:
-            while self in _pending:
-                _changed.wait(_LOCKSTEP_LOOK_S)
+            self.is_held = False
+            _changed.notify_all()
+
+    def _wait_for_end(self) -> bool:
+        began, looks = real_time.monotonic(), 0
+        self._last_look = (0.0, 0.0)
+        with _changed:
+            while self in _pending and self.is_held:
+                if _changed.wait(_LOCKSTEP_LOOK_S):
+                    continue
                 if self._is_submitting:
                     began, looks = real_time.monotonic(), 0
                     continue
                 is_queued = self.thread is None and not _has_free_worker(self.pool)
                 looks = looks + 1 if is_queued or self._is_blocked() else 0
-                if self in _pending and (
-                    looks >= _BLOCKED_LOOKS or self._is_stalled() or real_time.monotonic() - began > _TURN_S
-                ):
-                    return
-        # Otherwise chance decides whether the next job gets this worker or a new one.
-        idle: threading.Semaphore = self.pool._idle_semaphore  # noqa: SLF001
-        if idle.acquire(timeout=_STALLED_S):
-            idle.release()
+                if looks >= _BLOCKED_LOOKS or self._is_stalled() or real_time.monotonic() - began > _TURN_S:
+                    break
+            return self not in _pending
+
+    def _wait_for_idle_worker(self) -> None:
+        """Otherwise chance decides when the result arrives, and whether the next job gets a new worker."""
+        ident, deadline = self.thread and self.thread.ident, real_time.monotonic() + _TURN_S
+        while (frame := stacks().get(ident or 0)) and not is_idle(frame) and real_time.monotonic() < deadline:
+            real_time.sleep(_LOOK_S / 10)
 
     @contextmanager
     def submitting(self) -> Iterator[None]:
@@ -225,17 +247,12 @@ def pools_follow_runs() -> Iterator[None]:
             return original(pool, fn, *args, **kwargs)
         caller = sys._getframe(1)  # noqa: SLF001
         is_awaited = caller.f_code.co_name == "run_in_executor" and "self" in caller.f_locals
-        loop = caller.f_locals["self"] if is_awaited else None
+        job = Job(run, pool, caller.f_locals["self"] if is_awaited else None)
         if not _lockstep:
-            return start(Job(run, pool, loop), fn, *args, **kwargs)
-        job, parent = Job(run, pool, None), current_job()  # a loop that waits for the job cannot take turns
-        if parent is not None and parent.pool is pool:
-            parent.leave_turn()
-        with nullcontext() if parent is None else parent.submitting():
-            future = start(job, fn, *args, **kwargs)
-            job.wait()
-        job.loop = loop
-        return future
+            return start(job, fn, *args, **kwargs)
+        started: list[Future[Any]] = []
+        job.hold(lambda: started.append(start(job, fn, *args, **kwargs)))
+        return started[0]
 
     def start(job: Job, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
         with _changed:
