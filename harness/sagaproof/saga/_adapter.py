@@ -13,7 +13,7 @@ from uuid import uuid4
 from sagaproof.saga._engine import calls, ending
 from sagaproof.saga._engine.admission import Call
 from sagaproof.saga._engine.ending import Status
-from sagaproof.saga._engine.ports import run_sync, shielded
+from sagaproof.saga._engine.ports import Latch, run_sync, shielded
 from sagaproof.saga._tools.result import Outcome, Result, refused
 from sagaproof.saga._tools.schema import BadArguments
 from sagaproof.saga.aio import AsyncSaga
@@ -104,6 +104,7 @@ class Adapter:
         self.tools = offered_tools(saga.tools, endings)
         self._core = saga._core  # noqa: SLF001 - the public `call` cannot be told about the turn
         self._overlaps: dict[object, tuple[str, str, dict[str, str]]] = {}
+        self._last_in_line: Latch | None = None
 
     def call(self, name: str, args: object, call_id: str | None, turn: Collection[str] | None) -> Result:
         """Execute a call in this thread. Raise `SagaMisuse` if the saga is async."""
@@ -149,7 +150,26 @@ class Adapter:
         tool, alone = self.tools[name], sum(map(self._is_write, turn)) < 2
         if tool in {GIVE_UP, FINISH}:
             return await self._end(tool, args, alone=alone)
-        return await calls.call(self._core, Call(name, args, call_id), alone=alone)
+        call = Call(name, args, call_id)
+        if tool.cls in {EffectClass.CONVERGENT, EffectClass.REVERSIBLE}:
+            return await self._call_in_line(call)
+        return await calls.call(self._core, call, alone=alone)
+
+    async def _call_in_line(self, call: Call) -> Result:
+        """Make a call that sets state after the earlier ones have returned.
+
+        Two of them may write the same field. If they overlapped, they could be applied in another order than
+        the journal's, and undoing them in reverse would then restore the wrong value.
+        """
+        done = self._core.config.port.latch()
+        with self._core.lock:
+            earlier, self._last_in_line = self._last_in_line, done
+        try:
+            if earlier is not None:
+                await earlier.wait()
+            return await calls.call(self._core, call)
+        finally:
+            done.open()
 
     async def _end(self, tool: Tool, args: Mapping[str, Any], *, alone: bool) -> Result:
         try:

@@ -60,6 +60,20 @@ async def test_the_writes_of_a_turn_run_concurrently(agent, runtime, shop):
     assert sorted(shop.log) == ["charge 5", "charge 6"]
 
 
+async def test_the_calls_of_a_turn_that_set_state_are_made_in_the_order_of_the_journal(agent, shop):
+    async def set_status(status: str):
+        for _ in range(100 if status == "solved" else 0):  # the second call would overtake the first
+            await asyncio.sleep(0)
+        shop.log.append(status)
+
+    shop.tools.append(Tool(set_status, effect="reversible", undo=lambda _: None))
+    runtime = shop.runtime()
+    await agent(runtime, [[(status, "set_status", {"status": status}) for status in ("solved", "pending")]])
+    ending = await runtime.saga("order").finish()
+    assert shop.log == [step.call_id for step in ending.steps]
+    assert len(shop.log) == 2
+
+
 @pytest.mark.parametrize("order", [1, -1])
 async def test_give_up_next_to_a_write_leaves_nothing(agent, runtime, shop, order):
     await agent(runtime, [[CHARGE, GIVE_UP][::order]])
