@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import sys
 import unittest
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
+from contextvars import ContextVar
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, ClassVar
+from typing import Any, ClassVar, Final
 from unittest import SkipTest
 
 from hypothesis import settings
@@ -22,23 +23,35 @@ from sagaproof._api.subjects import subject_of_scenario, subject_of_test, system
 from sagaproof._checks.campaign_check import Check
 from sagaproof._drivers.tool_dispatcher import FedSaga
 from sagaproof._intercept.world_handle import WorldHandle
-from sagaproof._machine.choices import Choices, found_out
-from sagaproof._machine.decisions import Decisions
 from sagaproof._machine.profiles import PROFILES, at_leisure, promoted_at_most, register, usual
-from sagaproof._machine.run_script import Kind, Trial, Trials, kind_of
-from sagaproof._machine.runner import Player, played
-from sagaproof._machine.session import Session
+from sagaproof._machine.rules import AgentRules
+from sagaproof._machine.run_script import Trial, Trials, kind_of
+from sagaproof._machine.runner import Aborted, failures_of
+from sagaproof._machine.session import Session, Violation
+from sagaproof._machine.shrinking import shrunk
+from sagaproof._machine.vocabulary import discover
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import Script
 from sagaproof._search.scenario import Scenario
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject, runner_of
-from sagaproof.errors import NotInjected, SagaproofError, UsageError, suggest
+from sagaproof.errors import NotInjected, SagaproofError, UsageError
 
-__all__ = ["PROFILES", "AgentMachine"]
+__all__ = ["PROFILES", "AgentMachine", "close_unfinished_machine"]
 
 
 register()
+
+_SESSION: Final[ContextVar[Session | None]] = ContextVar("machine_session", default=None)
+"""The session of the machine that `AgentMachine.run` is running."""
+
+_OWN_SESSION: Final = ExitStack()
+"""Closes the session of a machine that was instantiated directly."""
+
+
+def close_unfinished_machine() -> None:
+    """Remove the interceptors of a machine that was instantiated directly and never torn down."""
+    _OWN_SESSION.close()
 
 
 class _TestCaseDescriptor:
@@ -51,7 +64,7 @@ class _TestCaseDescriptor:
         return case
 
 
-class AgentMachine(Player):
+class AgentMachine(AgentRules):
     """Let Hypothesis act as the agent: it draws tool calls and faults, and the checks judge each run.
 
     Subclass it, set `agent`, and assign its `TestCase` to a name that pytest collects::
@@ -61,8 +74,12 @@ class AgentMachine(Player):
 
         TestSupport = Support.TestCase
 
+    Each step acts on a live saga. Add your own `@rule`, `@precondition`, `@invariant` and `Bundle` as in any
+    `RuleBasedStateMachine`; they can use `self.world`, `self.call` and `self.is_running`.
+
     Attributes:
-        agent: Builds the dispatcher that receives the tool calls, as in `@explore`.
+        agent: Builds the dispatcher that receives the tool calls, or wraps the agent of a framework, as in
+            `@explore`.
         recover: Builds the dispatcher that continues after a crash. Giving it enables crashes.
         tools: Values to draw for arguments, as `{tool: {argument: [values]}}`. Other values come from the
             schemas of the tools, from `scripts` and from the rows of the world.
@@ -99,6 +116,27 @@ class AgentMachine(Player):
     scenario: ClassVar[Scenario | None] = None
     TestCase = _TestCaseDescriptor()  # type: ignore[assignment]  # replaces the descriptor of Hypothesis
     _case: ClassVar[type[unittest.TestCase]]
+
+    def __init__(self) -> None:
+        session = _SESSION.get()
+        self._has_own_session = session is None
+        if session is None:  # as in the steps that Hypothesis prints
+            session = _OWN_SESSION.enter_context(self._new_session())
+        super().__init__(session)
+
+    def teardown(self) -> None:
+        """End the saga, wait for late effects, and apply the checks."""
+        try:
+            super().teardown()
+        except Violation as violation:
+            if not self._has_own_session:
+                raise
+            raise _reported(violation, MachineResult("", type(self), self._session, {})) from None
+        finally:
+            if self._has_own_session:
+                close_unfinished_machine()
+            elif isinstance(error := sys.exception(), SagaproofError) and error is not self._outer_error:
+                raise Aborted(error)
 
     @staticmethod
     def set_up(_world: WorldHandle) -> None:
@@ -155,35 +193,35 @@ class AgentMachine(Player):
         Args:
             how: The Hypothesis settings. By default those of the active profile.
         """
-        _check_tools(cls.__name__, cls.tools, cls.irreversible)
         how = at_leisure(how or usual())
-        with cls._trials() as trials:
-            subject = trials.subject
-            scripts = cls.scenario.scripts if cls.scenario is not None else tuple(cls.scripts)
-            vocabulary = found_out(trials, cls.tools, cls.irreversible, scripts)
-            _check_irreversible(cls.__name__, cls.irreversible, vocabulary.tools)
-            programs: dict[Kind, str] = {}
-
-            def tell(trial: Trial, kind: Kind) -> str:
-                programs[kind] = regression_test(cls, trials, trial, kind)
-                return failure_report(trials, trial, kind, programs[kind])
-
-            session = Session(
-                trials,
-                vocabulary,
-                Decisions(Choices.of(vocabulary, trials)),
-                how.stateful_step_count,
-                tell=tell,
-            )
-            result = MachineResult(subject.name, cls, session, programs)
-            machine = type(cls.__name__, (cls,), {"session": session, "__module__": cls.__module__})
+        with cls._new_session() as session:
+            result = MachineResult(session.trials.subject.name, cls, session, {})
             RESULTS.append(result)
+            token = _SESSION.set(session)
             try:
-                played(machine, session, how, cls._promoted_max())
+                found = failures_of(cls, session, how, cls._promoted_max())
+                failures = [_reported(one, result) for one in found]
             finally:
-                trials.conclude(session.found.values())
+                _SESSION.reset(token)
+                session.trials.conclude(session.found.values())
+            if len(failures) > 1:
+                raise ExceptionGroup(f"{len(failures)} failures", failures)
+            if failures:
+                raise failures[0]
             result.require_not_vacuous()
             return result
+
+    @classmethod
+    @contextmanager
+    def _new_session(cls) -> Iterator[Session]:
+        _check_tools(cls.__name__, cls.tools, cls.irreversible)
+        with cls._trials() as trials:
+            scripts = cls.scenario.scripts if cls.scenario is not None else tuple(cls.scripts)
+            session = Session(trials, discover(trials, cls.tools, cls.irreversible, scripts))
+            try:
+                yield session
+            finally:
+                session.abandon_run()
 
     @classmethod
     def _promoted_max(cls) -> int:
@@ -196,6 +234,7 @@ class AgentMachine(Player):
     @classmethod
     @contextmanager
     def _trials(cls, adjust: Callable[[Settings], Settings] = lambda how: how) -> Iterator[Trials]:
+        close_unfinished_machine()
         subject, how, world = cls._subject()
         how = adjust(how)
         simulated = replace(how, crash="simulated")
@@ -235,6 +274,27 @@ class AgentMachine(Player):
         world = WorldHandle(systems_of_test(exploration, file))
         subject = subject_of_test(exploration, cls.__qualname__, {}, world, file)
         return subject, machine_settings(file, options), world
+
+
+def _reported(failure: Exception, result: MachineResult) -> Exception:
+    """Replace a violation with the report of its problem. Other failures keep the notes of Hypothesis."""
+    if not isinstance(failure, Violation):
+        return failure
+    session, kind = result.session, failure.kind
+    trials = session.trials
+    try:
+        trial = trials.of(failure.trial.script, failure.trial.plan)
+    except SagaproofError:
+        trial = None
+    if trial is None or kind_of(trial) != kind:
+        failure.add_note(
+            "Its script and plan do not reproduce it, so no regression test is given. Either a rule changes "
+            "state outside the tables of self.world, or the agent is not deterministic."
+        )
+        return failure
+    trial = session.found[kind] = shrunk(trials, trial, lambda one: kind_of(one) == kind)
+    result.programs[kind] = regression_test(result.machine, trials, trial, kind)
+    return kind.error(failure_report(trials, trial, kind, result.programs[kind]))
 
 
 def _has_operations(plan: Plan, trial: Trial) -> bool:
@@ -281,15 +341,6 @@ def _check_tools(where: str, tools: Any, irreversible: Any) -> None:
             where=where,
             advice="Give a list of tool names.",
         )
-
-
-def _check_irreversible(where: str, irreversible: Iterable[str], tools: Collection[str]) -> None:
-    """Raise `UsageError` if `irreversible` names an unknown tool."""
-    for name in irreversible:
-        if name not in tools:
-            raise UsageError(
-                f"irreversible names {name!r}, which is not a tool", where=where, advice=suggest(name, tools)
-            )
 
 
 def _campaign_options(where: str, options: Mapping[str, Any]) -> Options:

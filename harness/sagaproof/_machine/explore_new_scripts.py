@@ -11,8 +11,7 @@ from dataclasses import dataclass
 from itertools import chain, zip_longest
 from typing import Final
 
-from sagaproof._machine.run_script import Found
-from sagaproof._machine.session import Session
+from sagaproof._machine.session import Session, Violation
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Injection
 from sagaproof._model.script import Script
@@ -35,7 +34,7 @@ class Promotion:
 
 def promote(
     session: Session, scripts_max: int, is_enough: Callable[[], bool], runs_max: int = RUNS_MAX
-) -> Iterator[Found]:
+) -> Iterator[Violation]:
     """Yield a finding for each kind that the machine has not found yet.
 
     The shortest scripts come first, and by turns a fault of each, so that a budget that ends cuts off none
@@ -53,7 +52,7 @@ def promote(
             return
         told.runs += 1
         history = session.trials.run(script, EMPTY.plus(injection), twin)
-        error = session.judged_alone(history)
+        error = session.judge_promoted(history)
         if error is not None:
             yield error
 

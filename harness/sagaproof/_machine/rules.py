@@ -1,235 +1,246 @@
-"""The rules of the state machine. Each appends an action of the agent or the environment to a draft.
-
-The draft runs when Hypothesis tears the machine down: once without faults, and once more per armed fault to
-find its point. A failure is therefore an ordinary script and plan that `Runner.run` reproduces. Stepping
-through a live saga would mean drawing inside its virtual time and event loop, which is a second way of
-running. The cost is that rules cannot see responses: such an argument is written as `Answer(call id, field)`.
-A run takes about as long as one Hypothesis step.
-
-At least one of the rules that every example has is always enabled, so there is always a next step.
-"""
+"""The state machine: its built-in rules act on a live run, and `teardown` judges that run."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
-from itertools import product
-from typing import Any, Final, TypeVar
+import sys
+from collections.abc import Mapping
+from typing import Any, Final
 
-from sagaproof._machine.script_draft import THE_END, Asking, Draft
-from sagaproof._model.script import AfterRestart, IfFailed
+from hypothesis import strategies as st
+from hypothesis.errors import HypothesisException
+from hypothesis.stateful import RuleBasedStateMachine, rule
 
-__all__ = ["RULES", "Rule", "Rules", "swarm"]
+from sagaproof._intercept.world_handle import WorldHandle
+from sagaproof._machine.choices import Call
+from sagaproof._machine.drawing import Draw, drawn_by, select_rules_by_weight, weight
+from sagaproof._machine.live_run import ArmedFault
+from sagaproof._machine.session import Session
+from sagaproof._model.plan import Plan
+from sagaproof._model.point import Phase
+from sagaproof._model.script import AfterRestart, IfFailed, OtherWrite, ToolCall, Wait, calls_of
+from sagaproof.errors import UsageError, suggest
 
+__all__ = ["AgentRules"]
 
-Apply = TypeVar("Apply", bound=Callable[..., None])
+_WAITS: Final = (1.0, 60.0, 3600.0, 6 * 3600.0)
 _WAITS_MAX: Final = 3
-"""No more, so that keys live: of what an agent did longer ago than that no undo by key can be sure."""
-
-_TOGETHER_MAX: Final = 3
-
-
-@dataclass(frozen=True, slots=True, eq=False)
-class Rule:
-    """`draws` names the choices of the machine that its values come from, in the order of `apply`.
-
-    `can` says whether it is possible as the draft stands; `cuts_short`, whether it often ends a script before
-    much has come about.
-    """
-
-    name: str
-    apply: Callable[..., None]
-    draws: tuple[str, ...]
-    can: Callable[[Draft], object]
-    cuts_short: bool
-
-    def do(self, draft: Draft, values: tuple[Any, ...]) -> None:
-        """Append to a draft, which notes by which rule."""
-        draft.rules.append(self.name)
-        self.apply(draft, *values)
-
-
-RULES: Final[dict[str, Rule]] = {}
-"""All rules by name, in the order in which they are written down: the simplest first."""
-
-
-def rule(*draws: str, can: Callable[[Draft], object], cuts_short: bool = False) -> Callable[[Apply], Apply]:
-    """Make a rule of a function that takes the draft and what is drawn."""
-
-    def made(apply: Apply) -> Apply:
-        RULES[apply.__name__] = Rule(apply.__name__, apply, draws, can, cuts_short)
-        return apply
-
-    return made
-
-
-def _is_open(draft: Draft) -> bool:
-    return not draft.given_up
-
-
-def _has_last(draft: Draft) -> bool:
-    return draft.last is not None
-
-
-def _has_called(draft: Draft) -> bool:
-    return not draft.given_up and bool(draft.calls)
-
-
-# Calls ----------------------------------------------------------------------------------------------
-
-
-@rule("turns", can=lambda draft: _is_open(draft) and draft.coming)
-def go_on_as_known(draft: Draft, turns: int) -> None:
-    """The next turns of a script that is known."""
-    draft.follow(turns)
-
-
-@rule("usual", can=_is_open)
-def call_a_tool(draft: Draft, asking: Asking) -> None:
-    """One call, as sensible as can be."""
-    draft.append(draft.call(asking))
-
-
-@rule("call", can=_is_open, cuts_short=True)
-def call_otherwise(draft: Draft, asking: Asking) -> None:
-    """One call with other arguments from the world, or from nowhere."""
-    draft.append(draft.call(asking))
-
-
-@rule("back", "anew", can=_has_called, cuts_short=True)
-def repeat_a_call(draft: Draft, back: int, anew: bool) -> None:  # noqa: FBT001  # drawn
-    """An earlier call again, as a new one or under the same id."""
-    calls = draft.calls
-    call = calls[-1 - back % len(calls)]
-    again = draft.call((call.tool, call.args), "" if anew else call.call_id, IfFailed.GO_ON)
-    draft.append(again)
-
-
-@rule("call", "call", "tolerant", can=_is_open, cuts_short=True)
-def call_at_once(draft: Draft, one: Asking, other: Asking, tolerant: bool) -> None:  # noqa: FBT001  # drawn
-    """Two calls in one turn; who asks for the same twice there has made one call."""
-    then = IfFailed.GO_ON if tolerant else IfFailed.GIVE_UP
-    calls = [draft.call(asking, if_failed=then) for asking in (one, other)]
-    is_same = calls[0][:2] == calls[1][:2]
-    draft.append(calls[0] if is_same else tuple(calls))
-
-
-@rule("irreversible", can=_is_open, cuts_short=True)
-def call_what_is_final(draft: Draft, asking: Asking) -> None:
-    """An irreversible call, wherever the agent is."""
-    draft.append(draft.call(asking))
-
-
-# If a call fails ------------------------------------------------------------------------------------
-
-
-def _let_last_fail(draft: Draft, failure: tuple[str, int] | None) -> None:
-    if failure is not None and draft.may_arm:
-        draft.arm(*failure, 0, len(draft.turns) - 1)
-
-
-@rule("failure", can=_has_last)
-def tolerate(draft: Draft, failure: tuple[str, int] | None) -> None:
-    """Go on if the latest call fails."""
-    _let_last_fail(draft, failure)
-    draft.if_last_fails(IfFailed.GO_ON)
-
-
-@rule("failure", can=_has_last)
-def ask_again_if_it_fails(draft: Draft, failure: tuple[str, int] | None) -> None:
-    """Make the latest call once more under a new id if it fails."""
-    _let_last_fail(draft, failure)
-    last = draft.last
-    assert last is not None
-    again = draft.call((last.tool, last.args), if_failed=IfFailed.GO_ON)
-    draft.if_last_fails((again,))
-
-
-@rule("failure", "call", can=_has_last)
-def decide_otherwise_if_it_fails(draft: Draft, failure: tuple[str, int] | None, asking: Asking) -> None:
-    """Make another call if the latest one fails."""
-    _let_last_fail(draft, failure)
-    other = draft.call(asking, if_failed=IfFailed.GO_ON)
-    draft.if_last_fails((other,))
-
-
-# Endings --------------------------------------------------------------------------------------------
-
-
-@rule(can=_has_called, cuts_short=True)
-def give_up(draft: Draft) -> None:
-    """End here, and have all taken back."""
-    draft.given_up = True
-
-
-@rule("call", can=lambda draft: draft.given_up)
-def call_after_the_end(draft: Draft, asking: Asking) -> None:
-    """Make a call although all was given up."""
-    if len(draft.afterwards) < _TOGETHER_MAX:
-        draft.afterwards.append(draft.call(asking))
-
-
-@rule("crash", "nth", "call", "coin", can=lambda draft: draft.may_arm)
-def restart(
-    draft: Draft,
-    crash: tuple[str, int],
-    nth: int,
-    asking: Asking,
-    goes_on: bool,  # noqa: FBT001  # drawn
-) -> None:
-    """Let the process die at one of the next points; then give up, or make another call."""
-    draft.arm(*crash, nth)
-    other = draft.call(asking, if_failed=IfFailed.GO_ON)
-    draft.after_restart = (other,) if goes_on else AfterRestart.GIVE_UP
-
-
-# The world ------------------------------------------------------------------------------------------
-
-
-@rule("write", can=_is_open)
-def another_writes(draft: Draft, write: Asking) -> None:
-    """Somebody else changes something."""
-    draft.other_write(*write)
-
-
-@rule("seconds", can=lambda draft: _is_open(draft) and draft.waits < _WAITS_MAX)
-def let_time_pass(draft: Draft, seconds: float) -> None:
-    """Nothing happens for a while."""
-    draft.wait(seconds)
-
-
-@rule("fault", "nth", can=lambda draft: draft.may_arm)
-def arm(draft: Draft, fault: tuple[str, int], nth: int) -> None:
-    """Put a fault on one of the next arrivals."""
-    draft.arm(*fault, nth)
-
-
-@rule("fault", "nth", can=lambda draft: draft.may_arm)
-def arm_the_end(draft: Draft, fault: tuple[str, int], nth: int) -> None:
-    """Put a fault on what comes once the agent has said its last word: the undos, if it gave up."""
-    draft.arm(*fault, nth, THE_END)
-
-
-@rule("cancel", "nth", can=lambda draft: draft.may_arm)
-def cancel(draft: Draft, fault: tuple[str, int], nth: int) -> None:
-    """Cancel the agent during one of the next calls."""
-    draft.arm(*fault, nth)
-
-
-Rules = Sequence[Rule]
-"""The rules of an example, simplest first."""
-
-
-def swarm(rules: Rules) -> Sequence[Rules]:
-    """Select the rules of an example. Most examples omit some of the rules that often end a script early.
-
-    Omitting a rule leaves room for others (Groce et al., "Swarm Testing", ISSTA 2012). Rare states need
-    several rules together, so only rules that prevent long scripts are omitted, such as those that send a
-    mail too early or make a call that is rejected.
-    """
-    short = [one for one in rules if one.cuts_short]
-    left_out = [
-        {one for one, is_in in zip(short, chosen, strict=True) if not is_in}
-        for chosen in product((True, False, False), repeat=len(short))
-    ]
-    return [[one for one in rules if one not in out] for out in left_out]
+"""Keeps a run shorter than the lifetime of an idempotency key, after which no saga can be sure of a call."""
+
+_ARMED_MAX: Final = 2
+_RESTARTS: Final = {"resume": AfterRestart.GO_ON, "give up": AfterRestart.GIVE_UP}
+_SKIP: Final = st.sampled_from((0, 0, 0, 0, 1, 1, 2, 3, 5))
+_PLAUSIBLE: Final = drawn_by(lambda self, draw: self._choices.plausible_call(draw, self._run))
+_VARIED: Final = drawn_by(lambda self, draw: self._choices.varied_call(draw, self._run))
+
+
+class AgentRules(RuleBasedStateMachine):
+    """One example. The saga has started, and is waiting for its first tool call."""
+
+    def __init__(self, session: Session) -> None:
+        super().__init__()
+        self._session = session
+        self._choices = session.choices
+        self._outer_error = sys.exception()
+        self._steps: list[str] = []
+        self._rule_of: dict[str, str] = {}
+        scripts = session.vocabulary.scripts
+        self._known_turns = list(scripts[0].calls if scripts else ())
+        select_rules_by_weight(self, self._steps.append)
+        self._run = session.start_run()
+        self.world: WorldHandle = session.trials.runner.world
+        """The world of this example."""
+
+    @property
+    def is_running(self) -> bool:
+        """Whether the saga still takes tool calls."""
+        return self._run.is_running
+
+    def call(self, tool: str, /, **args: Any) -> Any:
+        """Make a tool call as the agent. Return its result, or None if it failed or the saga has ended."""
+        offered = self._session.vocabulary.offered
+        if offered and tool not in (*offered, *self._session.vocabulary.tools):
+            raise UsageError(f"the agent has no tool {tool!r}", advice=suggest(tool, offered))
+        call = self._new_call((tool, args))
+        self._run.take_turn(call)
+        return self._run.progress.results.get(call.call_id)
+
+    def teardown(self) -> None:
+        """End the saga, wait for late effects, and apply the checks."""
+        error = sys.exception()
+        if error is None or error is self._outer_error:
+            self._session.finish_run(self._steps, self._rule_of)
+        else:
+            is_failure = isinstance(error, Exception) and not isinstance(error, HypothesisException)
+            self._session.abandon_run(error if is_failure else None)
+
+    def _new_call(self, call: Call, *, tolerant: bool = False) -> ToolCall:
+        args = self._choices.with_references(call, self._run)
+        return self._counted(self._run.draft.new_call(call[0], args, tolerant=tolerant))
+
+    def _counted(self, call: ToolCall) -> ToolCall:
+        self._rule_of.setdefault(call.call_id, self._steps[-1] if self._steps else "")
+        return call
+
+    # Conditions
+
+    def _has_called(self) -> bool:
+        return self._run.is_running and bool(self._run.draft.calls)
+
+    def _can_arm(self) -> bool:
+        run = self._run
+        return run.is_running and len(run.armed) < min(_ARMED_MAX, run.faults_left)
+
+    def _inclination_to_arm(self) -> float:
+        """An example without a fault tests little, so the first one comes sooner than the second."""
+        if not self._can_arm():
+            return 0
+        return 0.4 if self._run.armed or self._run.faults_left < self._session.trials.settings.faults else 1
+
+    def _can_wait(self) -> bool:
+        waits = sum(isinstance(turn, Wait) for turn in self._run.draft.script.calls)
+        return self._run.is_running and waits < _WAITS_MAX
+
+    def _inclination_to_give_up(self) -> float:
+        if not self._has_called():
+            return 0
+        is_armed = any(armed.phase is Phase.UNDO for armed in self._run.armed)
+        return 1 if self._run.progress.failed else 0.4 if is_armed else 0.05
+
+    # Tool calls
+
+    @rule(call=_PLAUSIBLE)
+    @weight(6, lambda self: self._run.is_running)
+    def call_tool(self, call: Call) -> None:
+        """Call a tool with plausible arguments."""
+        self._run.take_turn(self._new_call(call))
+
+    @rule()
+    @weight(12, lambda self: self._run.is_running and self._known_turns)
+    def follow_script(self) -> None:
+        """Play the next turn of the first known script."""
+        if self._known_turns:
+            turn = self._known_turns.pop(0)
+            for call in calls_of(turn):
+                self._counted(call)
+            self._run.take_turn(turn)
+
+    @rule(call=_VARIED)
+    @weight(6, lambda self: self._run.is_running, optional=True)
+    def call_with_other_arguments(self, call: Call) -> None:
+        """Call a tool with other ids, an unknown id, an extreme amount or a value from its schema."""
+        self._run.take_turn(self._new_call(call))
+
+    @rule(call=drawn_by(lambda self, draw: self._choices.plausible_call(draw, self._run, irreversible=True)))
+    @weight(3, lambda self: self._run.is_running and self._session.vocabulary.irreversible, optional=True)
+    def call_irreversible_tool(self, call: Call) -> None:
+        """Call an irreversible tool, however early it is."""
+        self._run.take_turn(self._new_call(call))
+
+    @rule()
+    @weight(16, lambda self: self._run.failed_call is not None)
+    def retry_failed_call(self) -> None:
+        """Request the call that has just failed again, with a new call id."""
+        failed = self._run.failed_call
+        if failed is not None:
+            self._run.retry(self._new_call((failed.tool, failed.args), tolerant=True))
+
+    def _draw_same_id(self, draw: Draw) -> bool:
+        return not self._session.plays_model and draw.one_of((False, False, True))
+
+    @rule(back=st.sampled_from(range(4)), same_id=drawn_by(_draw_same_id))
+    @weight(4, _has_called, optional=True)
+    def repeat_call(self, back: int, *, same_id: bool) -> None:
+        """Repeat the last call, or the one `back` calls before it."""
+        calls = self._run.draft.calls
+        if not calls:
+            return
+        earlier = calls[-1 - back % len(calls)]
+        if same_id:
+            self._run.take_turn(earlier._replace(if_failed=IfFailed.GO_ON))
+        elif earlier is self._run.failed_call:
+            self._run.retry(self._new_call((earlier.tool, earlier.args), tolerant=True))
+        else:
+            self._run.take_turn(self._new_call((earlier.tool, earlier.args)))
+
+    @rule(first=_VARIED, second=_VARIED)
+    @weight(4, lambda self: self._run.is_running and self._session.trials.is_orderly, optional=True)
+    def call_in_parallel(self, first: Call, second: Call) -> None:
+        """Make two calls in one turn. Two identical requests count as one."""
+        call = self._new_call(first)
+        self._run.take_turn(call if first == second else (call, self._new_call(second)))
+
+    # Endings
+
+    @rule()
+    @weight(20, _inclination_to_give_up)
+    def give_up(self) -> None:
+        """Abandon the task, so that the saga compensates."""
+        self._run.end(gives_up=True)
+
+    @rule()
+    @weight(2, _has_called, optional=True)
+    def finish(self) -> None:
+        """Declare the task complete, even if the last call failed."""
+        self._run.end(gives_up=False)
+
+    @rule(call=_VARIED)
+    @weight(1, lambda self: self._run.accepts_late_call and not self._session.plays_model, optional=True)
+    def call_after_end(self, call: Call) -> None:
+        """Call a tool although the saga has ended."""
+        self._run.call_after_end(self._new_call(call))
+
+    # Faults
+
+    def _arm(self, fault: str, skip: int, phase: Phase | None = None) -> None:
+        (injection,) = Plan.parse(f"next.call.1={fault}")
+        self._run.armed.append(ArmedFault(injection.fault, injection.times, skip, phase))
+
+    @rule(fault=drawn_by(lambda self, draw: draw.one_of(self._choices.faults)), skip=_SKIP)
+    @weight(16, lambda self: self._choices.faults and self._inclination_to_arm())
+    def fail_next_call(self, fault: str, skip: int = 0) -> None:
+        """Inject a fault at the next point where it can occur, after `skip` such points."""
+        self._arm(fault, skip)
+
+    @rule(fault=drawn_by(lambda self, draw: draw.one_of(self._choices.compensation_faults)), skip=_SKIP)
+    @weight(3, lambda self: self._can_arm() and self._has_called() and self._choices.compensation_faults)
+    def fail_next_compensation(self, fault: str, skip: int = 0) -> None:
+        """Inject a fault into the next compensation where it can occur, after `skip` of them."""
+        self._arm(fault, skip, Phase.UNDO)
+
+    def _draw_reaction(self, draw: Draw) -> str | Call:
+        return draw.one_of(("resume", "resume", "give up", "")) or self._choices.varied_call(draw, self._run)
+
+    @rule(
+        fault=drawn_by(lambda self, draw: draw.one_of(self._choices.crashes)),
+        skip=_SKIP,
+        then=drawn_by(_draw_reaction),
+    )
+    @weight(3, lambda self: self._can_arm() and self._choices.crashes)
+    def crash(self, fault: str, skip: int = 0, then: str | Call = "resume") -> None:
+        """Crash the process at an upcoming point. `then` is "resume", "give up" or a call to make instead."""
+        if not isinstance(then, str):
+            self._run.after_restart((self._counted(self._run.draft.new_call(*then, tolerant=True)),))
+        elif then in _RESTARTS:
+            self._run.after_restart(_RESTARTS[then])
+        else:
+            raise UsageError(f"then={then!r} is not valid", advice=suggest(then, _RESTARTS))
+        self._arm(fault, skip)
+
+    # The environment
+
+    @rule(seconds=st.sampled_from(_WAITS))
+    @weight(1, _can_wait)
+    def let_time_pass(self, seconds: float) -> None:
+        """Advance the virtual clock."""
+        self._run.take_turn(Wait(seconds))
+
+    @rule(write=drawn_by(lambda self, draw: self._choices.concurrent_write(draw, self._run)))
+    @weight(2, lambda self: self._run.is_running and self._session.vocabulary.writes)
+    def write_concurrently(self, write: tuple[str, Mapping[str, Any]]) -> None:
+        """Call an operation of a service as another client."""
+        self._run.take_turn(OtherWrite(*write))
+
+    @rule()
+    @weight(1, lambda self: not self._run.is_running)
+    def idle(self) -> None:
+        """Do nothing. Hypothesis needs a rule that applies after the saga has ended."""

@@ -1,169 +1,102 @@
-"""Run the state machine under Hypothesis, repeat for further kinds of finding, then promote new scripts.
-
-Hypothesis sees a single rule, which `Decisions` decodes. Given the real rules, it would disable some in each
-example and discard the examples in which none of the others is enabled.
-"""
+"""Run a state machine under Hypothesis, once for each kind of failure, and then promote new scripts."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from itertools import islice
-from typing import ClassVar, Final
+from typing import Final
 
 from hypothesis import Phase, settings
-from hypothesis import strategies as st
 from hypothesis.database import ExampleDatabase
-from hypothesis.stateful import RuleBasedStateMachine, initialize, rule, run_state_machine_as_test
+from hypothesis.errors import Flaky
+from hypothesis.stateful import RuleBasedStateMachine, run_state_machine_as_test
 
-from sagaproof._machine.decisions import Number
+from sagaproof._machine.drawing import independent_examples
 from sagaproof._machine.explore_new_scripts import promote
 from sagaproof._machine.profiles import is_saved_only
-from sagaproof._machine.rules import Rules
-from sagaproof._machine.run_script import Found
-from sagaproof._machine.script_draft import Draft
-from sagaproof._machine.session import Session
+from sagaproof._machine.session import Session, Violation
+from sagaproof.errors import SagaproofError
 
-__all__ = ["Player", "played"]
+__all__ = ["Aborted", "failures_of"]
 
-_KINDS_MAX: Final = 5
-"""So many findings are enough for one go."""
+_FAILURES_MAX: Final = 5
 
-_PLAYS_MAX: Final = 2
-"""How many times the examples that were asked for are played in all, for the sake of further findings."""
-
-_LEFT_OUT: Final = frozenset({Phase.shrink, Phase.target})
-"""Shrinking is ours. Hill climbing adds small numbers to what was drawn, which changes the last step at most:
-it spends up to half of the examples on one script, and may go round in circles for ever."""
+_BUDGET: Final = 2
+"""All searches together run at most this multiple of `max_examples`, not counting shrinking."""
 
 
-class FurtherPlays(ExampleDatabase):
-    """Saves what is found, and forgets nothing: what is passed over in such a play has not been mended."""
+class Aborted(BaseException):
+    """Carries a harness error past Hypothesis, which would otherwise spend time shrinking it."""
+
+    def __init__(self, error: SagaproofError) -> None:
+        super().__init__(error)
+        self.error = error
+
+
+class _KeepsEarlierExamples(ExampleDatabase):
+    """Deletes only what it has saved itself. A failure that is passed over has not been fixed."""
 
     def __init__(self, database: ExampleDatabase) -> None:
         super().__init__()
         self._database = database
+        self._saved: set[tuple[bytes, bytes]] = set()
 
     def save(self, key: bytes, value: bytes) -> None:
-        """Keep an example."""
+        self._saved.add((key, value))
         self._database.save(key, value)
 
-    def fetch(self, key: bytes) -> Iterable[bytes]:  # noqa: ARG002  # the first play has tried them all
-        """Nothing."""
-        return ()
+    def fetch(self, key: bytes) -> Iterable[bytes]:
+        return self._database.fetch(key)
 
     def delete(self, key: bytes, value: bytes) -> None:
-        """Do nothing."""
+        if (key, value) in self._saved:
+            self._database.delete(key, value)
 
 
-@st.composite
-def _numbers(draw: st.DrawFn) -> Iterator[Number]:
-    """The numbers of all steps of an example, drawn at once.
+def failures_of(
+    machine: type[RuleBasedStateMachine], session: Session, how: settings, promoted_max: int
+) -> Iterator[Exception]:
+    """Yield a shrunk `Violation` of each kind, and last the exception of a user's rule or invariant.
 
-    Else Hypothesis would play each example some more times, with the number of one step in place of that of
-    another. Bytes, for of integers it prefers the small ones, and some that stand in the code of whatever is
-    loaded, so that the same seed would be another run in another session.
+    Hypothesis stops generating soon after its first failure. To find further problems and fill the fault
+    matrix, it is started again with the known ones passed over.
     """
-    machine: Player = draw(st.runner())
-    assert machine.session is not None
-    size = Number.BYTES * machine.session.steps
-    drawn = draw(st.binary(min_size=size, max_size=size))
-    return (Number(drawn[at : at + Number.BYTES]) for at in range(0, size, Number.BYTES))
-
-
-class Player(RuleBasedStateMachine):
-    """A model that picks the order. `session` is set while the machine is run."""
-
-    session: ClassVar[Session | None] = None
-
-    def __init__(self) -> None:
-        super().__init__()
-        assert self.session is not None
-        self.numbers: Iterator[Number] = iter(())
-        self.on: Rules = ()
-        self.draft = Draft(self.session.known)
-
-    @initialize(numbers=_numbers())
-    def begin(self, numbers: Iterator[Number]) -> None:
-        """Do the first step; its number says also which rules there are."""
-        assert self.session is not None
-        number = next(numbers)
-        self.numbers, self.on = numbers, number.one_of(self.session.decisions.swarm)
-        self._do(number)
-
-    @rule()
-    def decide(self) -> None:
-        """Do the next step."""
-        self._do(next(self.numbers))
-
-    def _do(self, number: Number) -> None:
-        assert self.session is not None
-        decision = self.session.decisions.of(number, self.on, self.draft)
-        decision.rule.do(self.draft, decision.values)
-
-    def teardown(self) -> None:
-        """Run what was drafted, to rest, and judge it. Raises a `Found`, of a class for each kind."""
-        assert self.session is not None
-        if not self.session.was_cut_off():
-            self.session.take(self.draft)
-
-
-def played(machine: type[Player], session: Session, how: settings, promoted_max: int) -> None:
-    """Let Hypothesis play, then explore up to so many scripts that were new, and raise all that is found."""
-    errors = _played(machine, session, how)
-    if not is_saved_only() and (how.report_multiple_bugs or not errors):
-        more = promote(session, promoted_max, is_enough=lambda: len(errors) >= _KINDS_MAX)
-        for error in islice(more, None if how.report_multiple_bugs else 1):
-            errors.append(error)
-    if len(errors) > 1:
-        raise ExceptionGroup(f"{len(errors)} findings", errors)
-    if errors:
-        raise errors[0]
-
-
-def _played(machine: type[Player], session: Session, how: settings) -> list[Found]:
-    """What it fails with, again as long as there is another kind of finding.
-
-    Shrinking is ours, since a fault has to be bound anew for each smaller script; Hypothesis would stop at
-    the first finding then, so what is found is passed over when it plays again.
-    """
-    phases = [phase for phase in how.phases if phase not in _LEFT_OUT]
-    if is_saved_only():
-        phases = [Phase.reuse]
-    errors: list[Found] = []
-    left = _PLAYS_MAX * how.max_examples
-    while len(errors) < _KINDS_MAX and left > 0:
-        before = session.tables.examples
-        this = settings(how, phases=phases, max_examples=min(left, how.max_examples))
-        new = _found(machine, this)[: _KINDS_MAX - len(errors)]
-        if not new:
+    most = _FAILURES_MAX if how.report_multiple_bugs else 1
+    # The explain phase reruns hundreds of examples to annotate arguments; a problem has its own explanation.
+    phases = [Phase.reuse] if is_saved_only() else [one for one in how.phases if one is not Phase.explain]
+    count, database = 0, how.database
+    while count < most and (left := _BUDGET * how.max_examples - session.tables.examples) > 0:
+        examples = min(left, how.max_examples)
+        this = settings(how, phases=phases, max_examples=examples, report_multiple_bugs=False)
+        failure = _search(machine, session, settings(this, database=database))
+        if failure is None:
             break
-        errors += new
-        session.passed_over |= {error.kind for error in new}
-        left -= session.tables.examples - before
-        if not how.report_multiple_bugs or is_saved_only():
-            break
-        if how.database is not None and not isinstance(how.database, FurtherPlays):
-            how = settings(how, database=FurtherPlays(how.database))
-    return errors
+        yield failure
+        if not isinstance(failure, Violation):
+            return
+        count += 1
+        session.passed_over.add(failure.kind)
+        database = None if how.database is None else _KeepsEarlierExamples(how.database)
+    if count < most and not is_saved_only():
+        yield from promote(session, promoted_max, is_enough=lambda: len(session.passed_over) >= most)
 
 
-def _found(machine: type[Player], how: settings) -> list[Found]:
-    """What a play fails with: of saved examples that may be several at once.
-
-    Without what Hypothesis adds, the numbers that it drew: each finding brings its own small program.
-    """
+def _search(machine: type[RuleBasedStateMachine], session: Session, how: settings) -> Exception | None:
+    session.begin_search()
     try:
-        run_state_machine_as_test(machine, settings=how)
-    except Found as error:
-        return [_alone(error)]
-    except ExceptionGroup as group:
-        found = [error for error in group.exceptions if isinstance(error, Found)]
-        if len(found) < len(group.exceptions):
-            raise
-        return [_alone(error) for error in found]
-    return []
-
-
-def _alone(error: Found) -> Found:
-    error.__notes__ = []
-    return error.with_traceback(None)
+        with independent_examples():
+            run_state_machine_as_test(machine, settings=how)
+    except Aborted as aborted:
+        raise aborted.error from aborted.error.__cause__
+    except SagaproofError:
+        raise
+    except Flaky as error:
+        error.add_note(
+            "The same steps gave different results. Reset the state that the agent keeps between runs in "
+            "set_up, and make its calls in a fixed order."
+        )
+        return error
+    except Exception as error:  # noqa: BLE001  # the caller raises it, together with earlier failures
+        return error
+    finally:
+        session.abandon_run()
+    return None

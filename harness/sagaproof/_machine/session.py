@@ -1,117 +1,168 @@
-"""State shared by all examples of one machine: its runs, its choices and its findings."""
+"""The state that all examples of one machine share: their runs, their statistics and their failures."""
 
 from __future__ import annotations
 
-import sys
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from collections import OrderedDict
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from hypothesis import event, target
+from hypothesis import currently_in_test_context, event
 
-from sagaproof._machine.choices import Vocabulary
-from sagaproof._machine.decisions import Decisions
-from sagaproof._machine.run_script import Found, Kind, Trial, Trials, kind_of
-from sagaproof._machine.script_draft import Draft, bound
-from sagaproof._machine.shrinking import shrunk
+from sagaproof._machine.choices import Choices
+from sagaproof._machine.codegen import source_of
+from sagaproof._machine.live_run import LiveRun
+from sagaproof._machine.run_script import Kind, Trial, Trials, kind_of
 from sagaproof._machine.statistics import Tables
+from sagaproof._machine.vocabulary import Vocabulary
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
-from sagaproof._model.script import Script, Turn
+from sagaproof._model.script import Script
 from sagaproof._search.candidates import cells_of
+from sagaproof.errors import SagaproofError
 
 if TYPE_CHECKING:
     from sagaproof._machine.explore_new_scripts import Promotion
 
-__all__ = ["Session"]
+__all__ = ["Session", "Violation"]
 
-_NAME: Final = "found"
+_CACHED_RUNS_MAX: Final = 256
 
 
-@dataclass(slots=True)
+class Violation(AssertionError):
+    """An example violates a check. Hypothesis shrinks it, and then it is reported as a `Found`."""
+
+    def __init__(self, trial: Trial, kind: Kind) -> None:
+        checks, plan = ", ".join(trial.violated), str(trial.plan) or "no fault"
+        super().__init__(f"{kind.problem}: {checks} violated with {plan}")
+        self.trial, self.kind = trial, kind
+
+
 class Session:
-    """What all examples of one machine share. `tell` makes the report of what was found.
+    """Starts and judges the examples of one machine.
 
-    An example has so many `steps` at most.
-    `first` says for each kind of finding with which example, from 1, it came.
+    Hypothesis searches for one kind of failure at a time. From the first failure of a search until
+    `begin_search`, examples are attempts to shrink it: they are not counted, and fail only with that kind.
+
+    Attributes:
+        found: The smallest failing trial of each kind.
+        first: The number of the example, from 1, that first showed each kind.
+        passed_over: The kinds that no longer fail an example.
+        promoted: The scripts that were the first to reach a cell of the fault matrix.
     """
 
-    trials: Trials
-    vocabulary: Vocabulary
-    decisions: Decisions
-    steps: int
-    tell: Callable[[Trial, Kind], str]
-    tables: Tables = field(default_factory=Tables)
-    found: dict[Kind, Trial] = field(default_factory=dict)
-    first: dict[Kind, int] = field(default_factory=dict)
-    passed_over: set[Kind] = field(default_factory=set)
-    promoted: dict[str, tuple[Script, Plan]] = field(default_factory=dict)
-    promotion: Promotion | None = None
-    _texts: dict[Kind, str] = field(default_factory=dict)
-    _cells: set[object] = field(default_factory=set)
+    def __init__(self, trials: Trials, vocabulary: Vocabulary) -> None:
+        self.trials = trials
+        self.vocabulary = vocabulary
+        self.choices = Choices(vocabulary, trials)
+        self.plays_model = bool(getattr(trials.subject.driver, "plays_model", False))
+        self.tables = Tables()
+        self.found: dict[Kind, Trial] = {}
+        self.first: dict[Kind, int] = {}
+        self.passed_over: set[Kind] = set()
+        self.promoted: dict[str, tuple[Script, Plan]] = {}
+        self.promotion: Promotion | None = None
+        self._is_shrinking = False
+        self._wanted: Kind | None = None
+        self._run: LiveRun | None = None
+        self._cells: set[object] = set()
+        self._tools_used: set[str] = set()
+        self._fault_free: OrderedDict[str, History] = OrderedDict()
+        self._needs_thread = False
+        if self.plays_model:  # a framework may call its model from a worker thread
+            probe = LiveRun(trials)
+            probe.abandon()
+            self._needs_thread = probe.was_cut_short
 
-    def was_cut_off(self) -> bool:
-        """Whether an example is being torn down because drawing it was given up."""
-        return sys.exc_info()[0] is not None
+    def begin_search(self) -> None:
+        """Count examples again, and fail for any kind that is not passed over."""
+        self._is_shrinking, self._wanted = False, None
 
-    @property
-    def known(self) -> Sequence[Turn]:
-        """The turns of the first of the known scripts."""
-        scripts = self.vocabulary.scripts
-        return scripts[0].calls if scripts else ()
+    def start_run(self) -> LiveRun:
+        """Start the run of the next example."""
+        self.abandon_run()
+        self._run = LiveRun(self.trials, in_thread=self._needs_thread)
+        return self._run
 
-    def take(self, draft: Draft) -> None:
-        """Run a draft and judge it. Raises a `Found` if a check is violated."""
-        script = draft.script(_NAME)
-        self.tables.examples += 1
-        for rule in draft.rules:
-            self.tables.draw(rule)
-        if not draft.calls:
-            self.tables.empty += 1
+    def abandon_run(self, failure: BaseException | None = None) -> None:
+        """End the current run, if any, without judging it. The `failure` of a rule gets its script."""
+        run, self._run = self._run, None
+        if run is None:
             return
-        trial = self._judged(script, draft)
-        kind = kind_of(trial)
-        if kind is not None and kind not in self.passed_over:
-            raise kind.error(self._report(trial, kind))
+        if failure is not None:
+            self.tables.examples += not self._is_shrinking
+            self._is_shrinking = True
+            if not isinstance(failure, SagaproofError):
+                plan = str(self.trials.runner.world.gate.plan) or "no fault"
+                failure.add_note(f"Faults injected so far: {plan}")
+        run.abandon()
 
-    def judged_alone(self, history: History) -> Found | None:
-        """Judge a run that was not drawn; what it fails with, if that is of a kind that is not known yet."""
+    def finish_run(self, steps: Sequence[str], rule_of: Mapping[str, str]) -> None:
+        """End the current run and judge it. `rule_of` names the rule of each call id."""
+        run = self._run
+        if run is None:
+            return
+        history = run.finish()
+        self._run = None
+        if run.was_cut_short and not history.plan:
+            self.trials.runner.note(
+                "the agent called its model from changing threads, so some examples ended early",
+                "examples cut short",
+            )
+        trial = self.trials.judged(self._compared(history))
+        if not self._is_shrinking:
+            self.tables.count_example(steps)
+            self._count(trial, rule_of)
+        kind = kind_of(trial)
+        if kind is not None and kind not in self.passed_over and self._wanted in (None, kind):
+            self.first.setdefault(kind, self.tables.examples)
+            self._is_shrinking, self._wanted = True, kind
+            raise Violation(trial, kind)
+
+    def judge_promoted(self, history: History) -> Violation | None:
+        """Judge a run that was not generated. Return its violation if that is of a new kind."""
         trial = self.trials.judged(history)
         self.trials.kept(trial)
-        self.tables.take(trial, {}, 0)
+        self.tables.count_trial(trial, {})
         kind = kind_of(trial)
         if kind is None or kind in self.passed_over:
             return None
         self.passed_over.add(kind)
-        return kind.error(self._report(trial, kind))
+        self.first.setdefault(kind, self.tables.examples)
+        return Violation(trial, kind)
 
-    def _judged(self, script: Script, draft: Draft) -> Trial:
-        twin = self.trials.fault_free(script)
-        trial = self.trials.judged(twin)
-        if not trial.violated and draft.arms:
-            history = bound(self.trials, script, draft.arms, twin)
-            if history is not twin:
-                trial = self.trials.judged(history)
+    def _compared(self, history: History) -> History:
+        """Return the history with the fault-free run that a replay would compare it with."""
+        script = history.script
+        tools = {call.tool for call in script.every_call()}
+        if not tools <= self._tools_used:
+            # The first fault-free run of a tool is watched for writes that bypass the interceptors, and that
+            # of a new script name is sampled for fields that vary.
+            self._tools_used |= tools
+            self.trials.fault_free(replace(script, name=f"with {len(self._tools_used)} tools"))
+            if self.trials.runner.has_observed_services:
+                return self.trials.of(script, history.plan).history
+        if not history.plan:
+            history.twin = history
+            return history
+        return self.trials.runner.compared(history, self._fault_free_run(script))
+
+    def _fault_free_run(self, script: Script) -> History:
+        key = source_of(script)
+        if key not in self._fault_free:
+            self._fault_free[key] = self.trials.fault_free(script)
+            if len(self._fault_free) > _CACHED_RUNS_MAX:
+                self._fault_free.popitem(last=False)
+        return self._fault_free[key]
+
+    def _count(self, trial: Trial, rule_of: Mapping[str, str]) -> None:
         self.trials.kept(trial)
-        self.tables.take(trial, draft.rule_of, len(draft.arms) - len(trial.plan))
-        self._steer(trial)
-        return trial
-
-    def _steer(self, trial: Trial) -> None:
-        """Tell Hypothesis, and whoever watches it, how far this example came."""
-        for cell in cells_of(trial.history):
-            event(f"{cell[0]}={cell[1]}")
-            if cell not in self._cells:
-                self._cells.add(cell)
-                self.promoted.setdefault(repr(trial.script), (trial.script, trial.plan))
-        if trial.history.undo_calls:
-            target(float(len(trial.history.undo_calls)), label="undos")
-            target(float(len(trial.history.residue)), label="residue")
-
-    def _report(self, trial: Trial, kind: Kind) -> str:
-        """The report of the smallest trial of a kind: made once, whichever example shows it."""
-        if kind not in self.found:
-            self.first[kind] = self.tables.examples
-            self.found[kind] = shrunk(self.trials, trial, lambda one: kind_of(one) == kind)
-            self._texts[kind] = self.tell(self.found[kind], kind)
-        return self._texts[kind]
+        self.tables.count_trial(trial, rule_of)
+        cells = cells_of(trial.history)
+        if not self._cells.issuperset(cells):
+            self._cells.update(cells)
+            self.promoted.setdefault(repr(trial.script), (trial.script, trial.plan))
+        if currently_in_test_context():
+            event(f"the saga reported {trial.history.claim}")
+            for where, _ in cells:
+                event(f"fault at {where.operation}")

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from sagaproof._machine.run_script import Trial, classes_by_point
-from sagaproof._model.event import Answered, Asked, Rejected
+from sagaproof._model.event import Answered, Asked
 
 __all__ = ["Tables"]
 
@@ -36,22 +36,20 @@ class Tables:
     """Counted over all examples."""
 
     examples: int = 0
-    empty: int = 0
     calls: int = 0
     effects: int = 0
-    unmet: int = 0
     rules: dict[str, RuleCount] = field(default_factory=dict)
     steps: dict[str, StepCount] = field(default_factory=dict)
     why_not: dict[str, Counter[str]] = field(default_factory=dict)
-    reached: Counter[str] = field(default_factory=Counter)
 
-    def draw(self, rule: str) -> None:
-        """A rule was drawn."""
-        self.rules.setdefault(rule, RuleCount()).drawn += 1
+    def count_example(self, steps: Sequence[str]) -> None:
+        """Count an example, and the rules that were drawn for it."""
+        self.examples += 1
+        for rule in steps:
+            self.rules.setdefault(rule, RuleCount()).drawn += 1
 
-    def take(self, trial: Trial, rules_of: dict[str, str], unmet: int) -> None:
-        """Count a run. `rules_of` says by which rule each call id came about; `unmet` arms met no point."""
-        self.unmet += unmet
+    def count_trial(self, trial: Trial, rules_of: Mapping[str, str]) -> None:
+        """Count the calls and faults of a run. `rules_of` names the rule of each call id."""
         history = trial.history
         self.calls += len(history.calls)
         self.effects += len(history.effects)
@@ -94,8 +92,3 @@ class Tables:
             for name, count in self.rules.items()
             if not count.ran and (count.refused or count.failed)
         }
-
-
-def refusals(events: Sequence[object]) -> int:
-    """How many deliveries a service refused."""
-    return sum(isinstance(event, Rejected) for event in events)

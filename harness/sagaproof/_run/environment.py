@@ -202,6 +202,16 @@ class Environment:
             self.note(f"task {task.name} outlived its run, at {task.site}", "unfinished tasks")
         self.dead_process.clean_up()
 
+    @contextmanager
+    def suspended(self) -> Iterator[None]:
+        """Leave the sandbox in the middle of a process, for code that is not part of the run."""
+        with self._watchdog.suspended(), self._time.suspended(), self._randomness.suspended():
+            self.quiet.end()
+            try:
+                yield
+            finally:
+                self.quiet.begin()
+
     def simulate_death(self) -> None:
         """Save the random state and the files at a crash. The restarted process continues from them."""
         self._random_state_at_crash = self._randomness.export()

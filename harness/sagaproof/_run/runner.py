@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager, nullcontext
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from functools import partial
 from typing import Final, Self
 
 from sagaproof._drivers.existing_test import HostedTest
 from sagaproof._drivers.protocol import Driver
 from sagaproof._inject.gate import Hooks
+from sagaproof._inject.live import Live
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Called, Heard, Noted, Rested, Sent
 from sagaproof._model.fault import Learnt
@@ -110,6 +111,15 @@ class Runner:
         """Return what the user should know about the runs so far, although no check judges it."""
         return self._env.notes()
 
+    def note(self, text: str, gap: str = "") -> None:
+        """Add a note for the user. `gap` names what was not checked."""
+        self._env.note(text, gap)
+
+    @property
+    def has_observed_services(self) -> bool:
+        """Whether calls reach the user's own mocks, whose varying fields are learned by sampling."""
+        return bool(self._env.dispatcher.observed)
+
     def gaps(self) -> dict[str, str]:
         """Return the name of each gap in what was checked, with a note on it."""
         return self._env.gaps()
@@ -179,21 +189,38 @@ class Runner:
                 if plan:
                     run_once(script, self._reset(script, EMPTY), None)
                 history = run_once(script, self._reset(script, plan), twin)
-            return (
-                self._fault_free_runs.beside(history, self.run)
-                if script.tolerates and twin is not None
-                else history
-            )
+            return history if twin is None else self.compared(history, twin)
         except SagaproofError as error:
             error.under(script.name, str(plan), opaque=script.opaque)
             raise
 
-    def _reset(self, script: Script, plan: Plan) -> Supervisor:
+    def run_live(self, live: Live) -> History:
+        """Make a run whose script and plan are decided as it goes. Pass its history to `compared`."""
+        try:
+            return self._run_saga(live.script, self._reset(live.script, EMPTY, live), None)
+        except SagaproofError as error:
+            error.under(live.script.name, str(self.world.gate.plan), opaque=False)
+            raise
+
+    def suspended(self) -> AbstractContextManager[None]:
+        """Return a context for the time that a live run spends waiting for its next turn."""
+        return self._env.suspended()
+
+    def compared(self, history: History, twin: History) -> History:
+        """Return a history with the run to compare it with, given the fault-free run of its script."""
+        history.twin = twin
+        return self._fault_free_runs.beside(history, self.run) if history.script.tolerates else history
+
+    def _check_turn_invariants(self) -> None:
+        check_user_invariants(self.world, self._turn_invariants, self.world.gate.plan)
+
+    def _reset(self, script: Script, plan: Plan, live: Live | None = None) -> Supervisor:
         """Reset the world, and return the supervisor of a new run."""
-        observer, invariants = self._observer, self._turn_invariants
+        observer = self._observer
         hooks = Hooks(
             on_call=None if observer is None else partial(observer.on_call, plan),
-            after_turn=partial(check_user_invariants, self.world, invariants, plan) if invariants else None,
+            after_turn=self._check_turn_invariants if self._turn_invariants else None,
+            live=live,
         )
         real = self._real if self._kills(plan) else None
         supervisor = Supervisor(
@@ -240,10 +267,11 @@ class Runner:
 
     def _run_saga(self, script: Script, supervisor: Supervisor, twin: History | None) -> History:
         world, gate, host, env = self.world, supervisor.gate, self._host, self._env
-        plan, state, kills = gate.plan, world.state, self._kills(gate.plan)
+        state, kills = world.state, self._kills(gate.plan)
         strict, entry = (False, None) if host is None else (host.is_strict, host.address)
         with env.dispatcher.observing(strict=strict, entry=entry), (kills and self._real) or nullcontext():
             supervisor.run()
+            plan = gate.plan  # that of a live run has grown
             ended_at = state.clock.elapsed
             check_system_invariants(world)
             check_user_invariants(world, self._invariants, plan)

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import copy
-from asyncio import events, tasks
-from collections.abc import Callable, Coroutine, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Coroutine
+from contextlib import suppress
 from contextvars import Context
 from dataclasses import dataclass
 from typing import Any
@@ -26,7 +25,7 @@ from sagaproof._run.environment import Environment
 from sagaproof._run.steps import finish_sync
 from sagaproof._sandbox.greenlet_bridge import is_bridged
 from sagaproof._sandbox.interrupts import SagaStopped
-from sagaproof._sandbox.virtual_loop import LoopReport, run_async, run_on_current_loop
+from sagaproof._sandbox.virtual_loop import LoopReport, outside_loop, run_async, run_on_current_loop
 
 __all__ = ["Supervisor"]
 
@@ -179,7 +178,7 @@ class Supervisor:
         logged = len(log)
         process.pause(point)
         process.restart()
-        with _outside_loop():
+        with outside_loop():
             # The new process shares neither the driver's state nor context variables with the paused one.
             ending = Context().run(self._run_successor, copy.copy(paused.driver))
         self._instance = paused
@@ -255,23 +254,3 @@ class Supervisor:
             state.log.append(Slept(state.clock.elapsed, seconds))
         if state.outbox and not self._driver.asynchronous:
             self._actor.events.deliver_due()
-
-
-@contextmanager
-def _outside_loop() -> Iterator[None]:
-    """Allow another event loop to run inside a callback of the current one."""
-    loop = events._get_running_loop()  # noqa: SLF001  # asyncio has no public way to leave a loop
-    if loop is None:
-        yield
-        return
-    task = asyncio.current_task()
-    swap = getattr(tasks, "_swap_current_task", None)  # since 3.12, the current task is per thread
-    if swap is not None:
-        swap(loop, None)
-    events._set_running_loop(None)  # noqa: SLF001
-    try:
-        yield
-    finally:
-        events._set_running_loop(loop)  # noqa: SLF001
-        if swap is not None:
-            swap(loop, task)

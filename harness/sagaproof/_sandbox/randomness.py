@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import os
 import random
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from typing import Any, Final, Self
 
 __all__ = ["Randomness"]
@@ -71,6 +72,16 @@ class Randomness:
     def pause(self) -> None:
         """Return to real randomness, except in `random`."""
         self._running = False
+
+    @contextmanager
+    def suspended(self) -> Iterator[None]:
+        """Keep the code inside from advancing the sequence of the current run."""
+        state, was_running, self._running = random.getstate(), self._running, False
+        try:
+            yield
+        finally:
+            random.setstate(state)
+            self._running = was_running
 
     def _bytes(self, size: int, /) -> bytes:
         if not self._running:

@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 import inspect
 import re
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from concurrent import futures
 from concurrent.futures.thread import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple, TypeVar, TypeVarTuple
 
@@ -21,7 +21,7 @@ from sagaproof._sandbox.loop_waiter import GRACE_S, Events, LoopWaiter, too_long
 from sagaproof._world.clock import Clock
 from sagaproof.errors import UsageError
 
-__all__ = ["LeftTask", "LoopReport", "VirtualLoop", "run_async", "run_on_current_loop"]
+__all__ = ["LeftTask", "LoopReport", "VirtualLoop", "outside_loop", "run_async", "run_on_current_loop"]
 
 
 T = TypeVar("T")
@@ -233,6 +233,26 @@ def run_on_current_loop(main: Awaitable[T], report: LoopReport) -> T:
         raise SagaStopped("waited until its event loop was stopped")
     report.left.extend(_described({task for task in asyncio.all_tasks() - before if _is_of_user(task)}))
     return result
+
+
+@contextmanager
+def outside_loop() -> Iterator[None]:
+    """Allow another event loop to run inside a callback of the current one."""
+    loop = asyncio._get_running_loop()  # noqa: SLF001  # asyncio has no public way to leave a loop
+    if loop is None:
+        yield
+        return
+    task = asyncio.current_task()
+    swap = getattr(asyncio.tasks, "_swap_current_task", None)  # since 3.12, the current task is per thread
+    if swap is not None:
+        swap(loop, None)
+    asyncio._set_running_loop(None)  # noqa: SLF001
+    try:
+        yield
+    finally:
+        asyncio._set_running_loop(loop)  # noqa: SLF001
+        if swap is not None:
+            swap(loop, task)
 
 
 def _is_of_user(task: asyncio.Task[Any]) -> bool:

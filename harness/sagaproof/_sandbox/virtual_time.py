@@ -11,8 +11,8 @@ import operator
 import sys
 import threading
 import time
-from collections.abc import Mapping
-from contextlib import ExitStack
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, contextmanager
 from threading import get_ident
 from types import ModuleType
 from typing import Final, Self, SupportsIndex
@@ -122,6 +122,21 @@ class VirtualTime:
         """End the run or set-up phase: all threads have real time again."""
         self._setup = ActiveRun.current = None
         switch_loops()
+
+    @contextmanager
+    def suspended(self) -> Iterator[None]:
+        """Give the calling thread real time inside. The run's other threads keep its time."""
+        run = run_of_thread()
+        if run is None:
+            yield
+            return
+        has_adopted = run.has_adopted
+        run.release()
+        try:
+            yield
+        finally:
+            run.adopt()
+            run.has_adopted = has_adopted
 
     def _wall_ns(self) -> int | None:
         """The virtual wall clock of the calling thread, if it has one."""

@@ -5,7 +5,8 @@ from __future__ import annotations
 import signal
 import sys
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from threading import get_ident
 from types import FrameType
 from typing import Any, Final, NamedTuple, Self
@@ -226,6 +227,18 @@ class Watchdog:
         self._begun = real_time.monotonic()
         self._due = self._begun + self.limit_s
         self._running = True
+
+    @contextmanager
+    def suspended(self) -> Iterator[None]:
+        """Stop the clock of the current run inside."""
+        was_running, self._running, since = self._running, False, real_time.monotonic()
+        try:
+            yield
+        finally:
+            seconds = real_time.monotonic() - since
+            self._begun, self._due = self._begun + seconds, self._due + seconds
+            self._runs += 1  # samples from before do not show a wait
+            self._running = was_running
 
     def end(self) -> None:
         """Stop watching. A second call does nothing."""

@@ -3,19 +3,21 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
-from functools import lru_cache
-from typing import NamedTuple
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import lru_cache, partial
+from typing import NamedTuple, TypeGuard
 
+from sagaproof._model.event import Applied as AppliedEvent
 from sagaproof._model.event import Called, Ended, Noted, Sent, Told
 from sagaproof._model.fault import CALLABLE, FORWARDED, RAISES, REDIRECTS, Applied, Fault, Learnt, applicable
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.plan import ALL, Injection, Plan
-from sagaproof._model.point import Phase, PointClass
+from sagaproof._model.point import Phase, Point, PointClass
 from sagaproof._search.campaign import Gap
 from sagaproof._search.settings import DURATIONS, Settings
+from sagaproof._world.world import World
 
 __all__ = ["Candidates", "cells_of", "classes_of", "point_class"]
 
@@ -61,6 +63,32 @@ class Candidates:
             if not option.conditional or self._applies(option, called)
         )
 
+    def in_progress(
+        self, point: Point, called: Called | None, world: World, *, is_first: bool
+    ) -> tuple[Phase, set[tuple[str, int]]]:
+        """Return the phase of the point that a run has just reached, and each possible fault and duration.
+
+        `called` is None at a write or an event. `is_first` says that the run has had no fault yet.
+        """
+        operation = world.operations[point.operation]
+        other = Phase.EVENT if "event" in operation.traits else Phase.JOURNAL
+        phase = other if called is None else called.phase
+        if self._settings.profile.is_lenient and not is_first and phase is not Phase.UNDO:
+            return phase, set()
+        options = self._at(operation, phase)
+        if called is not None:
+            log = world.log
+            keys = (event.effect.key for event in log if isinstance(event, AppliedEvent))
+            options = _for_call(
+                options,
+                operation,
+                lambda: called.key is not None and called.key in keys,
+                # The response of this call is not known yet, so an earlier one has to show its form.
+                lambda: any(_is_response(e) and e.point.operation == point.operation for e in log),
+            )
+            options = tuple(one for one in options if not one.conditional or self._applies(one, called))
+        return phase, {(option.fault, option.times) for option in options}
+
     def count(self, history: History) -> int:
         """Count the extensions without building them."""
         return sum(
@@ -77,11 +105,9 @@ class Candidates:
         for called in self._first_rounds(points) if history.ending.how == "hung" else points:
             operation = history.operations[called.point.operation]
             options = self._at(operation, called.phase)
-            if FORWARDED in operation.traits and _repeats_applied_key(history, called):
-                # The service responds from its memory of the key, before it would validate anything.
-                options = tuple(option for option in options if FAULTS[option.fault].family != "rejection")
-            if CALLABLE in operation.traits and not _returns_responses(history, called, operation):
-                options = tuple(option for option in options if FAULTS[option.fault].learnt not in _IN_BODY)
+            if operation.traits:
+                repeats = partial(_repeats_applied_key, history, called)
+                options = _for_call(options, operation, repeats, partial(_has_response, history, called))
             yield called, options
 
     def _first_rounds(self, points: list[Called | Noted | Sent]) -> Iterator[Called | Noted | Sent]:
@@ -188,12 +214,28 @@ def _repeats_applied_key(history: History, called: Called | Noted | Sent) -> boo
     return any(e.key == called.key and history.applied_at[e.id] < position for e in history.effects)
 
 
-def _returns_responses(history: History, called: Called | Noted | Sent, operation: Operation) -> bool:
-    """Return whether a wrapped function may pass on an API response with an error or a 202 in its body."""
-    return RAISES not in operation.traits and any(
-        response.point == called.point and response.ok and isinstance(response.body, Mapping)
-        for response in history.of(Told)
-    )
+def _for_call(
+    options: tuple[_Option, ...],
+    operation: Operation,
+    repeats_applied_key: Callable[[], bool],
+    returns_responses: Callable[[], bool],
+) -> tuple[_Option, ...]:
+    """Drop the faults of an operation that cannot occur at one of its calls."""
+    if FORWARDED in operation.traits and repeats_applied_key():
+        # The service responds from its memory of the key, before it would validate anything.
+        options = tuple(option for option in options if FAULTS[option.fault].family != "rejection")
+    if CALLABLE in operation.traits and (RAISES in operation.traits or not returns_responses()):
+        options = tuple(option for option in options if FAULTS[option.fault].learnt not in _IN_BODY)
+    return options
+
+
+def _has_response(history: History, called: Called | Noted | Sent) -> bool:
+    return any(told.point == called.point and _is_response(told) for told in history.of(Told))
+
+
+def _is_response(event: object) -> TypeGuard[Told]:
+    """Return whether a wrapped function passed on an API response, whose body may hold an error or a 202."""
+    return isinstance(event, Told) and event.ok and isinstance(event.body, Mapping)
 
 
 def _needs_restart(fault: Fault) -> bool:

@@ -2,23 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from unittest.mock import patch
 
 from hypothesis import HealthCheck, Phase, seed, settings
 
 from sagaproof import AgentMachine
 from sagaproof._api.machine_results import RESULTS, MachineResult
 from sagaproof._intercept.world_handle import WorldHandle
-from sagaproof._machine.rules import Rule
 from sagaproof._machine.run_script import Found
 from sagaproof._search.scenario import Scenario
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
 
-__all__ = ["STEPS", "Play", "play", "with_all_rules"]
+__all__ = ["STEPS", "Play", "play"]
 
 STEPS = 12
 
@@ -37,7 +34,14 @@ class Play:
         return len(trial.script.calls), len(trial.plan)
 
 
-def play(scenario: Scenario, *, examples: int, seeded: int, checks: Sequence[str] = ()) -> Play:
+def play(
+    scenario: Scenario,
+    *,
+    examples: int,
+    seeded: int,
+    checks: Sequence[str] = (),
+    phases: Sequence[Phase] = (Phase.generate, Phase.shrink),
+) -> Play:
     """Play until the first finding, of these checks alone if any are named."""
 
     class Meant(AgentMachine.of(scenario)):  # type: ignore[misc]  # a class that is made here
@@ -54,7 +58,7 @@ def play(scenario: Scenario, *, examples: int, seeded: int, checks: Sequence[str
         database=None,
         deadline=None,
         suppress_health_check=list(HealthCheck),
-        phases=[Phase.generate],
+        phases=phases,
         report_multiple_bugs=False,
     )
     seed(seeded)(Meant)
@@ -64,14 +68,3 @@ def play(scenario: Scenario, *, examples: int, seeded: int, checks: Sequence[str
         result = RESULTS.pop()
         return Play(result, result.session.first[error.kind])
     return Play(RESULTS.pop(), None)
-
-
-@contextmanager
-def with_all_rules() -> Iterator[None]:
-    """Leave no rule out of any example inside."""
-
-    def all_of(rules: Sequence[Rule]) -> Sequence[Sequence[Rule]]:
-        return [rules]
-
-    with patch("sagaproof._machine.decisions.swarm", all_of):
-        yield

@@ -9,8 +9,6 @@ from typing import ClassVar
 from tests.harness.machine.till import Seller, Till
 
 from sagaproof import AgentMachine, Script, ToolCall
-from sagaproof._machine.choices import Choices, found_out
-from sagaproof._machine.decisions import Decisions
 from sagaproof._machine.explore_new_scripts import Promotion, promote
 from sagaproof._machine.run_script import Kind
 from sagaproof._machine.session import Session
@@ -30,16 +28,13 @@ SCRIPT = Script("new", (ToolCall("sell", {"amount": 5}, "c1"), ToolCall("sell", 
 @contextmanager
 def session() -> Iterator[Session]:
     """One in which a script reached something new."""
-    with Shop._trials() as trials:
-        vocabulary = found_out(trials, Shop.tools, (), ())
-        decisions = Decisions(Choices.of(vocabulary, trials))
-        made = Session(trials, vocabulary, decisions, steps=12, tell=lambda trial, _: str(trial.plan))
+    with Shop._new_session() as made:
         made.promoted["new"] = (SCRIPT, EMPTY)
         yield made
 
 
 def told(session: Session) -> list[str]:
-    return [str(error) for error in promote(session, 3, is_enough=lambda: False)]
+    return [str(error.trial.plan) for error in promote(session, 3, is_enough=lambda: False)]
 
 
 def test_each_single_fault_is_tried_and_a_kind_is_told_once() -> None:

@@ -144,8 +144,8 @@ def test_the_tables_count_rules_and_steps(examples: int) -> None:
     failure_of(machine_of("A05"), examples)
     told = RESULTS[-1].as_json()
     assert {finding["check"] for finding in told["findings"]}
-    assert told["rules"]["call_a_tool"]["drawn"] > 0
-    assert told["rules"]["call_a_tool"]["ran"] > 0
+    assert told["rules"]["call_tool"]["drawn"] > 0
+    assert told["rules"]["call_tool"]["ran"] > 0
     assert sum(step["injected"] for step in told["steps"].values()) > 10
     assert told["sometimes"]
 

@@ -128,6 +128,7 @@ def _unexplained_pair(history: History) -> tuple[Effect, Effect] | None:
         and _counts(effect, history)
         and not is_masked(effect.args)
     ]
+    steps = steps_of(history) if len(effects) > 1 and not history.script.opaque else []
     for first, second in combinations(effects, 2):
         one, other = history.calls[first.call], history.calls[second.call]
         has_own_keys = first.key is not None and second.key is not None and first.key != second.key
@@ -135,7 +136,6 @@ def _unexplained_pair(history: History) -> tuple[Effect, Effect] | None:
             continue
         if _share_a_mutable(first, second):
             continue
-        steps = steps_of(history)
         if sum(step.is_at_work(one.started) or step.is_at_work(other.started) for step in steps) < 2:
             return first, second
     return None

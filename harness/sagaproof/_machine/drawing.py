@@ -1,0 +1,140 @@
+"""Adapt Hypothesis's generation to examples that are whole runs of a saga. The only use of its private API.
+
+Left alone, it disables a random half of the rules in an average example, and discards the example if no
+enabled rule applies. Half of all examples would never call a tool, and most that end their saga would be
+discarded. Here rules have weights, and only those that often end a script early are `optional`, which leaves
+room for deeper states in the other examples (Groce et al., "Swarm Testing", ISSTA 2012).
+
+It also follows each example with five that copy one of its steps over another. Most of those repeat the same
+faults, so `independent_examples` turns that off.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from functools import cache
+from typing import Any, Final, NamedTuple, TypeVar
+
+from hypothesis import control, currently_in_test_context
+from hypothesis import strategies as st
+from hypothesis.internal.conjecture.engine import ConjectureRunner
+from hypothesis.stateful import RuleBasedStateMachine
+
+from sagaproof._sandbox.patching import require
+
+__all__ = ["Draw", "drawn_by", "independent_examples", "select_rules_by_weight", "weight"]
+
+T = TypeVar("T")
+F = TypeVar("F", bound=Callable[..., Any])
+
+_USER_WEIGHT: Final = 6
+_MARK: Final = "_sagaproof_weight"
+_MUTATE: Final = "generate_mutations_from"
+
+
+class Draw:
+    """Draws values for the current example."""
+
+    def __init__(self, data: Any) -> None:
+        self._data = data
+
+    def one_of(self, values: Sequence[T]) -> T:
+        """Draw one of these values. Hypothesis shrinks towards the first."""
+        index: int = self._data.draw_integer(0, len(values) - 1) if len(values) > 1 else 0
+        return values[index]
+
+    def value(self, strategy: st.SearchStrategy[T]) -> T:
+        """Draw from a strategy."""
+        value: T = self._data.draw(strategy)
+        return value
+
+
+class _Drawn(st.SearchStrategy[Any]):
+    def __init__(self, function: Callable[[Any, Draw], Any]) -> None:
+        super().__init__()
+        self._function = function
+
+    def do_draw(self, data: Any) -> Any:
+        return self._function(data.hypothesis_runner, Draw(data))
+
+    def __repr__(self) -> str:
+        return "drawn_by(...)"
+
+
+def drawn_by(function: Callable[[Any, Draw], Any]) -> st.SearchStrategy[Any]:
+    """Return the strategy of a rule's argument that depends on the state: `function(machine, draw)`."""
+    return _Drawn(function)
+
+
+class _Weight(NamedTuple):
+    most: int
+    now: Callable[[Any], object]
+    optional: bool
+
+
+def weight(most: int, now: Callable[[Any], object], *, optional: bool = False) -> Callable[[F], F]:
+    """Give a rule its weight. `now(machine)` returns whether it applies, or its share of `most` as a float.
+
+    An `optional` rule is enabled in a third of the examples.
+    """
+
+    def mark(function: F) -> F:
+        setattr(function, _MARK, _Weight(most, now, optional))
+        return function
+
+    return mark
+
+
+def select_rules_by_weight(machine: RuleBasedStateMachine, on_step: Callable[[str], None]) -> None:
+    """Replace the rule strategy of a new machine. `on_step` receives the name of each rule that is drawn."""
+    if not currently_in_test_context():
+        return
+    is_valid = require(require(machine, "_rules_strategy"), "is_valid")
+    first = Draw(require(control, "current_build_context")().data)
+    rules = sorted(machine.rules, key=_position)
+    weights = [getattr(rule.function, _MARK, None) for rule in rules]
+    enabled = [one is None or not one.optional or first.one_of((True, False, False)) for one in weights]
+    slots = _slots(tuple(_USER_WEIGHT if one is None else one.most for one in weights))
+
+    def current(rule: Any, one: _Weight | None) -> float:
+        if one is None:
+            return _USER_WEIGHT if is_valid(rule) else 0
+        share = one.now(machine)
+        return one.most * (share if isinstance(share, float) else bool(share))
+
+    def next_step(_: Any, draw: Draw) -> tuple[Any, dict[str, Any]]:
+        now = [on and current(rule, one) for rule, one, on in zip(rules, weights, enabled, strict=True)]
+        # A rule has one slot for each unit of weight. Drawing among all slots, and not only those that apply,
+        # lets a step keep its meaning when the shrinker deletes earlier ones.
+        index, unit = draw.one_of(slots)
+        if unit >= now[index]:
+            index, _ = draw.one_of([slot for slot in slots if slot[1] < now[slot[0]]])
+        rule = rules[index]
+        on_step(rule.function.__name__)
+        return rule, {name: draw.value(one) for name, one in require(rule, "arguments_strategies").items()}
+
+    machine._rules_strategy = _Drawn(next_step)  # type: ignore[assignment]  # noqa: SLF001
+
+
+def _position(rule: Any) -> tuple[bool, int, str]:
+    """Order the built-in rules as they are written, simplest first, and then the user's."""
+    function = rule.function
+    is_ours = hasattr(function, _MARK)
+    return (not is_ours, function.__code__.co_firstlineno if is_ours else 0, function.__name__)
+
+
+@cache
+def _slots(weights: tuple[int, ...]) -> list[tuple[int, int]]:
+    return [(index, unit) for index, most in enumerate(weights) for unit in range(most)]
+
+
+@contextmanager
+def independent_examples() -> Iterator[None]:
+    """Generate each example from scratch inside."""
+    mutate = require(ConjectureRunner, _MUTATE)
+    setattr(ConjectureRunner, _MUTATE, lambda *_: None)
+    try:
+        yield
+    finally:
+        setattr(ConjectureRunner, _MUTATE, mutate)

@@ -1,0 +1,235 @@
+"""A run that is in progress while a state machine decides its turns and faults.
+
+The run is an ordinary one: it follows a script, and suspends itself whenever it reaches the end of the script
+so far. Each armed fault enters the plan at the point where it is injected. The final script and plan
+therefore replay the run, and the same checks judge it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import Any, Final, NamedTuple
+
+from sagaproof._inject.live import Progress
+from sagaproof._machine.run_script import Trials
+from sagaproof._machine.script_draft import Draft
+from sagaproof._model.event import Called, Wrote
+from sagaproof._model.history import History
+from sagaproof._model.plan import Injection
+from sagaproof._model.point import Phase, Point
+from sagaproof._model.script import AfterRestart, IfFailed, OtherWrite, Script, ToolCall, Turn
+from sagaproof._sandbox.suspendable import InGreenlet, InThread, Suspendable
+from sagaproof.errors import SagaproofError, UsageError
+
+__all__ = ["ArmedFault", "LiveRun"]
+
+_AFTERWARDS_MAX: Final = 3
+
+
+class ArmedFault(NamedTuple):
+    """A fault for the next point where it can occur, after `skip` such points and optionally in one phase."""
+
+    fault: str
+    times: int
+    skip: int = 0
+    phase: Phase | None = None
+
+
+class LiveRun:
+    """One run. Each action extends the script, and returns when the run is waiting for the next one.
+
+    With `in_thread`, the run has its own thread. Otherwise it ends early if another thread asks for a turn,
+    which sets `was_cut_short`.
+    """
+
+    def __init__(self, trials: Trials, *, in_thread: bool = False) -> None:
+        self.draft = Draft()
+        self.armed: list[ArmedFault] = []
+        self.progress = Progress({})
+        self.was_cut_short = False
+        self._trials = trials
+        self._world = trials.runner.world
+        self._function: Suspendable = InThread(self._run) if in_thread else InGreenlet(self._run)
+        self._history: History | None = None
+        self._is_final = self._has_returned = False
+        self._logged = 0
+        self._ids: dict[str, int] = {}
+        self._resume()
+
+    # State
+
+    @property
+    def is_running(self) -> bool:
+        """Whether the saga still takes turns."""
+        return not (self._has_returned or self.draft.has_ending)
+
+    @property
+    def accepts_late_call(self) -> bool:
+        """Whether the saga has ended, and its dispatcher can be called nevertheless."""
+        script = self.draft.script
+        return not (
+            self._has_returned
+            or self.is_running
+            or len(script.afterwards) >= _AFTERWARDS_MAX
+            or (self._has_restarted and script.after_restart is not AfterRestart.GO_ON)
+        )
+
+    @property
+    def failed_call(self) -> ToolCall | None:
+        """The call that has just failed, if it was alone in its turn."""
+        last = self.draft.script.calls[-1] if self.is_running and self.progress.failed else None
+        return last if isinstance(last, ToolCall) else None
+
+    @property
+    def faults_left(self) -> int:
+        """How many more faults the run may have."""
+        return self._trials.settings.faults - len(self._world.gate.plan)
+
+    @property
+    def _has_restarted(self) -> bool:
+        return self._world.gate.actor.process.restarts > 0 or self._world.gate.actor.process.was_paused
+
+    # Actions. Those that no longer apply do nothing.
+
+    def take_turn(self, turn: Turn) -> None:
+        """Play a turn. If the last one failed, the agent continues nevertheless."""
+        self.record_writes()
+        if self.is_running:
+            self._append(turn)
+            self._resume()
+
+    def retry(self, call: ToolCall) -> None:
+        """Make a call in place of the one that has just failed."""
+        self.record_writes()
+        if self.failed_call is not None:
+            self.draft.if_last_turn_fails((call,))
+            self._resume()
+
+    def call_after_end(self, call: ToolCall) -> None:
+        """Call the dispatcher of a saga that has ended."""
+        self.record_writes()
+        if self.accepts_late_call:
+            self.draft.append_afterwards(call)
+            self._resume()
+
+    def end(self, *, gives_up: bool) -> None:
+        """Finish the saga, or give it up."""
+        self.record_writes()
+        if not self.is_running or (gives_up and not self.draft.script.calls):
+            return
+        if not gives_up:
+            self._tolerate_failure()
+        elif not self.progress.failed:
+            self.draft.give_up()
+        self.draft.has_ending = True
+        self._resume()
+
+    def after_restart(self, reaction: AfterRestart | tuple[ToolCall, ...]) -> None:
+        """Decide what the agent does after a crash. A script has one answer for all of its crashes."""
+        if not self._has_restarted:
+            self.draft.after_restart(reaction)
+
+    def record_writes(self) -> None:
+        """Add to the script what was written to the world while the run was waiting."""
+        state = self._world.state
+        events, self._logged = state.log[self._logged :], len(state.log)
+        for event in events:
+            if isinstance(event, Called):
+                raise UsageError(
+                    f"a rule or an invariant called {event.point.operation}, which would count as a call of "
+                    "the saga",
+                    where=event.site,
+                    advice="Call a tool with self.call(...). Read and change services with the tables and "
+                    "set-up methods of self.world.",
+                )
+        if not self.is_running:
+            return
+        writes = [event for event in events if isinstance(event, Wrote)]
+        before, self._ids = self._ids, dict(state.ids.state())
+        for prefix, number in self._ids.items():
+            for _ in range(number - before.get(prefix, 0)):
+                self._append_applied(f"{next(iter(state.systems))}.ids.next", {"prefix": prefix})
+        for wrote in writes:
+            table, key, _, row = wrote.change
+            if row is None:
+                self._append_applied(f"{wrote.system}.{table}.drop", {"key": key})
+            else:
+                self._append_applied(f"{wrote.system}.{table}.put", {"key": key, "row": dict(row)})
+
+    def finish(self) -> History:
+        """Let the run end, and return its history, without a fault-free run to compare with."""
+        self.record_writes()
+        self._is_final = True
+        self._resume()
+        assert self._history is not None
+        return self._history
+
+    def abandon(self) -> None:
+        """Let the run end without further faults, and ignore the result."""
+        self._is_final = True
+        self.armed.clear()
+        with suppress(SagaproofError):
+            self._resume()
+
+    def _append(self, turn: Turn) -> None:
+        self._tolerate_failure()
+        self.draft.append(turn)
+
+    def _append_applied(self, method: str, args: Mapping[str, Any]) -> None:
+        self._append(OtherWrite(method, args))
+        self._world.gate.actor.calls.set_up_turns.add(len(self.draft.script.calls))
+
+    def _tolerate_failure(self) -> None:
+        if self.progress.failed:
+            self.draft.if_last_turn_fails(IfFailed.GO_ON)
+            self.progress = self.progress._replace(failed=False)
+
+    def _resume(self) -> None:
+        if not self._has_returned:
+            self._function.resume()
+        self._logged, self._ids = len(self._world.state.log), dict(self._world.state.ids.state())
+
+    # The side of the run
+
+    def _run(self) -> None:
+        try:
+            self._trials.runs += 1
+            self._history = self._trials.runner.run_live(self)
+            if not self._has_restarted:
+                self.draft.after_restart(AfterRestart.GO_ON)
+            self._history.script = self.draft.script
+        finally:
+            self._has_returned = True
+
+    @property
+    def script(self) -> Script:
+        """The script so far."""
+        return self.draft.script
+
+    def extend(self, progress: Progress) -> None:
+        """Wait for the next action."""
+        self.draft.has_ending |= progress.ended
+        if self._is_final or (self.draft.has_ending and not progress.ended):
+            return
+        if not self._function.can_suspend():
+            self._is_final = self.was_cut_short = True
+            return
+        self.progress = progress
+        with self._trials.runner.suspended():
+            self._function.suspend()
+
+    def injection_at(self, point: Point, called: Called | None) -> Injection | None:
+        """Return the first armed fault that is due at this point."""
+        if not self.armed or self.faults_left <= 0:
+            return None
+        state, is_first = self._world.state, not self._world.gate.plan
+        phase, possible = self._trials.candidates.in_progress(point, called, state, is_first=is_first)
+        for index, armed in enumerate(self.armed):
+            if armed.phase not in {None, phase} or (armed.fault, armed.times) not in possible:
+                continue
+            if not armed.skip:
+                del self.armed[index]
+                return Injection(point, armed.fault, armed.times)
+            self.armed[index] = armed._replace(skip=armed.skip - 1)
+        return None

@@ -1,0 +1,92 @@
+"""Generate the values of a tool's argument from its JSON schema."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+from hypothesis import HealthCheck, Phase, find, settings
+from hypothesis.errors import NoSuchExample, Unsatisfiable
+from hypothesis.strategies import SearchStrategy
+
+from sagaproof.errors import UsageError
+
+__all__ = ["ArgumentSchema"]
+
+_ANNOTATIONS: Final = frozenset({"title", "description", "default", "examples", "deprecated"})
+_SCALARS: Final = ("string", "integer", "number", "boolean")
+_DEFINITIONS: Final = ("$defs", "definitions")
+_TRIES: Final = 200
+
+
+class ArgumentSchema:
+    """The schema of one argument. `type` and `enum` look through references and nullable types."""
+
+    def __init__(self, schema: Any, tool_schema: Mapping[str, Any]) -> None:
+        own = dict(schema) if isinstance(schema, Mapping) else {}
+        self._whole = {**{key: tool_schema[key] for key in _DEFINITIONS if key in tool_schema}, **own}
+        inner = _unwrapped(own, tool_schema)
+        self.type: Any = inner.get("type")
+        self.enum: tuple[Any, ...] = tuple(inner.get("enum", ()))
+        self.format: str = inner.get("format", "")
+        self.is_plain = bool(self.enum) or (
+            inner.keys() - _ANNOTATIONS <= {"type"} and self.type in (None, *_SCALARS)
+        )
+        """Whether it is an enumeration or an unconstrained scalar, which needs no generator."""
+
+    def accepts(self, value: Any) -> bool:
+        """Return whether a value is valid. Remote references are never fetched."""
+        from jsonschema import Draft202012Validator as Validator  # noqa: PLC0415  # slow to import
+        from referencing import Registry  # noqa: PLC0415
+
+        validator = Validator(self._whole, registry=Registry(), format_checker=Validator.FORMAT_CHECKER)
+        return bool(validator.is_valid(value))
+
+    def generator(self, tool: str, argument: str) -> tuple[SearchStrategy[Any], Any]:
+        """Return a strategy for valid values, and a simple one. Raises `UsageError` if there is none."""
+        from hypothesis_jsonschema import from_schema  # noqa: PLC0415  # slow to import
+
+        how = settings(
+            max_examples=_TRIES,
+            database=None,
+            derandomize=True,
+            phases=(Phase.generate, Phase.shrink),
+            suppress_health_check=list(HealthCheck),
+        )
+        try:
+            strategy = from_schema(_draft_7(self._whole), allow_x00=False).filter(self.accepts)
+            try:
+                return strategy, find(strategy, bool, settings=how)
+            except NoSuchExample:  # all valid values are empty
+                return strategy, find(strategy, lambda _: True, settings=how)
+        except Exception as error:
+            is_empty = isinstance(error, NoSuchExample | Unsatisfiable)
+            why = "no valid value was found" if is_empty else str(error).partition("\n")[0][:200]
+            raise UsageError(
+                f"cannot generate the argument {argument!r} of the tool {tool!r} from its schema: {why}",
+                advice="Recursive and remote references are not supported. List values on the machine: "
+                f"tools = {{{tool!r}: {{{argument!r}: [...]}}, ...}}.",
+            ) from error
+
+
+def _unwrapped(schema: Mapping[str, Any], tool_schema: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return the schema behind `X | None` and behind a local reference."""
+    options = [one for one in schema.get("anyOf", ()) if one != {"type": "null"}]
+    if len(options) == 1 and isinstance(options[0], Mapping):
+        schema = options[0]
+    root, _, name = str(schema.get("$ref", "")).removeprefix("#/").partition("/")
+    found = tool_schema.get(root, {}).get(name) if root in _DEFINITIONS else None
+    return found if isinstance(found, Mapping) else schema
+
+
+def _draft_7(schema: Any) -> Any:
+    """Rewrite the tuples of draft 2020-12, which pydantic produces, in the form that the generator knows."""
+    if isinstance(schema, list):
+        return [_draft_7(one) for one in schema]
+    if not isinstance(schema, Mapping):
+        return schema
+    result = {key: _draft_7(value) for key, value in schema.items()}
+    if isinstance(result.get("prefixItems"), list):
+        result["additionalItems"] = result.get("items", True)
+        result["items"] = result.pop("prefixItems")
+    return result

@@ -1,0 +1,240 @@
+"""Rules, preconditions, invariants and bundles of a subclass act on the live saga."""
+# ruff: noqa: RUF012
+
+import pytest
+from hypothesis import Phase, assume, seed, settings
+from hypothesis import strategies as st
+from hypothesis.database import InMemoryExampleDatabase
+from hypothesis.stateful import (
+    Bundle,
+    consumes,
+    initialize,
+    invariant,
+    multiple,
+    precondition,
+    rule,
+    run_state_machine_as_test,
+)
+from tests.harness.machine.till import Seller, Till
+
+from sagaproof import AgentMachine
+from sagaproof._api.agent_machine import close_unfinished_machine
+from sagaproof._api.machine_results import RESULTS
+from sagaproof._machine.run_script import Found
+from sagaproof._machine.session import Violation
+from sagaproof.errors import PlanError, UsageError
+from sagaproof.machine import OtherWrite
+
+
+@pytest.fixture(autouse=True)
+def _forget_results():
+    yield
+    close_unfinished_machine()
+    RESULTS.clear()
+
+
+def run(machine, examples=60, **options):
+    seed(1)(machine)
+    options = {"database": None, "report_multiple_bugs": False, **options}
+    return machine.run(settings(max_examples=examples, stateful_step_count=8, **options))
+
+
+class Careful(Seller):
+    """Correct under the faults of `Shop`, which only reject calls."""
+
+    def call(self, tool, args, call_id):
+        if tool == "look":
+            return dict(self.sales[args["sale"]])
+        if self.ended:
+            raise RuntimeError("the saga has ended")
+        return super().call(tool, args, call_id)
+
+    def __init__(self, world):
+        super().__init__(world)
+        self.sales, self.ended = world.till.sales, False
+
+    def give_up(self):
+        self.ended = True
+        return super().give_up()
+
+    def finish(self):
+        self.ended = True
+        return "completed"
+
+
+class Shop(AgentMachine):
+    agent = Careful
+    systems = (Till,)
+    tools = {"sell": {"amount": [5]}}
+    repeat_call = None  # the dispatcher ignores call ids
+    options = {"level": "basic", "families": ["rejection"], "exclude": {"till.void=*": "voiding never fails"}}
+
+
+def open_sales(machine):
+    return len(machine.world.till.sales.where(status="open"))
+
+
+class AtMostTwo(Shop):
+    @invariant()
+    def at_most_two_sales(self):
+        assert open_sales(self) <= 2
+
+
+def test_the_base_of_these_tests_passes():
+    assert run(Shop).session.tables.effects > 30
+
+
+def test_an_invariant_sees_effects_and_its_steps_are_shrunk_and_can_be_pasted():
+    with pytest.raises(AssertionError) as caught:
+        run(AtMostTwo)
+    steps = [
+        line for note in caught.value.__notes__ for line in note.splitlines() if line.startswith("state")
+    ]
+    assert [line for line in steps if "call" in line] == ["state.call_tool(call=('sell', {'amount': 5}))"] * 3
+    with pytest.raises(AssertionError, match="3 <= 2"):
+        exec("\n".join(steps), {"AtMostTwo": AtMostTwo})
+
+
+def test_an_invariant_sees_compensations():
+    class NeverVoid(Shop):
+        @invariant()
+        def nothing_is_void(self):
+            assert not self.world.till.sales.where(status="void")
+
+    with pytest.raises(AssertionError) as caught:
+        run(NeverVoid)
+    assert "state.give_up()" in "\n".join(caught.value.__notes__)
+
+
+def test_a_bundle_carries_results_into_later_calls():
+    looked = []
+
+    class Looks(Shop):
+        sales = Bundle("sales")
+
+        @precondition(lambda self: self.is_running)
+        @rule(target=sales, amount=st.integers(1, 9))
+        def sell(self, amount):
+            sale = self.call("sell", amount=amount)
+            return multiple() if sale is None else (sale["id"], amount)
+
+        @precondition(lambda self: self.is_running)
+        @rule(sale=consumes(sales))
+        def look(self, sale):
+            assume(sale[1] != 7)
+            looked.append(self.call("look", sale=sale[0])["amount"] == sale[1])
+
+    rules = run(Looks).as_json()["rules"]
+    assert len(looked) > 5
+    assert all(looked)
+    assert rules["look"]["ran"] > 5
+
+
+def test_writes_of_a_rule_enter_the_script_so_that_the_failure_replays():
+    class Confused(Careful):
+        def give_up(self):
+            return "compensated" if self.sales.where(status="held") else super().give_up()
+
+    class Holds(Shop):
+        agent = Confused
+
+        @initialize()
+        def hold(self):
+            till = self.world.till
+            key = till.ids.next("sale")
+            till.sales.put(key, {"id": key, "amount": 1, "status": "held"})
+
+    with pytest.raises(Found):
+        run(Holds)
+    (trial,) = RESULTS[-1].session.found.values()
+    row = {"id": "sale_1", "amount": 1, "status": "held"}
+    assert OtherWrite("till.sales.put", {"key": "sale_1", "row": row}) in trial.script.calls
+    with pytest.raises(Found):
+        Holds.replay(trial.script, str(trial.plan))
+
+
+def test_a_failure_that_needs_other_state_is_reported_with_its_steps():
+    broken = []
+
+    class Flagged(Careful):
+        def give_up(self):
+            return "compensated" if broken and broken.pop() else super().give_up()
+
+    class Flags(Shop):
+        agent = Flagged
+
+        @staticmethod
+        def set_up(_world):
+            broken.clear()
+
+        @rule()
+        def break_it(self):
+            broken.append(True)
+
+    with pytest.raises(Violation) as caught:
+        run(Flags)
+    notes = "\n".join(caught.value.__notes__)
+    assert "state.break_it()" in notes
+    assert "do not reproduce it" in notes
+
+
+def test_a_rule_that_calls_a_service_itself_is_an_error():
+    class Direct(Shop):
+        @rule()
+        def sell(self):
+            self.world.direct.till.sell(amount=1)
+
+    with pytest.raises(UsageError, match=r"called till\.sell.*self\.call"):
+        run(Direct)
+
+
+def test_a_built_in_rule_can_be_disabled():
+    class Persistent(Shop):
+        give_up = None
+
+    assert {"give_up", "call_tool"} & run(Persistent).as_json()["rules"].keys() == {"call_tool"}
+
+
+def test_built_in_rules_can_be_called_directly_and_teardown_applies_the_checks():
+    class Lossy(Shop):
+        options = {}
+
+    machine = Lossy()
+    with pytest.raises(PlanError, match="no fault 'lots'"):
+        machine.fail_next_call("lots")
+    machine.fail_next_call("lost")
+    assert machine.call("sell", amount=5) is None
+    assert open_sales(machine) == 1
+    machine.give_up()
+    assert not machine.is_running
+    with pytest.raises(Found, match=r"till\.sell\.1=lost"):
+        machine.teardown()
+
+
+def test_run_state_machine_as_test_works():
+    with pytest.raises(AssertionError, match="3 <= 2"):
+        run_state_machine_as_test(
+            AtMostTwo,
+            settings=settings(database=None, derandomize=True, deadline=None, phases=[Phase.generate]),
+        )
+
+
+def test_the_database_replays_every_problem_first_and_forgets_fixed_ones():
+    class Lossy(Shop):
+        options = {"families": ["lost answer"], "faults": 1}
+
+    def problems(*phases):
+        how = settings(usual, phases=phases)
+        with pytest.raises((Found, ExceptionGroup)):
+            Lossy.run(how)
+        return set(RESULTS[-1].session.found)
+
+    database = InMemoryExampleDatabase()
+    usual = settings(max_examples=60, stateful_step_count=6, database=database, derandomize=False)
+    found = problems(Phase.generate, Phase.shrink)
+    assert len(found) > 1
+    assert problems(Phase.reuse) == found
+    assert problems(Phase.reuse) == found
+    Lossy.options = Shop.options
+    Lossy.run(usual)
+    assert not any(values for key, values in database.data.items() if b"." not in key[-10:])
