@@ -93,8 +93,8 @@ def test_lock_pins_each_dependency_with_hashes() -> None:
     asked = [*settings["project"]["dependencies"], *settings["dependency-groups"]["dev"]]
     lock = (REPO / "requirements.lock").read_text(encoding="utf-8")
     lines = re.findall(r"^[^\s#].*$", lock, flags=re.MULTILINE)
-    pinned = set(re.findall(r"^([\w.-]+)==[^\\]+ \\\n    --hash=", lock, flags=re.MULTILINE))
+    pinned = re.findall(r"^([\w.-]+)==[^\\]+ \\\n    --hash=", lock, flags=re.MULTILINE)
 
     assert len(pinned) == len(lines), "a line of requirements.lock has no version or no hash"
-    missing = {re.split(r"[^\w.-]", line)[0] for line in asked} - pinned
+    missing = {re.split(r"[^\w.-]", line)[0] for line in asked} - set(pinned)
     assert not missing, f"requirements.lock lacks {', '.join(sorted(missing))}. Run ./dev lock, commit both."

@@ -172,6 +172,7 @@ class AgentMachine(AgentRules):
             AssertionError: If a check is violated. The message is the report.
             unittest.SkipTest: If the calls that the plan names are no longer made, so that it proves nothing.
         """
+        __tracebackhide__ = True
         with cls._trials(lambda how: replay_settings(how, level)) as trials:
             try:
                 trial = trials.of(script, Plan.parse(plan))

@@ -6,6 +6,7 @@ starts with its simplest element, towards which Hypothesis shrinks.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from copy import deepcopy
 from itertools import cycle, islice
@@ -27,7 +28,7 @@ Call = tuple[str, Mapping[str, Any]]
 
 
 class Choices:
-    """What the rules of one machine can choose from. A fault is listed as often as it should be drawn."""
+    """What the rules of one machine can choose from. Each fault has a weight."""
 
     def __init__(self, vocabulary: Vocabulary, trials: Trials) -> None:
         self.vocabulary = vocabulary
@@ -38,9 +39,11 @@ class Choices:
             *islice(cycle(trials.plain_kinds), size),
             *trials.kinds,
         ]
-        self.faults = [_text(*kind) for kind in weighted if not trials.kills(kind[0])]
-        self.crashes = [_text(*kind) for kind in trials.kinds if trials.kills(kind[0])]
-        self.compensation_faults = [_text(*kind) for kind in weighted if Phase.UNDO in FAULTS[kind[0]].phases]
+        self.faults = Counter(_text(*kind) for kind in weighted if not trials.kills(kind[0]))
+        self.crashes = Counter(_text(*kind) for kind in weighted if trials.kills(kind[0]))
+        self.compensation_faults = Counter(
+            _text(*kind) for kind in weighted if Phase.UNDO in FAULTS[kind[0]].phases
+        )
 
     def plausible_call(self, draw: Draw, run: LiveRun, *, irreversible: bool = False) -> Call:
         """Draw a tool, with the most plausible value of each required argument."""

@@ -11,9 +11,8 @@ faults, so `independent_examples` turns that off.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from functools import cache
 from typing import Any, Final, NamedTuple, TypeVar
 
 from hypothesis import control, currently_in_test_context
@@ -29,6 +28,9 @@ T = TypeVar("T")
 F = TypeVar("F", bound=Callable[..., Any])
 
 _USER_WEIGHT: Final = 6
+_WEIGHTED_SHARE: Final = 0.999
+"""Hypothesis requires that some probability is left for a uniform draw."""
+
 _MARK: Final = "_sagaproof_weight"
 _MUTATE: Final = "generate_mutations_from"
 
@@ -43,6 +45,13 @@ class Draw:
         """Draw one of these values. Hypothesis shrinks towards the first."""
         index: int = self._data.draw_integer(0, len(values) - 1) if len(values) > 1 else 0
         return values[index]
+
+    def weighted(self, weights: Mapping[T, float]) -> T:
+        """Draw one of the keys in proportion to its weight. Rarely, it is one of weight 0."""
+        total = sum(weights.values()) / _WEIGHTED_SHARE
+        shares = {index: one / total for index, one in enumerate(weights.values()) if one}
+        index: int = self._data.draw_integer(0, len(weights) - 1, weights=shares)
+        return list(weights)[index]
 
     def value(self, strategy: st.SearchStrategy[T]) -> T:
         """Draw from a strategy."""
@@ -87,7 +96,10 @@ def weight(most: int, now: Callable[[Any], object], *, optional: bool = False) -
 
 
 def select_rules_by_weight(machine: RuleBasedStateMachine, on_step: Callable[[str], None]) -> None:
-    """Replace the rule strategy of a new machine. `on_step` receives the name of each rule that is drawn."""
+    """Replace the rule strategy of a new machine. `on_step` receives the name of each rule that is drawn.
+
+    If no rule applies, the one named `idle` runs.
+    """
     if not currently_in_test_context():
         return
     is_valid = require(require(machine, "_rules_strategy"), "is_valid")
@@ -95,7 +107,6 @@ def select_rules_by_weight(machine: RuleBasedStateMachine, on_step: Callable[[st
     rules = sorted(machine.rules, key=_position)
     weights = [getattr(rule.function, _MARK, None) for rule in rules]
     enabled = [one is None or not one.optional or first.one_of((True, False, False)) for one in weights]
-    slots = _slots(tuple(_USER_WEIGHT if one is None else one.most for one in weights))
 
     def current(rule: Any, one: _Weight | None) -> float:
         if one is None:
@@ -105,11 +116,13 @@ def select_rules_by_weight(machine: RuleBasedStateMachine, on_step: Callable[[st
 
     def next_step(_: Any, draw: Draw) -> tuple[Any, dict[str, Any]]:
         now = [on and current(rule, one) for rule, one, on in zip(rules, weights, enabled, strict=True)]
-        # A rule has one slot for each unit of weight. Drawing among all slots, and not only those that apply,
-        # lets a step keep its meaning when the shrinker deletes earlier ones.
-        index, unit = draw.one_of(slots)
-        if unit >= now[index]:
-            index, _ = draw.one_of([slot for slot in slots if slot[1] < now[slot[0]]])
+        if not any(now):
+            return next(rule for rule in rules if rule.function.__name__ == "idle"), {}
+        # Drawing among all rules, and not only those that apply, lets a step keep its meaning when the
+        # shrinker deletes earlier ones.
+        index = draw.weighted(dict(enumerate(now)))
+        if not now[index]:
+            index = next(other for other, share in enumerate(now) if share)
         rule = rules[index]
         on_step(rule.function.__name__)
         return rule, {name: draw.value(one) for name, one in require(rule, "arguments_strategies").items()}
@@ -122,11 +135,6 @@ def _position(rule: Any) -> tuple[bool, int, str]:
     function = rule.function
     is_ours = hasattr(function, _MARK)
     return (not is_ours, function.__code__.co_firstlineno if is_ours else 0, function.__name__)
-
-
-@cache
-def _slots(weights: tuple[int, ...]) -> list[tuple[int, int]]:
-    return [(index, unit) for index, most in enumerate(weights) for unit in range(most)]
 
 
 @contextmanager

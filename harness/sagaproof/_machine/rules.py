@@ -28,7 +28,7 @@ _WAITS_MAX: Final = 3
 
 _ARMED_MAX: Final = 2
 _RESTARTS: Final = {"resume": AfterRestart.GO_ON, "give up": AfterRestart.GIVE_UP}
-_SKIP: Final = st.sampled_from((0, 0, 0, 0, 1, 1, 2, 3, 5))
+_SKIP: Final = drawn_by(lambda _, draw: draw.weighted({0: 4, 1: 2, 2: 1, 3: 1, 5: 1}))
 _PLAUSIBLE: Final = drawn_by(lambda self, draw: self._choices.plausible_call(draw, self._run))
 _VARIED: Final = drawn_by(lambda self, draw: self._choices.varied_call(draw, self._run))
 
@@ -195,13 +195,13 @@ class AgentRules(RuleBasedStateMachine):
         (injection,) = Plan.parse(f"next.call.1={fault}")
         self._run.armed.append(ArmedFault(injection.fault, injection.times, skip, phase))
 
-    @rule(fault=drawn_by(lambda self, draw: draw.one_of(self._choices.faults)), skip=_SKIP)
+    @rule(fault=drawn_by(lambda self, draw: draw.weighted(self._choices.faults)), skip=_SKIP)
     @weight(16, lambda self: self._choices.faults and self._inclination_to_arm())
     def fail_next_call(self, fault: str, skip: int = 0) -> None:
         """Inject a fault at the next point where it can occur, after `skip` such points."""
         self._arm(fault, skip)
 
-    @rule(fault=drawn_by(lambda self, draw: draw.one_of(self._choices.compensation_faults)), skip=_SKIP)
+    @rule(fault=drawn_by(lambda self, draw: draw.weighted(self._choices.compensation_faults)), skip=_SKIP)
     @weight(3, lambda self: self._can_arm() and self._has_called() and self._choices.compensation_faults)
     def fail_next_compensation(self, fault: str, skip: int = 0) -> None:
         """Inject a fault into the next compensation where it can occur, after `skip` of them."""
@@ -211,7 +211,7 @@ class AgentRules(RuleBasedStateMachine):
         return draw.one_of(("resume", "resume", "give up", "")) or self._choices.varied_call(draw, self._run)
 
     @rule(
-        fault=drawn_by(lambda self, draw: draw.one_of(self._choices.crashes)),
+        fault=drawn_by(lambda self, draw: draw.weighted(self._choices.crashes)),
         skip=_SKIP,
         then=drawn_by(_draw_reaction),
     )

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from hypothesis import HealthCheck, Phase, find, settings
 from hypothesis.errors import NoSuchExample, Unsatisfiable
-from hypothesis.strategies import SearchStrategy
+from hypothesis.strategies import SearchStrategy, uuids
 
 from sagaproof.errors import UsageError
 
@@ -17,6 +17,7 @@ _ANNOTATIONS: Final = frozenset({"title", "description", "default", "examples", 
 _SCALARS: Final = ("string", "integer", "number", "boolean")
 _DEFINITIONS: Final = ("$defs", "definitions")
 _TRIES: Final = 200
+_FORMATS: Final = {"uuid": uuids().map(str)}
 
 
 class ArgumentSchema:
@@ -54,7 +55,8 @@ class ArgumentSchema:
             suppress_health_check=list(HealthCheck),
         )
         try:
-            strategy = from_schema(_draft_7(self._whole), allow_x00=False).filter(self.accepts)
+            strategy = from_schema(_draft_7(self._whole), custom_formats=_FORMATS, allow_x00=False)
+            strategy = strategy.filter(self.accepts)
             try:
                 return strategy, find(strategy, bool, settings=how)
             except NoSuchExample:  # all valid values are empty

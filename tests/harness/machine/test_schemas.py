@@ -40,7 +40,7 @@ def machine_for(schema, calls, **body):
 
     options = {"level": "basic", "families": ["rejection"], "exclude": {"till.void=*": "it never fails"}}
     body = {"agent": Agent, "systems": (Till,), "options": options, "call_after_end": None, **body}
-    body["repeat_call"] = None
+    body["repeat_call"] = body["call_in_parallel"] = None
     return seed(1)(type("Machine", (AgentMachine,), body))
 
 
@@ -73,7 +73,9 @@ def test_a_plausible_call_is_valid(name):
 
 def test_other_calls_vary_within_the_schema():
     model, calls = create_model("Arguments", line=(Line, ...), note=(str, "")), []
-    machine_for(model.model_json_schema(), calls).run(settings(max_examples=80, database=None))
+    machine_for(model.model_json_schema(), calls).run(
+        settings(max_examples=80, stateful_step_count=6, database=None)
+    )
     RESULTS.pop()
     assert len({repr(call["line"]) for call in calls}) > 5
     assert any("note" in call for call in calls)
