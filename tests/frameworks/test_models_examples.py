@@ -2,9 +2,9 @@
 
 import re
 from importlib import import_module
-from pathlib import Path
 
 import pytest
+from tests.frameworks.example_agents import EXAMPLES, FRAMEWORKS, behind_adapter, naive
 
 from sagaproof import AfterRestart, Answer, Script, ToolCall, agents, explore
 from sagaproof._api.campaigns import campaign_of_call
@@ -12,8 +12,6 @@ from sagaproof._api.explored_test import exploration_of
 from sagaproof.machine import IfFailed, around
 
 pytestmark = pytest.mark.integration
-
-FRAMEWORKS = ["langgraph", "pydantic_ai", "openai_agents", "mcp"]
 
 READ = ToolCall("read_order", {"order": "4921"}, "c1")
 CREDIT = ToolCall("issue_credit", {"customer": Answer("c1", "customer"), "amount": 250000}, "c2")
@@ -24,7 +22,7 @@ USUAL = Script("usual", (READ, CREDIT, SOLVE, REPLY), is_cut=False)
 
 @pytest.fixture(autouse=True)
 def examples(monkeypatch):
-    monkeypatch.syspath_prepend(Path(__file__).parents[2] / "docs/examples/frameworks")
+    monkeypatch.syspath_prepend(EXAMPLES)
 
 
 def campaign_of(agent, scripts, **options):
@@ -43,22 +41,9 @@ def require_clean(campaign):
     assert campaign.baseline.claim == "completed"
 
 
-def behind_adapter(framework):
-    example = import_module(f"{framework}_saga")
-    if framework == "mcp":
-        return agents.mcp(lambda world: example.build_server(world.journal))
-
-    async def handle(model, world):
-        return await example.handle(model, world.journal)
-
-    return getattr(agents, framework)(handle)
-
-
 @pytest.mark.parametrize("framework", FRAMEWORKS)
 def test_naive_agent_fails_in_its_own_code(framework):
-    example = import_module(f"{framework}_naive")
-    agent = getattr(agents, framework)(example.build_server if framework == "mcp" else example.build_agent)
-    campaign = campaign_of(agent, [USUAL], faults=1, durations=["all"], families=["rejection"])
+    campaign = campaign_of(naive(framework), [USUAL], faults=1, durations=["all"], families=["rejection"])
 
     assert campaign.errors == []
     assert campaign.baseline.claim == "completed"

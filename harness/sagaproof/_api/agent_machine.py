@@ -26,8 +26,8 @@ from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._machine.profiles import PROFILES, at_leisure, promoted_at_most, register, usual
 from sagaproof._machine.rules import AgentRules
 from sagaproof._machine.run_script import Trial, Trials, kind_of
-from sagaproof._machine.runner import Aborted, failures_of
-from sagaproof._machine.session import Session, Violation
+from sagaproof._machine.runner import failures_of
+from sagaproof._machine.session import SearchEnded, Session, Violation
 from sagaproof._machine.shrinking import shrunk
 from sagaproof._machine.vocabulary import discover
 from sagaproof._model.plan import EMPTY, Plan
@@ -136,7 +136,7 @@ class AgentMachine(AgentRules):
             if self._has_own_session:
                 close_unfinished_machine()
             elif isinstance(error := sys.exception(), SagaproofError) and error is not self._outer_error:
-                raise Aborted(error)
+                raise SearchEnded(error)
 
     @staticmethod
     def set_up(_world: WorldHandle) -> None:
@@ -283,11 +283,8 @@ def _reported(failure: Exception, result: MachineResult) -> Exception:
         return failure
     session, kind = result.session, failure.kind
     trials = session.trials
-    try:
-        trial = trials.of(failure.trial.script, failure.trial.plan)
-    except SagaproofError:
-        trial = None
-    if trial is None or kind_of(trial) != kind:
+    trial = session.replayed(failure)
+    if trial is None:
         failure.add_note(
             "Its script and plan do not reproduce it, so no regression test is given. Either a rule changes "
             "state outside the tables of self.world, or the agent is not deterministic."

@@ -13,23 +13,15 @@ from hypothesis.stateful import RuleBasedStateMachine, run_state_machine_as_test
 from sagaproof._machine.drawing import independent_examples
 from sagaproof._machine.explore_new_scripts import promote
 from sagaproof._machine.profiles import is_saved_only
-from sagaproof._machine.session import Session, Violation
+from sagaproof._machine.session import SearchEnded, Session, Violation
 from sagaproof.errors import SagaproofError
 
-__all__ = ["Aborted", "failures_of"]
+__all__ = ["failures_of"]
 
 _FAILURES_MAX: Final = 5
 
 _BUDGET: Final = 2
 """All searches together run at most this multiple of `max_examples`, not counting shrinking."""
-
-
-class Aborted(BaseException):
-    """Carries a harness error past Hypothesis, which would otherwise spend time shrinking it."""
-
-    def __init__(self, error: SagaproofError) -> None:
-        super().__init__(error)
-        self.error = error
 
 
 class _KeepsEarlierExamples(ExampleDatabase):
@@ -85,8 +77,10 @@ def _search(machine: type[RuleBasedStateMachine], session: Session, how: setting
     try:
         with independent_examples():
             run_state_machine_as_test(machine, settings=how)
-    except Aborted as aborted:
-        raise aborted.error from aborted.error.__cause__
+    except SearchEnded as ended:
+        if isinstance(ended.error, Violation):
+            return ended.error
+        raise ended.error from ended.error.__cause__
     except SagaproofError:
         raise
     except Flaky as error:

@@ -24,9 +24,13 @@ from sagaproof.errors import SagaproofError
 if TYPE_CHECKING:
     from sagaproof._machine.explore_new_scripts import Promotion
 
-__all__ = ["Session", "Violation"]
+__all__ = ["SearchEnded", "Session", "Violation"]
 
 _CACHED_RUNS_MAX: Final = 256
+
+_STALL_MAX: Final = 60
+"""Shrinking ends after this many attempts that leave a replayable script and plan unchanged. Hypothesis would
+make several hundred more, each of them a run of the agent, and the final pass finds what they could."""
 
 
 class Violation(AssertionError):
@@ -36,6 +40,14 @@ class Violation(AssertionError):
         checks, plan = ", ".join(trial.violated), str(trial.plan) or "no fault"
         super().__init__(f"{kind.problem}: {checks} violated with {plan}")
         self.trial, self.kind = trial, kind
+
+
+class SearchEnded(BaseException):
+    """Carries a harness error or a sufficiently shrunk violation past Hypothesis, to end its shrinking."""
+
+    def __init__(self, error: SagaproofError | Violation) -> None:
+        super().__init__(error)
+        self.error = error
 
 
 class Session:
@@ -63,7 +75,8 @@ class Session:
         self.promoted: dict[str, tuple[Script, Plan]] = {}
         self.promotion: Promotion | None = None
         self._is_shrinking = False
-        self._wanted: Kind | None = None
+        self._smallest: Violation | None = None
+        self._stalled = 0
         self._run: LiveRun | None = None
         self._cells: set[object] = set()
         self._tools_used: set[str] = set()
@@ -76,16 +89,20 @@ class Session:
 
     def begin_search(self) -> None:
         """Count examples again, and fail for any kind that is not passed over."""
-        self._is_shrinking, self._wanted = False, None
+        self._is_shrinking, self._smallest = False, None
 
     def start_run(self) -> LiveRun:
         """Start the run of the next example."""
         self.abandon_run()
+        self._stalled += 1
+        smallest = self._smallest
+        if smallest is not None and self._stalled == _STALL_MAX and self.replayed(smallest) is not None:
+            raise SearchEnded(smallest)
         self._run = LiveRun(self.trials, in_thread=self._needs_thread)
         return self._run
 
     def abandon_run(self, failure: BaseException | None = None) -> None:
-        """End the current run, if any, without judging it. The `failure` of a rule gets its script."""
+        """End the current run, if any, without judging it. `failure` is what a rule or an invariant raised."""
         run, self._run = self._run, None
         if run is None:
             return
@@ -93,8 +110,7 @@ class Session:
             self.tables.examples += not self._is_shrinking
             self._is_shrinking = True
             if not isinstance(failure, SagaproofError):
-                plan = str(self.trials.runner.world.gate.plan) or "no fault"
-                failure.add_note(f"Faults injected so far: {plan}")
+                failure.add_note(f"Faults injected so far: {self.trials.runner.world.gate.plan or 'none'}")
         run.abandon()
 
     def finish_run(self, steps: Sequence[str], rule_of: Mapping[str, str]) -> None:
@@ -114,10 +130,22 @@ class Session:
             self.tables.count_example(steps)
             self._count(trial, rule_of)
         kind = kind_of(trial)
-        if kind is not None and kind not in self.passed_over and self._wanted in (None, kind):
-            self.first.setdefault(kind, self.tables.examples)
-            self._is_shrinking, self._wanted = True, kind
-            raise Violation(trial, kind)
+        known = self._smallest
+        if kind is None or kind in self.passed_over or (known is not None and known.kind != kind):
+            return
+        if known is None or (known.trial.script, known.trial.plan) != (trial.script, trial.plan):
+            self._stalled = 0
+        self.first.setdefault(kind, self.tables.examples)
+        self._is_shrinking, self._smallest = True, Violation(trial, kind)
+        raise self._smallest
+
+    def replayed(self, violation: Violation) -> Trial | None:
+        """Run the script and plan of a violation. Return None unless they show the same problem."""
+        try:
+            trial = self.trials.of(violation.trial.script, violation.trial.plan)
+        except SagaproofError:
+            return None
+        return trial if kind_of(trial) == violation.kind else None
 
     def judge_promoted(self, history: History) -> Violation | None:
         """Judge a run that was not generated. Return its violation if that is of a new kind."""

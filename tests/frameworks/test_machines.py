@@ -1,0 +1,107 @@
+"""The example agents under `AgentMachine`: the naive ones fail, and those behind an adapter pass."""
+
+import asyncio
+import threading
+from importlib import import_module
+from pathlib import Path
+
+import pytest
+from hypothesis import seed, settings
+from hypothesis.stateful import invariant
+from langgraph.checkpoint.memory import InMemorySaver
+from langgraph.graph import START, MessagesState, StateGraph
+from langgraph.prebuilt import ToolNode, tools_condition
+from tests.frameworks.example_agents import EXAMPLES, FRAMEWORKS, behind_adapter, naive
+
+from sagaproof import agents
+from sagaproof._api.machine_results import RESULTS
+from sagaproof._machine.run_script import Found, Kind
+
+pytestmark = pytest.mark.integration
+
+
+@pytest.fixture(autouse=True)
+def examples(monkeypatch):
+    monkeypatch.syspath_prepend(EXAMPLES)
+    yield
+    RESULTS.clear()
+
+
+def machine_of(agent, seeded=1, **body):
+    base = import_module("test_support").Support
+    return seed(seeded)(type("Support", (base,), {"agent": agent, "__module__": __name__, **body}))
+
+
+def how(examples, **more):
+    return settings(max_examples=examples, stateful_step_count=12, database=None, **more)
+
+
+def test_the_example_test_has_at_most_twenty_lines():
+    assert len(Path(EXAMPLES, "test_support.py").read_text(encoding="utf-8").splitlines()) <= 20
+
+
+@pytest.mark.parametrize("framework", FRAMEWORKS)
+def test_the_naive_agent_fails_with_a_minimal_example_that_replays(framework):
+    machine = machine_of(naive(framework))
+    with pytest.raises(Found, match=r"docs/examples/frameworks/support_api\.py"):
+        machine.run(how(100, report_multiple_bugs=False))
+    ((kind, trial),) = RESULTS[-1].session.found.items()
+    assert len(trial.script.calls) == 1
+    assert len(trial.plan) <= 1
+    with pytest.raises(Found) as again:
+        machine.replay(trial.script, str(trial.plan))
+    assert again.value.kind == kind
+
+
+BUDGETS = [(25, 0), *(pytest.param(1000, seeded, marks=pytest.mark.soak) for seeded in (1, 2, 3))]
+
+
+@pytest.mark.parametrize(("count", "seeded"), BUDGETS)
+@pytest.mark.parametrize("framework", FRAMEWORKS)
+def test_the_agent_behind_the_adapter_passes(framework, count, seeded):
+    agent = behind_adapter(framework)
+    result = machine_of(agent, seeded, recover=agent).run(how(count)).as_json()
+    assert (result["examples"], result["unchecked"]) == (count, {})
+    assert result["rules"]["call_tool"]["ran"] > count
+    assert sum(step["injected"] for step in result["steps"].values()) > count / 2
+
+
+def graph_of(model, threads, **options):
+    tools = [import_module("langgraph_naive").issue_credit]
+
+    def think(state):
+        threads.add(threading.current_thread())
+        return {"messages": [model.bind_tools(tools).invoke(state["messages"])]}
+
+    graph = StateGraph(MessagesState).add_node("model", think).add_node("tools", ToolNode(tools))
+    graph.add_edge(START, "model").add_conditional_edges("model", tools_condition).add_edge("tools", "model")
+    return graph.compile(**options)
+
+
+def test_an_invariant_sees_effects_if_the_model_is_called_from_a_worker_thread():
+    threads, credits_seen = set(), set()
+
+    async def build(model):
+        await asyncio.sleep(0)
+        return graph_of(model, threads)
+
+    @invariant()
+    def watch(self):
+        credits_seen.add(len(self.world.billing.credits))
+
+    with pytest.raises(Found):
+        machine_of(agents.langgraph(build), watch=watch).run(how(50, report_multiple_bugs=False))
+    assert threading.main_thread() not in threads
+    assert {0, 1, 2} <= credits_seen
+    assert RESULTS[-1].as_json()["unchecked"] == {}
+
+
+def test_a_crash_resumes_from_the_checkpoint_and_repeats_the_call():
+    saver = InMemorySaver()
+    agent = agents.langgraph(lambda model: graph_of(model, set(), checkpointer=saver))
+    machine = machine_of(agent, recover=agent)()
+    machine.crash("crash-after")
+    assert machine.call("issue_credit", customer="cus_7", amount=100)["id"] == "cr_2"
+    with pytest.raises(Found) as found:
+        machine.teardown()
+    assert found.value.kind in {Kind("duplicate-write"), Kind("forgotten-after-crash")}
