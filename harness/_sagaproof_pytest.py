@@ -116,6 +116,8 @@ class _ReportListener:
         self, item: pytest.Item, call: pytest.CallInfo[None]
     ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
         report = yield
+        if call.when == "teardown" and (module := sys.modules.get("sagaproof._api.agent_machine")):
+            module.close_unfinished_machine()
         if call.when != "call" or _MACHINES not in sys.modules:
             return report
         pending = sys.modules[_MACHINES].RESULTS

@@ -9,7 +9,7 @@ from _sagaproof_options import OPTIONS, PYPROJECT, PYTEST, options_for
 from sagaproof import Claim, machine, observed, saga, stores, write
 from sagaproof._api.registry import systems
 from sagaproof._checks import catalogue
-from sagaproof._machine.rules import RULES
+from sagaproof._machine.rules import AgentRules
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import EffectClass
 from sagaproof._search.campaign import Status
@@ -90,7 +90,9 @@ def test_choices_after_a_restart(page, choice):
 def test_machine_rules_and_profiles(page):
     reference = page("docs/reference/agents.md")
     cells = re.findall(r"^\| (`.*?) \|", section(reference, "Rules"), re.MULTILINE)
-    assert set(re.findall(r"`(\w+)`", " ".join(cells))) == set(RULES)
+    assert set(re.findall(r"`(\w+)\(", " ".join(cells))) == {
+        rule.function.__name__ for rule in AgentRules.setup_state().rules
+    }
     rows = re.findall(r"^\| `(\w+)` \| (\d+) \| (\d+) \|", reference.text, re.MULTILINE)
     assert {name: (int(examples), int(steps)) for name, examples, steps in rows} == {
         name: (one["max_examples"], one["stateful_step_count"]) for name, one in machine.PROFILES.items()

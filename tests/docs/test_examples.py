@@ -130,6 +130,11 @@ def test_machine_and_recorded_run(page, walk):
     # Use a subprocess, so that the Hypothesis state of this process stays untouched.
     played = walk.pytester.runpytest_subprocess("-q", "test_machine.py", "-p", "_sagaproof_pytest")
     played.stdout.re_match_lines([r"SupportAgent  \d+ examples in \d+ runs: \d+ problems?"])
+    walk.write(last_version(guide, "test_budget.py"))
+    budget = walk.pytester.runpytest_subprocess(
+        "test_budget.py", "--hypothesis-seed=1", "-p", "_sagaproof_pytest"
+    )
+    budget.stdout.fnmatch_lines(["*state.within_budget()*"])
 
 
 @slow

@@ -2,6 +2,7 @@
 
 import re
 from importlib import import_module
+from pathlib import Path
 
 import pytest
 from tests.frameworks.example_agents import EXAMPLES, FRAMEWORKS, behind_adapter, naive

@@ -102,7 +102,7 @@ class Session:
         return self._run
 
     def abandon_run(self, failure: BaseException | None = None) -> None:
-        """End the current run, if any, without judging it. `failure` is what a rule or an invariant raised."""
+        """End any current run without judging it. `failure` is what a rule or an invariant raised."""
         run, self._run = self._run, None
         if run is None:
             return
