@@ -1,8 +1,8 @@
 """Measure `AgentMachine`: `./dev exec python tests/docs/played.py [PART ...]`.
 
-Each part is a table in tests/bench/results/machines.md: `bugs` that depend on an agent's decisions, `right`
-sagas that must have no findings, and the states that are reached with some and with all `rules`. A part takes
-minutes and depends on the version of Hypothesis, so the tests do not measure it again.
+Each part is a table in tests/bench/results/machines.md: `bugs` that depend on an agent's decisions, and
+`right` sagas that must have no findings. A part takes minutes and depends on the version of Hypothesis, so
+the tests do not measure it again.
 """
 
 from __future__ import annotations
@@ -10,37 +10,36 @@ from __future__ import annotations
 import argparse
 import re
 import sys
-from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import nullcontext
 from pathlib import Path
 from statistics import median
 from typing import Final
 
 sys.path.insert(0, str(Path(__file__).parents[2]))
 
-from tests.harness.machine.playing import Play, play, with_all_rules
+from tests.harness.machine.playing import play
 
 from sagaproof._api.registry import planted, scenario
 from sagaproof_scenarios.planted.deciding import DECIDING
 
 PAGE: Final = Path(__file__).parents[1] / "bench" / "results" / "machines.md"
 ON_OUR_RUNTIME: Final = ("credit-runtime", "goodwill-parallel", "goodwill-decided", "triage-convergent")
-REACHING: Final = "credit-runtime"
 
 Row = Sequence[object]
 
 
 def bugs(examples: int, seeds: int) -> Iterator[Row]:
     """With which example each bug was found, and how small its case is."""
-    yield "bug", "", f"found with example, by seed (of {examples})", "calls", "faults"
+    yield "bug", "", f"found with example, by seed (of {examples})", "turns", "faults", "final pass helped"
     for one in DECIDING:
         if one.is_control or one.scenario is None:
             continue
         plays = [play(one.scenario, examples=examples, seeded=n, checks=one.expect) for n in range(seeds)]
         found = ", ".join(str(this.first or "-") for this in plays)
         sizes = [this.size for this in plays if this.first]
-        yield one.id, one.story, found, *(f"{median(size):g}" for size in zip(*sizes, strict=True))
+        medians = (f"{median(size):g}" for size in zip(*sizes, strict=True))
+        helped = sum(this.size != this.size_before_final_pass for this in plays if this.first)
+        yield one.id, one.story, found, *medians, f"{helped} of {len(sizes)}"
 
 
 def right(examples: int, seeds: int) -> Iterator[Row]:
@@ -60,33 +59,7 @@ def right(examples: int, seeds: int) -> Iterator[Row]:
         )
 
 
-def rules(examples: int, seeds: int) -> Iterator[Row]:
-    """How often each state is reached in a thousand examples."""
-    yield f"`{REACHING}`, reached per 1,000 examples", "swarm", "all rules"
-    swarm, plain = (
-        _reached([_played(examples, n, is_plain=is_plain) for n in range(seeds)])
-        for is_plain in (False, True)
-    )
-    for state in sorted({*swarm, *plain}):
-        if swarm[state] or plain[state]:
-            yield f"`{state}`", f"{swarm[state]:.1f}", f"{plain[state]:.1f}"
-    yield "states reached at all", *(sum(map(bool, one.values())) for one in (swarm, plain))
-
-
-def _played(examples: int, seeded: int, *, is_plain: bool) -> Play:
-    with with_all_rules() if is_plain else nullcontext():
-        return play(scenario(REACHING), examples=examples, seeded=seeded)
-
-
-def _reached(plays: Sequence[Play]) -> Counter[str]:
-    found: Counter[str] = Counter()
-    for one in plays:
-        found.update(one.result.as_json()["sometimes"])
-    examples = sum(one.result.session.tables.examples for one in plays)
-    return Counter({state: 1000 * count / examples for state, count in found.items()})
-
-
-PARTS: Final[dict[str, Callable[[int, int], Iterable[Row]]]] = {"bugs": bugs, "right": right, "rules": rules}
+PARTS: Final[dict[str, Callable[[int, int], Iterable[Row]]]] = {"bugs": bugs, "right": right}
 
 
 def filled(text: str, part: str, lines: Iterable[Row]) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from unittest.mock import patch
 
 from hypothesis import HealthCheck, Phase, seed, settings
 
@@ -11,6 +12,7 @@ from sagaproof import AgentMachine
 from sagaproof._api.machine_results import RESULTS, MachineResult
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._machine.run_script import Found
+from sagaproof._machine.shrinking import shrunk
 from sagaproof._search.scenario import Scenario
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
@@ -26,6 +28,7 @@ class Play:
 
     result: MachineResult
     first: int | None
+    size_before_final_pass: tuple[int, int] | None = None
 
     @property
     def size(self) -> tuple[int, int]:
@@ -40,7 +43,6 @@ def play(
     examples: int,
     seeded: int,
     checks: Sequence[str] = (),
-    phases: Sequence[Phase] = (Phase.generate, Phase.shrink),
 ) -> Play:
     """Play until the first finding, of these checks alone if any are named."""
 
@@ -58,13 +60,14 @@ def play(
         database=None,
         deadline=None,
         suppress_health_check=list(HealthCheck),
-        phases=phases,
+        phases=[Phase.generate, Phase.shrink],
         report_multiple_bugs=False,
     )
     seed(seeded)(Meant)
     try:
-        Meant.run(how)
+        with patch("sagaproof._api.agent_machine.shrunk", side_effect=shrunk) as final_pass:
+            Meant.run(how)
     except Found as error:
-        result = RESULTS.pop()
-        return Play(result, result.session.first[error.kind])
+        result, trial = RESULTS.pop(), final_pass.call_args.args[1]
+        return Play(result, result.session.first[error.kind], (len(trial.script.calls), len(trial.plan)))
     return Play(RESULTS.pop(), None)
