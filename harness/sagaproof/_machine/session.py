@@ -29,8 +29,8 @@ __all__ = ["SearchEnded", "Session", "Violation"]
 _CACHED_RUNS_MAX: Final = 256
 
 _STALL_MAX: Final = 60
-"""Shrinking ends after this many attempts that leave a replayable script and plan unchanged. Hypothesis would
-make several hundred more, each of them a run of the agent, and the final pass finds what they could."""
+"""Shrinking ends after this many attempts that fail to improve a replayable script and plan. Hypothesis
+would make several hundred more, each of them a run of the agent."""
 
 
 class Violation(AssertionError):
@@ -94,10 +94,6 @@ class Session:
     def start_run(self) -> LiveRun:
         """Start the run of the next example."""
         self.abandon_run()
-        self._stalled += 1
-        smallest = self._smallest
-        if smallest is not None and self._stalled == _STALL_MAX and self.replayed(smallest) is not None:
-            raise SearchEnded(smallest)
         self._run = LiveRun(self.trials, in_thread=self._needs_thread)
         return self._run
 
@@ -132,6 +128,9 @@ class Session:
         kind = kind_of(trial)
         known = self._smallest
         if kind is None or kind in self.passed_over or (known is not None and known.kind != kind):
+            self._stalled += 1
+            if known is not None and self._stalled == _STALL_MAX and self.replayed(known) is not None:
+                raise SearchEnded(known)
             return
         if known is None or (known.trial.script, known.trial.plan) != (trial.script, trial.plan):
             self._stalled = 0

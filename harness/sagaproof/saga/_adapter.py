@@ -42,11 +42,11 @@ _ENDINGS: Final = {
 
 
 @contextmanager
-def requires(extra: str) -> Iterator[None]:
+def requires(extra: str, user: str = "this adapter") -> Iterator[None]:
     """Guard the imports of a framework. Raise `ImportError` if it is missing or not supported."""
     distribution, first, beyond = SUPPORTED[extra]
     wanted = f"{distribution}>={'.'.join(map(str, first))},<{'.'.join(map(str, beyond))}"
-    needs, fix = f"this adapter needs {wanted}", f"Run: pip install 'sagaproof[{extra}]'"
+    needs, fix = f"{user} needs {wanted}", f"Run: pip install 'sagaproof[{extra}]'"
     try:
         version = metadata.version(distribution)
     except metadata.PackageNotFoundError:

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import inspect
-import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import cache
-from importlib import import_module, metadata
-from typing import Any, Final, TypeAlias
+from importlib import import_module
+from typing import Any, TypeAlias
 
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof.errors import UsageError
@@ -17,14 +16,6 @@ __all__ = ["Factory", "Output", "load"]
 
 Output: TypeAlias = Callable[[bool], str | Mapping[str, Any]]
 """Returns the final response of the model, given whether it completed its script."""
-
-_VERSIONS: Final = {
-    "langgraph": ("langgraph", (1, 2), 2),
-    "pydantic_ai": ("pydantic-ai-slim", (2, 68), 3),
-    "openai_agents": ("openai-agents", (0, 24), 1),
-    "mcp": ("mcp", (2, 3), 3),
-}
-"""The distribution of each framework, its oldest supported version and its first unsupported major one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,16 +60,10 @@ class Factory:
 @cache
 def load(framework: str) -> Any:
     """Import this package's module for a framework. Raises `UsageError` if the framework is unusable."""
-    distribution, oldest, unsupported = _VERSIONS[framework]
-    needs = f"agents.{framework}() needs {distribution}>={oldest[0]}.{oldest[1]},<{unsupported}"
-    advice = f"Install it: pip install 'sagaproof[{framework.replace('_', '-')}]'"
+    from sagaproof.saga._adapter import requires  # noqa: PLC0415  # most tests need no runtime
+
     try:
-        version = metadata.version(distribution)
-    except metadata.PackageNotFoundError:
-        raise UsageError(f"{needs}, which is not installed", advice=advice) from None
-    if not oldest <= tuple(map(int, re.findall(r"\d+", version)[:2])) < (unsupported,):
-        raise UsageError(f"{needs}, but {version} is installed", advice=advice)
-    try:
-        return import_module(f"{__package__}.{framework}")
+        with requires(framework.replace("_", "-"), f"agents.{framework}()"):
+            return import_module(f"{__package__}.{framework}")
     except ImportError as error:
-        raise UsageError(f"{needs}, which cannot be imported: {error}", advice=advice) from error
+        raise UsageError(str(error)) from error
