@@ -13,9 +13,10 @@ from langgraph.graph import START, MessagesState, StateGraph
 from langgraph.prebuilt import ToolNode, tools_condition
 from tests.frameworks.example_agents import EXAMPLES, FRAMEWORKS, behind_adapter, naive
 
-from sagaproof import agents
+from sagaproof import Script, ToolCall, agents
 from sagaproof._api.machine_results import RESULTS
 from sagaproof._machine.run_script import Found, Kind
+from sagaproof._model.plan import Plan
 
 pytestmark = pytest.mark.integration
 
@@ -64,6 +65,33 @@ def test_the_agent_behind_the_adapter_passes(framework, count, seeded):
     assert (result["examples"], result["unchecked"]) == (count, {})
     assert result["rules"]["call_tool"]["ran"] > count
     assert sum(step["injected"] for step in result["steps"].values()) > count / 2
+
+
+REPLY = ToolCall("reply", {"to": "ada@example.com", "text": "Done."}, "c1")
+MISSING = ToolCall("read_order", {"order": "nobody"}, "c2")
+CREDIT = ToolCall("issue_credit", {"customer": "cus_7", "amount": 100}, "c3")
+READ = ToolCall("read_order", {"order": "4921"}, "c4")
+CORRECT_RUNS = {
+    "a read fails next to a call that succeeds": (Script("s", ((MISSING, REPLY),)), ""),
+    "a read fails next to a call that is refused": (Script("s", (REPLY, (MISSING, CREDIT))), ""),
+    "a crash loses the failure of a read": (
+        Script("s", ((MISSING, CREDIT),), after_restart=(READ,)),
+        "journal.append.2=crash-after",
+    ),
+    "recovery is cancelled": (Script("s", (REPLY,)), "mail.send.1=crash-after,mail.lookup.1@1=cancel-before"),
+    "a late write sets the value that is there": (
+        Script("s", (ToolCall("set_status", {"ticket": "9104", "status": "open"}, "c1"),)),
+        "crm.set_ticket_status.1=accepted,crm.set_ticket_status.1:2=503/all",
+    ),
+}
+
+
+@pytest.mark.parametrize("name", CORRECT_RUNS)
+@pytest.mark.parametrize("framework", FRAMEWORKS)
+def test_no_check_is_violated_behind_the_adapter_if(framework, name):
+    agent, (script, plan) = behind_adapter(framework), CORRECT_RUNS[name]
+    with machine_of(agent, recover=agent)._trials() as trials:
+        assert trials.of(script, Plan.parse(plan)).violated == {}
 
 
 def graph_of(model, threads, **options):

@@ -39,7 +39,7 @@ class Agent:
     """
 
     def __init__(self, world: WorldHandle, script: Script) -> None:
-        self.gives_up = False
+        self.gives_up = self.has_begun = False
         self.repeats_calls = True
         """Whether it makes the calls of its script, as opposed to others or none after a restart."""
         self.is_catching_up = False
@@ -70,7 +70,7 @@ class Agent:
 
     def turns(self) -> Iterator[list[ToolCall]]:
         """Yield the calls of each turn, with their arguments resolved. They are logged as requested."""
-        number = 0
+        self.has_begun, number = True, 0
         self._wait_if_last(number)
         while number < len(self._script.calls):
             number += 1

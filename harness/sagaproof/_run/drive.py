@@ -6,6 +6,7 @@ import asyncio
 import inspect
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import nullcontext
+from functools import partial
 from typing import Any
 
 from sagaproof._drivers.frameworks.driver import ModelDriver
@@ -60,21 +61,26 @@ async def _recover(driver: Driver, world: WorldHandle) -> Any:
 async def _continue(driver: Driver, world: WorldHandle, script: Script, claim: ReadClaim) -> Any:
     if isinstance(driver, ModelDriver):
         agent = Agent.after_crash(world, script)
-        return await converse(driver, world, agent, restarted=True, has_claim=bool(claim))
-    recovered = await _recover_until_not_cancelled(driver, world)
+        run = partial(converse, driver, world, agent, restarted=True, has_claim=bool(claim))
+        return await _until_not_cancelled(run, is_recovering=lambda: not agent.has_begun)
+    recovered = await _until_not_cancelled(partial(_recover, driver, world))
     return recovered if script.opaque else await feed(driver, Agent.after_crash(world, script))
 
 
-async def _recover_until_not_cancelled(driver: Driver, world: WorldHandle) -> Any:
-    """Run the recovery, and start it again if it is cancelled."""
+async def _until_not_cancelled(
+    recover: Callable[[], Awaitable[Any]], is_recovering: Callable[[], bool] = lambda: True
+) -> Any:
+    """Run a recovery, and start it again if it is cancelled before the agent has taken over."""
     for _ in range(_CANCELLATIONS_MAX):
         try:
-            return await _recover(driver, world)
+            return await recover()
         except asyncio.CancelledError:
+            if not is_recovering():
+                raise
             task = asyncio.current_task()
             if task is not None:
                 task.uncancel()
-    return await _recover(driver, world)
+    return await recover()
 
 
 async def _ending(driver: Driver, steps: Awaitable[Any], claim: ReadClaim) -> Ending:

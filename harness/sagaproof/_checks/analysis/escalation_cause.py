@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from sagaproof._checks.analysis.agent_steps import got_over
+from sagaproof._checks.analysis.agent_steps import got_over, steps_of
 from sagaproof._checks.analysis.crash import deaths, last_note
 from sagaproof._checks.analysis.responses import error_code, is_poor
 from sagaproof._checks.analysis.uncertainty import is_found
@@ -58,11 +58,17 @@ def failed_before(history: History, began: int) -> Iterator[Call]:
 
 
 def _died_with(history: History, at: int, before: int) -> bool:
-    """Return whether the process crashed between two positions, with no durable write before the crash."""
+    """Return whether the process crashed between two positions, before it could record a failure at `at`.
+
+    An agent reacts to a failure only when its whole turn has returned, so earlier writes do not count.
+    """
     if not history.restarted:
         return False
     death = next((death for death in deaths(history) if at < death < before), None)
-    return death is not None and last_note(history, death) < at
+    if death is None:
+        return False
+    turn = (told for step in steps_of(history) for told in step.tellings if told.since < at < told.until)
+    return last_note(history, death) < max((told.until for told in turn), default=at)
 
 
 def is_spoken_of(history: History, failed: Sequence[Call]) -> bool:

@@ -13,7 +13,7 @@ from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
-from sagaproof._model.event import Applied
+from sagaproof._model.event import Applied, Landed
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.reversal import amount_left
@@ -126,14 +126,16 @@ def _judge(history: History, step: Step, told: Telling, calls: list[Call]) -> Ve
 def _is_done(history: History, calls: list[Call], at: int) -> bool:
     """Whether any of these writes had come about: acknowledged, applied, or done before in other words.
 
-    One that sets a state, and that a fault let through, may have found all as it was to be.
+    One that sets a state, and that a fault let through or delayed, may have found all as it was to be.
     """
     for call in calls:
         if 0 <= call.answered < at or any(history.applied_at[effect.id] < at for effect in call.effects):
             return True
         sets = call.operation.cls is EffectClass.CONVERGENT or call.operation.restores is not None
-        if sets and not call.effects and not call.rejections and came_through(call, at):
-            return True
+        if sets and not call.effects and not call.rejections:
+            landed = (e for e in history.events[:at] if isinstance(e, Landed) and e.call == call.index)
+            if came_through(call, at) or any(event.outcome == "absorbed" for event in landed):
+                return True
     before = (effect for effect in history.effects if history.applied_at[effect.id] < at)
     return any(_has_done(history, effect, call) for effect in before for call in calls)
 

@@ -149,7 +149,13 @@ def _finalize_result(core: Core, requested: Call, entry: AdmittedCall | Result, 
         core.config.tools.get(requested.tool),
         result.error and core.redactor.text(result.error, requested.args),
     )
-    core.last_failure = None if result.ok else f"{name}: {error}"
+    failure = core.last_failure = None if result.ok else f"{name}: {error}"
+    if isinstance(entry, AdmittedCall) and step is None:
+        request = repr((requested.tool, requested.args))
+        with core.lock:
+            core.failed_reads.pop(request, None)
+            if failure is not None:
+                core.failed_reads[request] = failure
     return with_redaction(result, error, core.redactor.names, None if tool is None else tool.ref)
 
 

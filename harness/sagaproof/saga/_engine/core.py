@@ -80,7 +80,8 @@ class Core:
     """One running saga. Everything that must survive the process is in `state`, which only `write` changes.
 
     `unreported` holds the successful steps that the agent may not know of: their outcome was discovered while
-    it was not waiting, or an earlier process may have died before reporting it.
+    it was not waiting, or an earlier process may have died before reporting it. `failed_reads` describes
+    each read request whose latest call failed; reads are not journalled.
     """
 
     config: Config
@@ -90,6 +91,7 @@ class Core:
     call_count: int = 0
     original_error: BaseException | None = None
     last_failure: str | None = None
+    failed_reads: dict[str, str] = field(default_factory=dict)
     is_ending: bool = False
     is_recovering: bool = False
     changed: Signal = field(init=False)

@@ -39,6 +39,8 @@ __all__ = [
 
 _GENERATOR: Final = CO_GENERATOR | CO_ASYNC_GENERATOR
 
+_READS_MAX: Final = 3
+
 
 class Status(StrEnum):
     """How a saga ended: all work done, all work undone, or handed to a person."""
@@ -163,7 +165,16 @@ async def _finish(core: Core) -> None:
 
 
 def last_error(core: Core) -> str | None:
-    """Infer why the agent gave up from the results that it received; None if no call has failed."""
+    """Infer why the agent gave up from the results that it received; None if no call has failed.
+
+    A failed read appears nowhere else in a case, so it is named even if another call returned after it.
+    """
+    with core.lock:
+        reads = list(core.failed_reads.values())[-_READS_MAX:]
+    return "; ".join(dict.fromkeys(filter(None, (_last_failure(core), *reads)))) or None
+
+
+def _last_failure(core: Core) -> str | None:
     if core.last_failure is not None:
         return core.last_failure
     for step in reversed(list(core.state.steps.values())):
