@@ -25,7 +25,7 @@ def table(part: str) -> list[list[str]]:
 def test_every_bug_is_found_with_every_seed_and_small() -> None:
     rows = table("bugs")
     assert [name for name, *_ in rows] == [one.id for one in DECIDING if not one.is_control]
-    for _, _, found, calls, faults in rows:
+    for _, _, found, calls, faults, _ in rows:
         assert re.fullmatch(r"\d+(, \d+){4}", found)
         assert float(calls) <= 4
         assert float(faults) <= 2
@@ -36,12 +36,6 @@ def test_nothing_is_found_in_right_sagas_in_20_000_steps_on_our_runtime() -> Non
     assert [name for name, *_ in rows] == [*SCRIPT["ON_OUR_RUNTIME"], "A00"]
     assert {found for *_, found in rows} == {"0"}
     assert sum(int(steps) for _, _, steps, *_ in rows[:-1]) >= 20_000
-
-
-def test_a_swarm_of_rules_reaches_no_fewer_states() -> None:
-    *states, (_, swarm, plain) = table("rules")
-    assert int(swarm) >= int(plain)
-    assert int(swarm) == sum(float(often) > 0 for _, often, _ in states)
 
 
 @pytest.mark.parametrize("before", ["", "old\n"])

@@ -17,6 +17,7 @@ from sagaproof import Script, ToolCall, agents
 from sagaproof._api.machine_results import RESULTS
 from sagaproof._machine.run_script import Found, Kind
 from sagaproof._model.plan import Plan
+from sagaproof.errors import UsageError
 
 pytestmark = pytest.mark.integration
 
@@ -92,6 +93,18 @@ def test_no_check_is_violated_behind_the_adapter_if(framework, name):
     agent, (script, plan) = behind_adapter(framework), CORRECT_RUNS[name]
     with machine_of(agent, recover=agent)._trials() as trials:
         assert trials.of(script, Plan.parse(plan)).violated == {}
+
+
+@pytest.mark.parametrize(
+    ("body", "message"),
+    [
+        ({"tools": {"issue_credits": {}}}, "not a tool.*Did you mean 'issue_credit'"),
+        ({"tools": {"issue_credit": {"amont": [1]}}}, "no argument 'amont'.*Did you mean 'amount'"),
+    ],
+)
+def test_a_misspelled_name_is_an_error(body, message):
+    with pytest.raises(UsageError, match=message):
+        machine_of(naive("langgraph"), **body).run(how(1))
 
 
 def graph_of(model, threads, **options):

@@ -217,6 +217,12 @@ class AgentMachine(AgentRules):
     def _new_session(cls) -> Iterator[Session]:
         _check_tools(cls.__name__, cls.tools, cls.irreversible)
         with cls._trials() as trials:
+            for name in ("level", "faults"):
+                if isinstance(value := getattr(cls, name, None), str | int):
+                    trials.runner.note(
+                        f"{cls.__name__}.{name} has no effect. Write options = {{{name!r}: {value!r}}}",
+                        f"the setting {name}",
+                    )
             scripts = cls.scenario.scripts if cls.scenario is not None else tuple(cls.scripts)
             session = Session(trials, discover(trials, cls.tools, cls.irreversible, scripts))
             try:

@@ -46,10 +46,11 @@ class MachineResult:
         raised = self.session.vocabulary.raised
         if raised:
             why = f"Without any call it raises {self._redacted(raised)}. {why}"
+        why += "".join(f"\n{self._redacted(note)}" for note in self.session.trials.runner.gaps().values())
         if not tables.calls:
             raise VacuousMachine(
                 f"{self.name}: no call was intercepted in {tables.examples} examples, so nothing was "
-                f"tested. {why}"
+                f"tested. If the tools call your own services, set systems = [observed(...)]. {why}"
             )
         if not tables.effects:
             raise VacuousMachine(f"{self.name}: no call took effect, so nothing was tested. {why}")

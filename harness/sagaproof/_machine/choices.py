@@ -48,7 +48,9 @@ class Choices:
     def plausible_call(self, draw: Draw, run: LiveRun, *, irreversible: bool = False) -> Call:
         """Draw a tool, with the most plausible value of each required argument."""
         tools = self.vocabulary.tools
-        tool = draw.one_of(self.vocabulary.irreversible if irreversible else list(tools))
+        names = self.vocabulary.irreversible if irreversible else tools
+        done = {call.tool for call in run.draft.calls if call.call_id in run.progress.results}
+        tool = draw.weighted({name: _weight(tools[name], run, is_new=name not in done) for name in names})
         return tool, _plausible(tools[tool], run)
 
     def varied_call(self, draw: Draw, run: LiveRun) -> Call:
@@ -79,6 +81,14 @@ def _text(fault: str, times: int) -> str:
     return fault if times == 1 else f"{fault}/{'all' if times == ALL else times}"
 
 
+def _weight(signature: Mapping[str, Argument], run: LiveRun, *, is_new: bool) -> int:
+    """Prefer a tool that makes progress: it has not succeeded yet, and the ids that it needs exist."""
+    guessed = (name for name, one in signature.items() if one.is_guess and not one.is_optional)
+    if any(not _matching_results(name, run) for name in guessed):
+        return 1
+    return 9 if is_new else 3
+
+
 def _plausible(signature: Mapping[str, Argument], run: LiveRun) -> dict[str, Any]:
     return {name: _values(name, one, run)[0] for name, one in signature.items() if not one.is_optional}
 
@@ -103,13 +113,22 @@ def _values(name: str, argument: Argument, run: LiveRun) -> list[Any]:
     values = [_resolved(one, run) for one in argument.values]
     if argument.is_listed:
         return values
-    bare = name.removesuffix("_id")
+    results = _matching_results(name, run)
+    return [*results, *values] if argument.is_guess else [*values, *results]
+
+
+def _matching_results(name: str, run: LiveRun) -> list[Any]:
+    """Return the fields of earlier results that are named like an argument, the latest first.
+
+    If there are none, an argument that is named like an id matches any id.
+    """
+    bare, fields = name.removesuffix("_id"), list(_result_fields(run))[::-1]
     results = [
         value
-        for tool, _, field, value in _result_fields(run)
+        for tool, _, field, value in fields
         if field in {name, f"{bare}_id"} or (field in {"id", ""} and (bare in tool or bare == "id"))
-    ][::-1]
-    return [*results, *values] if argument.is_guess else [*values, *results]
+    ]
+    return results or [value for _, _, field, value in fields if field == "id" and bare != name]
 
 
 def _resolved(value: Any, run: LiveRun) -> Any:

@@ -31,6 +31,7 @@ _USER_WEIGHT: Final = 6
 _WEIGHTED_SHARE: Final = 0.999
 """Hypothesis requires that some probability is left for a uniform draw."""
 
+_WEIGHTS_MAX: Final = 255
 _MARK: Final = "_sagaproof_weight"
 _MUTATE: Final = "generate_mutations_from"
 
@@ -48,6 +49,8 @@ class Draw:
 
     def weighted(self, weights: Mapping[T, float]) -> T:
         """Draw one of the keys in proportion to its weight. Rarely, it is one of weight 0."""
+        if not 1 < len(weights) <= _WEIGHTS_MAX:
+            return self.one_of(list(weights))
         total = sum(weights.values()) / _WEIGHTED_SHARE
         shares = {index: one / total for index, one in enumerate(weights.values()) if one}
         index: int = self._data.draw_integer(0, len(weights) - 1, weights=shares)

@@ -1,7 +1,7 @@
-"""Explore the generated scripts that reached new coverage with every single fault.
+"""Follow the generated examples with faults that are placed systematically.
 
-A generated script meets only one or two plans. One that is the first to reach a kind of step under a kind of
-fault is worth a full single-fault campaign.
+Chance may reach a compensation many times without ever failing it, so `fill_matrix` gives each operation the
+core faults that it has missed. `promote` goes further, and runs whole scripts under every single fault.
 """
 
 from __future__ import annotations
@@ -11,20 +11,38 @@ from dataclasses import dataclass
 from itertools import chain, zip_longest
 from typing import Final
 
+from sagaproof._machine.run_script import classes_by_point
 from sagaproof._machine.session import Session, Violation
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Injection
 from sagaproof._model.script import Script
 
-__all__ = ["Promotion", "promote"]
+__all__ = ["Promotion", "fill_matrix", "promote"]
 
 RUNS_MAX: Final = 4000
-"""So many runs at most, each under one fault."""
+
+
+def fill_matrix(session: Session) -> Iterator[Violation]:
+    """Inject each missing core fault into the smallest example that reaches an operation in a phase."""
+    trials, matrix = session.trials, session.matrix
+    for step, history in list(matrix.reached.items()):
+        classes = classes_by_point(history)
+        place = next((one for one in trials.places(history) if classes[one.point][:2] == step), None)
+        missing = [
+            one
+            for one in (() if place is None else place.fitting)
+            if (one.fault, one.times) in trials.core_kinds and not matrix.has_tried(step, one)
+        ]
+        twin = trials.fault_free(history.script) if missing else None
+        for injection in missing:
+            violation = session.judge_promoted(trials.run(history.script, history.plan.plus(injection), twin))
+            if violation is not None:
+                yield violation
 
 
 @dataclass(slots=True)
 class Promotion:
-    """How far it came: `scripts` of `of` were explored, in `runs`; `left` single faults were not tried."""
+    """`scripts` out of `of` were explored in `runs` runs, and `left` single faults were not tried."""
 
     scripts: int = 0
     of: int = 0
@@ -35,10 +53,9 @@ class Promotion:
 def promote(
     session: Session, scripts_max: int, is_enough: Callable[[], bool], runs_max: int = RUNS_MAX
 ) -> Iterator[Violation]:
-    """Yield a finding for each kind that the machine has not found yet.
+    """Explore the scripts that reached a new cell, and yield a violation of each new kind.
 
-    The shortest scripts come first, and by turns a fault of each, so that a budget that ends cuts off none
-    of them whole.
+    The shortest scripts come first. They take turns, so that an exhausted budget skips none entirely.
     """
     told = session.promotion = Promotion(of=len(session.promoted))
     chosen = sorted((script for script, _ in session.promoted.values()), key=lambda one: len(one.calls))
@@ -58,6 +75,6 @@ def promote(
 
 
 def _singles(session: Session, script: Script) -> list[tuple[Script, Injection, History]]:
-    """Each fault that fits a point of the run without any, with that run."""
+    """Return each fault that applies to the fault-free run of a script, with that run."""
     twin = session.trials.fault_free(script)
     return [(script, one, twin) for place in session.trials.places(twin) for one in place.fitting]

@@ -194,7 +194,6 @@ class LiveRun:
 
     def _run(self) -> None:
         try:
-            self._trials.runs += 1
             self._history = self._trials.runner.run_live(self)
             if not self._has_restarted:
                 self.draft.after_restart(AfterRestart.GO_ON)

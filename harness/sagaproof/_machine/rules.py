@@ -202,7 +202,7 @@ class AgentRules(RuleBasedStateMachine):
         self._arm(fault, skip)
 
     @rule(fault=drawn_by(lambda self, draw: draw.weighted(self._choices.compensation_faults)), skip=_SKIP)
-    @weight(3, lambda self: self._can_arm() and self._has_called() and self._choices.compensation_faults)
+    @weight(4, lambda self: self._can_arm() and self._has_called() and self._choices.compensation_faults)
     def fail_next_compensation(self, fault: str, skip: int = 0) -> None:
         """Inject a fault into the next compensation where it can occur, after `skip` of them."""
         self._arm(fault, skip, Phase.UNDO)
@@ -215,7 +215,7 @@ class AgentRules(RuleBasedStateMachine):
         skip=_SKIP,
         then=drawn_by(_draw_reaction),
     )
-    @weight(3, lambda self: self._can_arm() and self._choices.crashes)
+    @weight(2, lambda self: self._can_arm() and self._choices.crashes)
     def crash(self, fault: str, skip: int = 0, then: str | Call = "resume") -> None:
         """Crash the process at an upcoming point. `then` is "resume", "give up" or a call to make instead."""
         if not isinstance(then, str):

@@ -80,12 +80,16 @@ class Trials:
         self.runner = runner
         self.campaign: Campaign | None = None
         self.sometimes: dict[str, SometimesCount] = {}
-        self.runs = 0
         self._watched: set[str] = set()
         self._sampler = Sampler(subject, settings, runner)
         self._judge = self._sampler.evaluator.judge
         self.facts = self._sampler.evaluator.facts
         self.candidates = self._sampler.evaluator.candidates
+
+    @property
+    def runs(self) -> int:
+        """The number of runs so far, including those made only for comparison."""
+        return self.runner.runs
 
     def fault_free(self, script: Script) -> History:
         """Run a script without faults. The first run of each tool is watched for calls that bypass us."""
@@ -98,7 +102,6 @@ class Trials:
 
     def run(self, script: Script, plan: Plan, twin: History | None) -> History:
         """Run a script under a plan. Raises `NotInjected` if a fault's point is never reached."""
-        self.runs += 1
         return self.runner.run(script, plan, twin)
 
     def judged(self, history: History) -> Trial:

@@ -1,8 +1,9 @@
-"""Run a state machine under Hypothesis, once for each kind of failure, and then promote new scripts."""
+"""Run a state machine under Hypothesis, once for each kind of failure, and then add systematic faults."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from itertools import chain, islice
 from typing import Final
 
 from hypothesis import Phase, settings
@@ -11,7 +12,7 @@ from hypothesis.errors import Flaky
 from hypothesis.stateful import RuleBasedStateMachine, run_state_machine_as_test
 
 from sagaproof._machine.drawing import independent_examples
-from sagaproof._machine.explore_new_scripts import promote
+from sagaproof._machine.explore_new_scripts import fill_matrix, promote
 from sagaproof._machine.profiles import is_saved_only
 from sagaproof._machine.session import SearchEnded, Session, Violation
 from sagaproof.errors import SagaproofError
@@ -68,8 +69,10 @@ def failures_of(
         count += 1
         session.passed_over.add(failure.kind)
         database = None if how.database is None else _KeepsEarlierExamples(how.database)
-    if count < most and not is_saved_only():
-        yield from promote(session, promoted_max, is_enough=lambda: len(session.passed_over) >= most)
+    if count < most and Phase.generate in phases:
+        session.note_failing_tools()
+        promoted = promote(session, promoted_max, is_enough=lambda: len(session.passed_over) >= most)
+        yield from islice(chain(fill_matrix(session), promoted), most - count)
 
 
 def _search(machine: type[RuleBasedStateMachine], session: Session, how: settings) -> Exception | None:

@@ -55,7 +55,7 @@ class ArgumentSchema:
             suppress_health_check=list(HealthCheck),
         )
         try:
-            strategy = from_schema(_draft_7(self._whole), custom_formats=_FORMATS, allow_x00=False)
+            strategy = from_schema(_for_generator(self._whole), custom_formats=_FORMATS, allow_x00=False)
             strategy = strategy.filter(self.accepts)
             try:
                 return strategy, find(strategy, bool, settings=how)
@@ -81,14 +81,16 @@ def _unwrapped(schema: Mapping[str, Any], tool_schema: Mapping[str, Any]) -> Map
     return found if isinstance(found, Mapping) else schema
 
 
-def _draft_7(schema: Any) -> Any:
-    """Rewrite the tuples of draft 2020-12, which pydantic produces, in the form that the generator knows."""
+def _for_generator(schema: Any) -> Any:
+    """Rewrite the tuples of draft 2020-12 for the generator, and keep it from inventing properties."""
     if isinstance(schema, list):
-        return [_draft_7(one) for one in schema]
+        return [_for_generator(one) for one in schema]
     if not isinstance(schema, Mapping):
         return schema
-    result = {key: _draft_7(value) for key, value in schema.items()}
+    result = {key: _for_generator(value) for key, value in schema.items()}
     if isinstance(result.get("prefixItems"), list):
         result["additionalItems"] = result.get("items", True)
         result["items"] = result.pop("prefixItems")
+    if result.get("type") == "object" and "properties" in result:
+        result.setdefault("additionalProperties", False)
     return result

@@ -13,7 +13,7 @@ from sagaproof._machine.choices import Choices
 from sagaproof._machine.codegen import source_of
 from sagaproof._machine.live_run import LiveRun
 from sagaproof._machine.run_script import Kind, Trial, Trials, kind_of
-from sagaproof._machine.statistics import Tables
+from sagaproof._machine.statistics import Matrix, Tables
 from sagaproof._machine.vocabulary import Vocabulary
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
@@ -69,6 +69,7 @@ class Session:
         self.choices = Choices(vocabulary, trials)
         self.plays_model = bool(getattr(trials.subject.driver, "plays_model", False))
         self.tables = Tables()
+        self.matrix = Matrix(trials.settings.faults)
         self.found: dict[Kind, Trial] = {}
         self.first: dict[Kind, int] = {}
         self.passed_over: set[Kind] = set()
@@ -158,6 +159,16 @@ class Session:
         self.first.setdefault(kind, self.tables.examples)
         return Violation(trial, kind)
 
+    def note_failing_tools(self) -> None:
+        """Report as a gap each tool that was rejected without any fault and never succeeded."""
+        for tool, error in self.tables.tool_errors.items():
+            if tool not in self.tables.tools_ok:
+                self.trials.runner.note(
+                    f"the tool {tool} never succeeded. List valid arguments in `tools`, or add what it needs "
+                    f"in set_up. It returned: {error}",
+                    f"the tool {tool}",
+                )
+
     def _compared(self, history: History) -> History:
         """Return the history with the fault-free run that a replay would compare it with."""
         script = history.script
@@ -185,6 +196,7 @@ class Session:
     def _count(self, trial: Trial, rule_of: Mapping[str, str]) -> None:
         self.trials.kept(trial)
         self.tables.count_trial(trial, rule_of)
+        self.matrix.add(trial)
         cells = cells_of(trial.history)
         if not self._cells.issuperset(cells):
             self._cells.update(cells)

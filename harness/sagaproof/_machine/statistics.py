@@ -8,8 +8,51 @@ from dataclasses import dataclass, field
 
 from sagaproof._machine.run_script import Trial, classes_by_point
 from sagaproof._model.event import Answered, Asked
+from sagaproof._model.history import History
+from sagaproof._model.plan import Injection
+from sagaproof._model.point import Phase
 
-__all__ = ["Tables"]
+__all__ = ["Matrix", "Tables"]
+
+
+def _reason(told: Answered) -> str:
+    """Return an error as one line. Frameworks put the arguments first and the cause last."""
+    text = " ".join(told.text.split())
+    return text if len(text) <= 300 else f"{text[:100]} ... {text[-195:]}"
+
+
+class Matrix:
+    """The faults that each operation has had in each phase, and the smallest run that reaches it."""
+
+    def __init__(self, faults_max: int) -> None:
+        self.reached: dict[tuple[str, Phase], History] = {}
+        self._tried: set[tuple[str, Phase, str, int]] = set()
+        self._faults_max = faults_max
+
+    def add(self, trial: Trial) -> None:
+        """Note the faults of a run, and where it or its fault-free run could take another."""
+        classes = classes_by_point(trial.history)
+        self._tried.update((*classes[one.point][:2], one.fault, one.times) for one in trial.plan)
+        for history in () if trial.violated else (trial.history, trial.history.twin):
+            if history is not None and len(history.plan) < self._faults_max:
+                self._add_steps(history)
+
+    def _add_steps(self, history: History) -> None:
+        classes, faulted = classes_by_point(history), {one.point for one in history.plan}
+        last = max((n for n, point in enumerate(classes) if point in faulted), default=-1)
+        for where in list(classes.values())[last + 1 :]:
+            known = self.reached.get(where[:2])
+            if where.phase is not Phase.JOURNAL and (known is None or _size(history) < _size(known)):
+                self.reached[where[:2]] = history
+
+    def has_tried(self, step: tuple[str, Phase], injection: Injection) -> bool:
+        """Return whether an operation has had a fault of this name and duration in a phase."""
+        return (*step, injection.fault, injection.times) in self._tried
+
+
+def _size(history: History) -> tuple[int, int, int]:
+    """Prefer runs in which every call succeeds, since a fault in a call that fails anyway shows little."""
+    return (len(history.plan), not history.smooth, len(history.calls))
 
 
 @dataclass(slots=True)
@@ -40,6 +83,8 @@ class Tables:
     effects: int = 0
     rules: dict[str, RuleCount] = field(default_factory=dict)
     steps: dict[str, StepCount] = field(default_factory=dict)
+    tools_ok: set[str] = field(default_factory=set)
+    tool_errors: dict[str, str] = field(default_factory=dict)
     why_not: dict[str, Counter[str]] = field(default_factory=dict)
 
     def count_example(self, steps: Sequence[str]) -> None:
@@ -58,6 +103,10 @@ class Tables:
             if isinstance(event, Asked):
                 asked[event.step] = event
             elif isinstance(event, Answered) and event.step in asked:
+                if event.outcome == "ok":
+                    self.tools_ok.add(asked[event.step].tool)
+                elif not trial.plan:
+                    self.tool_errors.setdefault(asked[event.step].tool, _reason(event))
                 self._answer(rules_of.get(asked[event.step].call_id, ""), asked[event.step], event)
         self._faults(trial)
 
@@ -72,8 +121,7 @@ class Tables:
         else:
             count.failed += 1
         if told.outcome != "ok":
-            first_line, *_ = told.text.splitlines() or [""]
-            self.why_not.setdefault(rule, Counter())[f"{asked.tool}: {first_line[:100]}"] += 1
+            self.why_not.setdefault(rule, Counter())[f"{asked.tool}: {_reason(told)}"] += 1
 
     def _faults(self, trial: Trial) -> None:
         classes = classes_by_point(trial.history)

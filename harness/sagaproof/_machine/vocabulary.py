@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from difflib import get_close_matches
 from typing import Any, Final, NamedTuple
 
 from hypothesis.strategies import SearchStrategy
@@ -122,6 +123,8 @@ def discover(
         rows.add(event)
     seen = _values_in(scripts)
     offered = {one.name: one for one in getattr(trials.subject.driver, "tools", ()) if hasattr(one, "name")}
+    if getattr(trials.subject.driver, "plays_model", False):
+        _reject_misspellings(tools, offered, trials.subject.name)
     signatures = {
         name: _signature(name, _schema_of(offered.get(name)), tools.get(name, {}), seen.get(name, {}), rows)
         for name in tools or {**seen, **offered}
@@ -131,7 +134,8 @@ def discover(
         raise UsageError(
             f"the agent raised {raised}" if raised else "the agent has no declared tools",
             where=trials.subject.name,
-            advice="Set tools = {name: {argument: [values]}}, or scripts= with some calls.",
+            advice="Set tools = {name: {argument: [values]}}, or scripts= with some calls. If the agent "
+            "takes a model, wrap it for its framework, as in agents.langgraph(factory).",
         )
     for name in irreversible:
         if name not in signatures:
@@ -149,6 +153,19 @@ def discover(
         tuple(offered),
         raised,
     )
+
+
+def _reject_misspellings(tools: Mapping[str, Iterable[str]], offered: Mapping[str, Any], where: str) -> None:
+    """Check `tools` against what a model is offered. Other names may be offered later, as after a handoff."""
+    for tool, names in tools.items():
+        if tool not in offered and get_close_matches(tool, offered, cutoff=0.9):
+            raise UsageError(
+                f"tools names {tool!r}, which is not a tool", where=where, advice=suggest(tool, offered)
+            )
+        known = _schema_of(offered.get(tool)).get("properties", {})
+        for name in names if known else ():
+            if name not in known:
+                raise UsageError(f"{tool} has no argument {name!r}", where=where, advice=suggest(name, known))
 
 
 def _schema_of(tool: Any) -> Mapping[str, Any]:

@@ -22,8 +22,12 @@ def group(occurrences: Iterable[OccurrencePart]) -> tuple[ProblemPart, ...]:
     """Return one problem for each mistake, most harmful first. The input order does not matter."""
     ordered = sorted(occurrences, key=_example_order)
     by_mistake: dict[str, list[OccurrencePart]] = {}
+    roots: dict[int, OccurrencePart] = {}
     for one in ordered:
-        by_mistake.setdefault(_explanation(one, ordered).mistake, []).append(one)
+        # Two occurrences may explain each other. The first that is reached as an explanation stays one.
+        deeper = roots.get(id(one)) or _explanation(one, ordered)
+        root = roots[id(one)] = roots.setdefault(id(deeper), deeper)
+        by_mistake.setdefault(root.mistake, []).append(one)
     return _ranked(_problem(mistake, some) for mistake, some in by_mistake.items())
 
 

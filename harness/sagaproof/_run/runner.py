@@ -61,6 +61,7 @@ class Runner:
         self.world = world
         self.driver = driver
         self.limits = limits
+        self.runs = 0
         self._claim = claim
         self._invariants = tuple(invariants)
         self._turn_invariants = tuple(turn_invariants)
@@ -267,6 +268,7 @@ class Runner:
 
     def _run_saga(self, script: Script, supervisor: Supervisor, twin: History | None) -> History:
         world, gate, host, env = self.world, supervisor.gate, self._host, self._env
+        self.runs += 1
         state, kills = world.state, self._kills(gate.plan)
         strict, entry = (False, None) if host is None else (host.is_strict, host.address)
         with env.dispatcher.observing(strict=strict, entry=entry), (kills and self._real) or nullcontext():

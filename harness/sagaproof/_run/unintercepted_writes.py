@@ -37,7 +37,7 @@ _ACCOUNTED_FOR: Final = (
         "sagaproof._world",
         "sagaproof._drivers.engines",
     ),
-    *("sagaproof._intercept.forwarding", "sagaproof._drivers.journal", "dbos"),
+    *("sagaproof._intercept.forwarding", "sagaproof._drivers.journal", "dbos", "langgraph.checkpoint"),
     *("socketserver", "logging", "http.client", "httpcore", "aiohttp"),
 )
 """Modules whose I/O is intercepted, is a server's response or a log line, or is judged by the dispatcher."""

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import ClassVar
 
 from tests.harness.machine.till import Seller, Till
 
 from sagaproof import AgentMachine, Script, ToolCall
-from sagaproof._machine.explore_new_scripts import Promotion, promote
+from sagaproof._machine.explore_new_scripts import Promotion, fill_matrix, promote
 from sagaproof._machine.run_script import Kind
 from sagaproof._machine.session import Session
 from sagaproof._model.plan import EMPTY
@@ -59,3 +59,22 @@ def test_a_budget_that_ends_says_what_it_left_out() -> None:
         assert made.promotion.left > 0
         assert list(promote(made, 3, is_enough=lambda: True)) == []
         assert made.promotion.runs == 0
+
+
+def test_a_compensation_gets_the_core_faults_that_chance_did_not_give_it():
+    class Swallows(Seller):
+        def give_up(self):
+            with suppress(Exception):
+                super().give_up()
+            return "compensated"
+
+    class Machine(Shop):
+        agent = Swallows
+        options: ClassVar = {"level": "basic"}
+
+    with Machine._new_session() as made:
+        made.start_run().take_turn(SCRIPT.calls[0])
+        made._run.end(gives_up=True)
+        made.finish_run([], {})
+        found = {one.kind.problem: str(one.trial.plan) for one in fill_matrix(made)}
+    assert found["silent-compensation-failure"] == "till.void.1=503"

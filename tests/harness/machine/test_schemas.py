@@ -8,7 +8,7 @@ from uuid import UUID
 
 import pytest
 from hypothesis import seed, settings
-from pydantic import BaseModel, Field, ValidationError, create_model
+from pydantic import BaseModel, Field, create_model
 from tests.harness.machine.till import Seller, Till
 
 from sagaproof import AgentMachine
@@ -46,7 +46,7 @@ def machine_for(schema, calls, **body):
 
 def plausible_arguments(machine):
     with machine._new_session() as session:
-        return session.choices.plausible_call(SimpleNamespace(one_of=min), session.start_run())[1]
+        return session.choices.plausible_call(SimpleNamespace(weighted=min), session.start_run())[1]
 
 
 TYPES = {
@@ -74,15 +74,14 @@ def test_a_plausible_call_is_valid(name):
 def test_other_calls_vary_within_the_schema():
     model, calls = create_model("Arguments", line=(Line, ...), note=(str, "")), []
     machine_for(model.model_json_schema(), calls).run(
-        settings(max_examples=80, stateful_step_count=6, database=None)
+        settings(max_examples=200, stateful_step_count=6, database=None)
     )
     RESULTS.pop()
     assert len({repr(call["line"]) for call in calls}) > 5
     assert any("note" in call for call in calls)
     for call in calls:
         model.model_validate(call)
-    with pytest.raises(ValidationError):
-        model.model_validate({"line": {"sku": "x", "count": 1}})
+        assert call["line"].keys() == {"sku", "count"}
 
 
 UNSUPPORTED = {

@@ -238,3 +238,13 @@ def test_the_database_replays_every_problem_first_and_forgets_fixed_ones():
     Lossy.options = Shop.options
     Lossy.run(usual)
     assert not any(values for key, values in database.data.items() if b"." not in key[-10:])
+
+
+def test_a_tool_that_never_succeeds_and_a_misplaced_option_are_gaps():
+    class Blind(Shop):
+        tools = {**Shop.tools, "look": {"sale": ["sale_0"]}}
+        faults = 1
+
+    gaps = run(Blind).as_json()["unchecked"]
+    assert "'sale_0'" in gaps["the tool look"]
+    assert "options = {'faults': 1}" in gaps["the setting faults"]
