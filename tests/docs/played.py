@@ -30,7 +30,7 @@ Row = Sequence[object]
 
 def bugs(examples: int, seeds: int) -> Iterator[Row]:
     """With which example each bug was found, and how small its case is."""
-    yield "bug", "", f"found with example, by seed (of {examples})", "turns", "faults", "final pass helped"
+    yield "bug", "", f"found with example, by seed (of {examples})", "calls", "faults", "final pass helped"
     for one in DECIDING:
         if one.is_control or one.scenario is None:
             continue

@@ -119,8 +119,14 @@ DESK = """
 
         def give_up(self):
             self.ended = True
-            for order in reversed(self.placed):
-                send("POST", f"/orders/{order}/void")
+            errors = []
+            while self.placed:
+                try:
+                    send("POST", f"/orders/{self.placed.pop()}/void")
+                except Exception as error:
+                    errors.append(error)
+            if errors:
+                raise ExceptionGroup("voiding failed", errors)
             return "compensated"
 
         def finish(self):

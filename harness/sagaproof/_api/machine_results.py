@@ -54,7 +54,7 @@ class MachineResult:
             )
         if not tables.effects:
             raise VacuousMachine(f"{self.name}: no call took effect, so nothing was tested. {why}")
-        if not tables.steps:
+        if not tables.steps and self.session.trials.settings.faults:
             raise VacuousMachine(f"{self.name}: no fault was injected, so nothing was tested")
 
     def campaign(self, name: str) -> Campaign:

@@ -62,13 +62,19 @@ class Choices:
         return _varied(draw, self.vocabulary.writes, run)
 
     def with_references(self, call: Call, run: LiveRun) -> dict[str, Any]:
-        """Return the arguments of a call, with an `Answer` for each text that an earlier call returned.
+        """Return the arguments of a call, with an `Answer` for each id that an earlier call returned.
 
-        Ids depend on the faults of a run, so the fault-free run has to look them up again.
+        Ids depend on the faults of a run, so the fault-free run has to look them up again. That run makes
+        no retries, and its responses may lack other fields.
         """
         tool, args = call
         given = [value for one in run.draft.calls for value in one.args.values() if isinstance(value, str)]
-        returned = {value: Answer(call_id, name) for _, call_id, name, value in _result_fields(run) if name}
+        in_every_run = {one.call_id for one in run.draft.calls}
+        returned = {
+            value: Answer(call_id, name)
+            for _, call_id, name, value in _result_fields(run)
+            if call_id in in_every_run and (name == "id" or name.endswith("_id") or name in args)
+        }
         signature, found = self.vocabulary.tools.get(tool, {}), dict(args)
         for name, value in args.items():
             known = signature[name].values if name in signature else ()

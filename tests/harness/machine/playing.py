@@ -22,6 +22,11 @@ __all__ = ["STEPS", "Play", "play"]
 STEPS = 12
 
 
+def size_of(trial) -> tuple[int, int]:
+    """Count every call, including parallel ones, fallbacks and those after a restart."""
+    return len(list(trial.script.every_call())), len(trial.plan)
+
+
 @dataclass(frozen=True)
 class Play:
     """What came of it. `first` is the example, from 1, with the first finding; None if there was none."""
@@ -32,9 +37,9 @@ class Play:
 
     @property
     def size(self) -> tuple[int, int]:
-        """How many turns and faults the smallest case has."""
+        """How many calls and faults the smallest case has."""
         (trial,) = self.result.session.found.values()
-        return len(trial.script.calls), len(trial.plan)
+        return size_of(trial)
 
 
 def play(
@@ -69,5 +74,5 @@ def play(
             Meant.run(how)
     except Found as error:
         result, trial = RESULTS.pop(), final_pass.call_args.args[1]
-        return Play(result, result.session.first[error.kind], (len(trial.script.calls), len(trial.plan)))
+        return Play(result, result.session.first[error.kind], size_of(trial))
     return Play(RESULTS.pop(), None)

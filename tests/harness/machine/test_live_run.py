@@ -144,17 +144,24 @@ def test_a_dispatcher_runs_in_the_thread_of_the_test():
     assert threads == {threading.get_ident()}
 
 
-def test_an_id_from_an_earlier_result_is_recorded_as_a_reference():
-    class Voids(Seller):
-        def call(self, tool, args, call_id):
-            return self._till.void(**args) if tool == "void" else super().call(tool, args, call_id)
+class Voids(Seller):
+    def call(self, tool, args, call_id):
+        return self._till.void(**args) if tool == "void" else super().call(tool, args, call_id)
 
+
+@pytest.mark.parametrize(("retried", "recorded"), [(False, Answer("c1", "id")), (True, "sale_1")])
+def test_an_id_is_recorded_as_a_reference_if_the_fault_free_run_has_its_call(retried, recorded):
     class Machine(Shop):
         agent = Voids
 
     machine = Machine()
-    machine.call("void", id=machine.call("sell", amount=5)["id"])
-    script = machine._run.script
-    machine._session.abandon_run()
+    if retried:
+        machine.fail_next_call("503")
+    machine.call("sell", amount=5)
+    machine.retry_failed_call()
+    machine.call("void", id="sale_1")
+    session, script = machine._session, machine._run.script
+    session.abandon_run()
+    assert script.calls[1].args == {"id": recorded}
+    assert session.trials.fault_free(script).claim == "completed"
     machine.teardown()
-    assert script.calls[1].args == {"id": Answer("c1", "id")}
