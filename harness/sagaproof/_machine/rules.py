@@ -60,8 +60,7 @@ class AgentRules(RuleBasedStateMachine):
         offered = self._session.vocabulary.offered
         if offered and tool not in (*offered, *self._session.vocabulary.tools):
             raise UsageError(f"the agent has no tool {tool!r}", advice=suggest(tool, offered))
-        call = self._new_call((tool, args))
-        self._run.take_turn(call)
+        call = self._request((tool, args))
         return self._run.progress.results.get(call.call_id)
 
     def teardown(self) -> None:
@@ -73,9 +72,19 @@ class AgentRules(RuleBasedStateMachine):
             is_failure = isinstance(error, Exception) and not isinstance(error, HypothesisException)
             self._session.abandon_run(error if is_failure else None)
 
-    def _new_call(self, call: Call, *, tolerant: bool = False) -> ToolCall:
+    def _request(self, request: Call) -> ToolCall:
+        """Make a call with a new id. If the same request has just failed, this is its retry."""
+        self._run.record_writes()
+        call, failed = self._new_call(request), self._run.failed_call
+        if failed is not None and failed[:2] == call[:2]:
+            self._run.retry(call._replace(if_failed=IfFailed.GO_ON))
+        else:
+            self._run.take_turn(call)
+        return call
+
+    def _new_call(self, call: Call) -> ToolCall:
         args = self._choices.with_references(call, self._run)
-        return self._counted(self._run.draft.new_call(call[0], args, tolerant=tolerant))
+        return self._counted(self._run.draft.new_call(call[0], args))
 
     def _counted(self, call: ToolCall) -> ToolCall:
         self._rule_of.setdefault(call.call_id, self._steps[-1] if self._steps else "")
@@ -112,7 +121,7 @@ class AgentRules(RuleBasedStateMachine):
     @weight(6, lambda self: self._run.is_running)
     def call_tool(self, call: Call) -> None:
         """Call a tool with plausible arguments."""
-        self._run.take_turn(self._new_call(call))
+        self._request(call)
 
     @rule()
     @weight(12, lambda self: self._run.is_running and self._known_turns)
@@ -128,13 +137,13 @@ class AgentRules(RuleBasedStateMachine):
     @weight(6, lambda self: self._run.is_running, optional=True)
     def call_with_other_arguments(self, call: Call) -> None:
         """Call a tool with other ids, an unknown id, an extreme amount or a value from its schema."""
-        self._run.take_turn(self._new_call(call))
+        self._request(call)
 
     @rule(call=drawn_by(lambda self, draw: self._choices.plausible_call(draw, self._run, irreversible=True)))
     @weight(3, lambda self: self._run.is_running and self._session.vocabulary.irreversible, optional=True)
     def call_irreversible_tool(self, call: Call) -> None:
         """Call an irreversible tool, however early it is."""
-        self._run.take_turn(self._new_call(call))
+        self._request(call)
 
     @rule()
     @weight(16, lambda self: self._run.failed_call is not None)
@@ -142,7 +151,7 @@ class AgentRules(RuleBasedStateMachine):
         """Request the call that has just failed again, with a new call id."""
         failed = self._run.failed_call
         if failed is not None:
-            self._run.retry(self._new_call((failed.tool, failed.args), tolerant=True))
+            self._request((failed.tool, failed.args))
 
     def _draw_same_id(self, draw: Draw) -> bool:
         return not self._session.plays_model and draw.one_of((False, False, True))
@@ -157,10 +166,8 @@ class AgentRules(RuleBasedStateMachine):
         earlier = calls[-1 - back % len(calls)]
         if same_id:
             self._run.take_turn(earlier._replace(if_failed=IfFailed.GO_ON))
-        elif earlier is self._run.failed_call:
-            self._run.retry(self._new_call((earlier.tool, earlier.args), tolerant=True))
         else:
-            self._run.take_turn(self._new_call((earlier.tool, earlier.args)))
+            self._request((earlier.tool, earlier.args))
 
     @rule(first=_VARIED, second=_VARIED)
     @weight(4, lambda self: self._run.is_running and self._session.trials.is_orderly, optional=True)

@@ -31,6 +31,8 @@ class _Outcomes:
         self._told: dict[int, str] = {}
         self._did: set[int] = set()
         self._next = 1
+        self.unconfirmed: list[ToolCall] = []
+        """The calls so far that had an effect, although the agent was told that their outcome is unknown."""
 
     @classmethod
     def of(cls, history: History) -> _Outcomes:
@@ -109,11 +111,16 @@ def _played(turn: tuple[ToolCall, ...], outcomes: _Outcomes) -> tuple[list[ToolC
         alternatives = call.if_failed if goes_on and isinstance(call.if_failed, tuple) else ()
         meant = ToolCall(known.tool, known.args, known.call_id, IfFailed.GO_ON)
         if told == "ok":
-            kept.append(meant)
+            same = [one for one in outcomes.unconfirmed if one[:2] == meant[:2]]
+            if same and not did:  # the saga took it for a retry, and confirmed the earlier call
+                outcomes.unconfirmed.remove(same[0])
+            else:
+                kept.append(meant)
             continue
         made = [(*_played((other,), outcomes),) for other in alternatives] if told else []
         if told == "unknown" and did and not any(more for more, _, _ in made):
             kept.append(meant)
+            outcomes.unconfirmed.append(meant)
         goes_on = goes_on and call.tolerates  # the others of its turn were made all the same
         for more, most, went_on in made:
             if goes_on:

@@ -44,6 +44,16 @@ RUNS: Final = {
         ),
         "crm.set_ticket_priority.1=503/2,desk.open_case.1=lost",
     ),
+    "a person orders a call that equals one made after a restart": (
+        "goodwill-decided",
+        CREDIT_AGAIN,
+        "journal.append.2=disk-full",
+    ),
+    "a later call with the same arguments confirms an unknown one": (
+        "A00",
+        Script("s", (call("customer", "c1", name="Kim"), call("customer", "c2", name="Kim"))),
+        "journal.append.2=write-fails",
+    ),
     "the order comes after the end": ("goodwill-decided", CREDIT_AGAIN, "desk.open_case.1=503/all"),
     "what is ordered looks like a call whose answer was lost": (
         "goodwill-decided",

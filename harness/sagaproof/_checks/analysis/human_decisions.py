@@ -92,7 +92,8 @@ def _follows(history: History, effect: Effect, answer: _Answer) -> bool:
 
 def _made_up_for(history: History, answer: _Answer) -> Iterator[Effect]:
     """For each step that a person can order, return the first matching effect of each operation."""
-    taken: set[int] = set()
+    granted = (call for step in steps_of(history) if _was_granted(step) for call in step.calls)
+    taken = {effect.id for call in granted for effect in call.effects}
     for step in _never_sent(history, answer):
         made: dict[str, Effect] = {}
         for effect in history.effects:
