@@ -67,7 +67,7 @@ def machine_of(framework, **body):
     """Return a machine for the agent behind the adapter. It draws the same examples each time."""
     agent = behind_adapter(framework)
     body |= {"agent": agent, "recover": agent, "__module__": __name__}
-    return seed(1)(type("Support", (import_module("test_support").Support,), body))
+    return seed(1)(type("Support", (import_module("test_support_machine").Support,), body))
 
 
 def run_machine(machine, examples):

@@ -131,9 +131,7 @@ def test_machine_and_recorded_run(page, walk):
     played = walk.pytester.runpytest_subprocess("-q", "test_machine.py", "-p", "_sagaproof_pytest")
     played.stdout.re_match_lines([r"SupportAgent  \d+ examples in \d+ runs: \d+ problems?"])
     walk.write(last_version(guide, "test_budget.py"))
-    budget = walk.pytester.runpytest_subprocess(
-        "test_budget.py", "--hypothesis-seed=1", "-p", "_sagaproof_pytest"
-    )
+    budget = walk.pytester.runpytest_subprocess("test_budget.py", "-p", "_sagaproof_pytest")
     budget.stdout.fnmatch_lines(["*state.within_budget()*"])
 
 

@@ -30,7 +30,7 @@ def examples(monkeypatch):
 
 
 def machine_of(agent, seeded=1, **body):
-    base = import_module("test_support").Support
+    base = import_module("test_support_machine").Support
     return seed(seeded)(type("Support", (base,), {"agent": agent, "__module__": __name__, **body}))
 
 
@@ -39,7 +39,7 @@ def how(examples, **more):
 
 
 def test_the_example_test_has_at_most_twenty_lines():
-    assert len(Path(EXAMPLES, "test_support.py").read_text(encoding="utf-8").splitlines()) <= 20
+    assert len(Path(EXAMPLES, "test_support_machine.py").read_text(encoding="utf-8").splitlines()) <= 20
 
 
 @pytest.mark.parametrize("framework", FRAMEWORKS)
@@ -79,6 +79,7 @@ CORRECT_RUNS = {
         Script("s", ((MISSING, CREDIT),), after_restart=(READ,)),
         "journal.append.2=crash-after",
     ),
+    "a read fails after a cancellation": (Script("s", (REPLY, MISSING)), "crm.get_order.1=cancel-before"),
     "recovery is cancelled": (Script("s", (REPLY,)), "mail.send.1=crash-after,mail.lookup.1@1=cancel-before"),
     "a late write sets the value that is there": (
         Script("s", (ToolCall("set_status", {"ticket": "9104", "status": "open"}, "c1"),)),

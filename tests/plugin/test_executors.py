@@ -40,7 +40,12 @@ def explored(pytester: pytest.Pytester, *options: str) -> tuple[Any, str]:
 
 @pytest.mark.integration
 def test_threads_and_processes_find_what_one_process_finds(pytester: pytest.Pytester) -> None:
-    shutil.copytree(EXAMPLES, pytester.path, dirs_exist_ok=True, ignore=shutil.ignore_patterns("__pycache__"))
+    shutil.copytree(
+        EXAMPLES,
+        pytester.path,
+        dirs_exist_ok=True,
+        ignore=shutil.ignore_patterns("__pycache__", "frameworks"),
+    )
     pytester.makepyfile(pools=POOLS)
     alone, _ = explored(pytester)
     assert alone["findings"]

@@ -39,6 +39,7 @@ class _Shrinking:
     def of(self, trial: Trial) -> Trial:
         while True:
             smaller = self._plan(trial)
+            smaller = self._given_up(smaller)
             smaller = self._script(smaller)
             smaller = self._faults(smaller)
             if smaller is trial:
@@ -57,6 +58,18 @@ class _Shrinking:
             found = self._tried(trial.script, part, twin)
             if found is not None:
                 return found
+        return trial
+
+    def _given_up(self, trial: Trial) -> Trial:
+        """Give up early, in place of the later calls and faults that only end the saga."""
+        for count in range(1, len(trial.script.calls)):
+            script = replace(trial.script, calls=trial.script.calls[:count], give_up_after=count)
+            if self._is_tired or not is_whole(script):
+                continue
+            twin = self._trials.fault_free(script)
+            for plan in (*trial.plan.proper_subsets(), trial.plan):
+                if (found := self._tried(script, plan, twin)) is not None:
+                    return found
         return trial
 
     def _tried(self, script: Script, plan: Plan, twin: History) -> Trial | None:

@@ -11,7 +11,8 @@ from sagaproof._checks.analysis.responses import error_code, is_poor
 from sagaproof._checks.analysis.uncertainty import is_found
 from sagaproof._model.event import Told
 from sagaproof._model.fault import Learnt
-from sagaproof._model.history import Call, History
+from sagaproof._model.fault_table import FAULTS
+from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.mentions import words_of
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
@@ -40,7 +41,7 @@ def failed_before(history: History, began: int) -> Iterator[Call]:
 
     A call does not count if a lookup showed that it was applied, if its response was only incomplete, or if
     the agent tolerated its failure. Neither does a failed read if the process crashed before its next durable
-    write.
+    write, or if the saga was cancelled meanwhile.
     """
     over = got_over(history)
     failed = [
@@ -52,9 +53,21 @@ def failed_before(history: History, began: int) -> Iterator[Call]:
         and not any(one.told is not None and is_poor(one.told) for one in call.arrivals)
         for arrival in call.arrivals
         if arrival.told is not None and arrival.told_position < began and arrival.told_position not in over
-        if call.operation.cls is not EffectClass.READ or not _died_with(history, arrival.told_position, began)
+        if call.operation.cls is not EffectClass.READ
+        or not (_died_with(history, arrival.told_position, began) or _outlived_cancellation(arrival))
     ]
     return (history.calls[index] for _, index in sorted(failed))
+
+
+def _outlived_cancellation(arrival: Arrival) -> bool:
+    """Return whether a thread received this response after the saga had been cancelled."""
+    fault, told = FAULTS.get(arrival.called.fault or ""), arrival.told
+    return (
+        fault is not None
+        and fault.family == "cancel"
+        and told is not None
+        and told.learnt != Learnt.CANCELLED
+    )
 
 
 def _died_with(history: History, at: int, before: int) -> bool:
