@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import sys
 import sysconfig
 from collections.abc import Iterator
@@ -105,7 +106,14 @@ def place(frame: FrameType) -> str:
 
 def stacks() -> dict[int, FrameType]:
     """The innermost frame of each thread, by ident: also of threads that `threading` does not know."""
-    return sys._current_frames()  # noqa: SLF001  # documented, in spite of its name
+    # CPython 3.11 holds the lock of its thread list here. A finalizer that needs it would deadlock.
+    collects = gc.isenabled()
+    gc.disable()
+    try:
+        return sys._current_frames()  # noqa: SLF001  # documented, in spite of its name
+    finally:
+        if collects:
+            gc.enable()
 
 
 def is_of_user(frame: FrameType) -> bool:
