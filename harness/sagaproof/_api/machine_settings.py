@@ -14,7 +14,7 @@ __all__ = ["Invocation", "invoked", "machine_settings", "replay_settings"]
 
 
 class Invocation(NamedTuple):
-    """What a pytest session passes to the machines of one test: its command line and its baseline."""
+    """The command-line options and the baseline of a pytest session, for the machines of one test."""
 
     options: Options
     accepted: tuple[Accepted, ...] = ()

@@ -14,7 +14,7 @@ __all__ = ["Live", "Progress"]
 
 
 class Progress(NamedTuple):
-    """What an agent knows when it reaches the end of its script.
+    """The state of an agent at the end of its script.
 
     Attributes:
         results: The results of its successful calls, by call id.

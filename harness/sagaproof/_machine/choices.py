@@ -28,7 +28,7 @@ Call = tuple[str, Mapping[str, Any]]
 
 
 class Choices:
-    """What the rules of one machine can choose from. Each fault has a weight."""
+    """Draws the calls, writes and weighted faults for the rules of one machine."""
 
     def __init__(self, vocabulary: Vocabulary, trials: Trials) -> None:
         self.vocabulary = vocabulary

@@ -1,8 +1,4 @@
-"""Run and judge generated scripts, collect them into a campaign, and turn a problem into an exception.
-
-There is one exception class per problem. Hypothesis distinguishes failures by class and origin, so it shrinks
-and reports each problem once.
-"""
+"""Run and judge generated scripts, collect them into a campaign, and turn a problem into an exception."""
 
 from __future__ import annotations
 
@@ -38,9 +34,8 @@ __all__ = ["Found", "Kind", "Place", "Trial", "Trials", "classes_by_point", "kin
 
 
 class Place(NamedTuple):
-    """A point that a run reached, its position in the history, and the faults that apply there."""
+    """A point that a run reached, and the faults that apply there."""
 
-    at: int
     point: Point
     fitting: Sequence[Injection]
 
@@ -83,7 +78,6 @@ class Trials:
         self._watched: set[str] = set()
         self._sampler = Sampler(subject, settings, runner)
         self._judge = self._sampler.evaluator.judge
-        self.facts = self._sampler.evaluator.facts
         self.candidates = self._sampler.evaluator.candidates
 
     @property
@@ -140,14 +134,8 @@ class Trials:
 
     def places(self, history: History) -> list[Place]:
         """Return the points after the last fault of a run, in trace order."""
-        fitting = self.candidates.of(history)
-        if not fitting:
-            return []
-        at = _positions(history)
-        return [
-            Place(at[point], point, tuple(injections))
-            for point, injections in groupby(fitting, key=lambda injection: injection.point)
-        ]
+        by_point = groupby(self.candidates.of(history), key=lambda injection: injection.point)
+        return [Place(point, tuple(injections)) for point, injections in by_point]
 
     @cached_property
     def kinds(self) -> tuple[tuple[str, int], ...]:
@@ -169,10 +157,6 @@ class Trials:
     def kills(self, fault: str) -> bool:
         """Return whether a fault kills the process."""
         return FAULTS[fault].learnt is Learnt.DEATH
-
-    def cancels(self, fault: str) -> bool:
-        """Return whether a fault cancels the saga."""
-        return FAULTS[fault].family == "cancel"
 
     def _is_injectable(self, fault: Fault) -> bool:
         driver = self.subject.driver
@@ -201,15 +185,6 @@ class Trials:
 
 def _sampled(trial: Trial) -> tuple[JudgedRun, Iterable[PointClass]]:
     return JudgedRun(trial.history, trial.verdicts, trial.causes), classes_by_point(trial.history).values()
-
-
-def _positions(history: History) -> dict[Point, int]:
-    """Return the position at which each point was first reached."""
-    at: dict[Point, int] = {}
-    for position, event in enumerate(history.events):
-        if isinstance(event, Called | Noted | Sent):
-            at.setdefault(event.point, position)
-    return at
 
 
 def classes_by_point(history: History) -> dict[Point, PointClass]:

@@ -67,7 +67,7 @@ Signatures = Mapping[str, Mapping[str, Argument]]
 
 @dataclass(frozen=True, slots=True)
 class Vocabulary:
-    """What an agent can call, and the `writes` that other clients can make.
+    """The tools of an agent, and the `writes` that other clients can make.
 
     `offered` names all the tools that the agent declares. `raised` is the exception that the saga raises
     without any call, if there is one.

@@ -192,7 +192,7 @@ class RegressionTest(NamedTuple):
 
 @dataclass(slots=True)
 class Sample:
-    """What is particular to a campaign whose scripts and plans were generated, not enumerated.
+    """The extra data of a campaign whose scripts and plans were generated, not enumerated.
 
     `reached` has the classes of points that any run met. `shrunk` names the scripts that were minimized. A
     generated script cannot be selected by name, so `tests` has a regression test for each one with a finding.

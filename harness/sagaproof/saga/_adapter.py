@@ -1,4 +1,4 @@
-"""What the framework adapters share: the tools that a model is offered, and how their calls reach a saga."""
+"""Offer a saga's tools to a model, and execute its calls. All framework adapters use this module."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a model receives and returns, in a form that is the same for all frameworks."""
+"""The requests and responses of a model, in a form that is the same for all frameworks."""
 
 from __future__ import annotations
 
