@@ -25,7 +25,7 @@ def key_flaw(key: object, length_max: int) -> str:
 
 
 class KeyEntry(NamedTuple):
-    """The entry of one key. `state` is done, in-flight or fenced."""
+    """The entry of one key. `state` is done, in-flight or fenced; `is_reverted` means undone by key."""
 
     state: str
     operation: str
@@ -35,6 +35,7 @@ class KeyEntry(NamedTuple):
     changes: tuple[Change, ...]
     at: float
     wire: Any = None
+    is_reverted: bool = False
 
 
 class KeyMemory:
@@ -72,6 +73,10 @@ class KeyMemory:
     ) -> None:
         """Store the status and body of the first call for its retries, even if that is a server error."""
         self.entries[key] = KeyEntry("done", operation, args, status, body, changes, now, wire)
+
+    def mark_reverted(self, key: str) -> None:
+        """Record that the writes of a call have been reverted."""
+        self.entries[key] = self.entries[key]._replace(is_reverted=True)
 
     def fence(self, key: str, operation: str, now: float) -> None:
         """Reject any call that still arrives with this key."""

@@ -235,7 +235,9 @@ class System:
         if entry.operation not in undo.operation.undoes:
             raise Refusal(409, "other_operation", f"key {key!r} belongs to {entry.operation}")
         if is_built_in_undo(undo):
-            revert_writes(self._table_by_name, undo.operation.cls, entry)
+            if not entry.is_reverted:  # the rows cannot tell: another write may have set the same values
+                revert_writes(self._table_by_name, undo.operation.cls, entry)
+                self.keys.mark_reverted(key)
             return {"state": "undone", "undone": True}
         found = reference_of(self._declared[entry.operation].operation, entry.args, entry.body)
         body = undo.fn(self, **{str(undo.operation.ref): found})

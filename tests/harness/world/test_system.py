@@ -279,6 +279,13 @@ def test_an_undo_by_key_puts_the_old_value_back_and_raises_the_version(shop: Any
     assert placed("undo_set_place", by_key="k").changes == ()
 
 
+def test_a_second_undo_by_key_changes_nothing_if_the_value_was_set_again(shop: Any, placed: Call) -> None:
+    placed("undo_set_place", by_key="k")
+    placed("set_place", key="other", order="o_1", place="there")
+    again = placed("undo_set_place", by_key="k")
+    assert (again.ok, again.changes, shop.orders["o_1"]["place"]) == (True, (), "there")
+
+
 def test_an_undo_by_key_keeps_what_others_wrote_into_other_fields(shop: Any, placed: Call) -> None:
     placed("set_note", order="o_1", note="fragile")
     placed("undo_set_place", by_key="k")
