@@ -72,6 +72,8 @@ REPLY = ToolCall("reply", {"to": "ada@example.com", "text": "Done."}, "c1")
 MISSING = ToolCall("read_order", {"order": "nobody"}, "c2")
 CREDIT = ToolCall("issue_credit", {"customer": "cus_7", "amount": 100}, "c3")
 READ = ToolCall("read_order", {"order": "4921"}, "c4")
+PENDING = ToolCall("set_status", {"ticket": "9104", "status": "pending"}, "c5")
+REOPEN = ToolCall("set_status", {"ticket": "9104", "status": "open"}, "c6")
 CORRECT_RUNS = {
     "a read fails next to a call that succeeds": (Script("s", ((MISSING, REPLY),)), ""),
     "a read fails next to a call that is refused": (Script("s", (REPLY, (MISSING, CREDIT))), ""),
@@ -84,6 +86,14 @@ CORRECT_RUNS = {
     "a late write sets the value that is there": (
         Script("s", (ToolCall("set_status", {"ticket": "9104", "status": "open"}, "c1"),)),
         "crm.set_ticket_status.1=accepted,crm.set_ticket_status.1:2=503/all",
+    ),
+    "an undo arrives again when its write's value is back": (
+        Script("s", (PENDING, REOPEN, MISSING)),
+        "crm.undo_set_ticket_status.1=accepted-end",
+    ),
+    "the desk rejects the case after a restart": (
+        Script("s", (REPLY, ToolCall("reply", {"to": "nobody", "text": "Done."}, "c2"))),
+        "journal.append.8=crash-before,desk.open_case.1@1=422/all",
     ),
 }
 

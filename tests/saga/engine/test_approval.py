@@ -223,6 +223,19 @@ def test_a_question_that_the_desk_did_not_take_is_sent_later(
     assert list(world.cases) == ["order/approval/m"]
 
 
+def test_resume_does_not_send_a_question_again_that_the_desk_rejected(world):
+    world.lasting = {"desk": "refuse/all"}
+    waiting(world)
+    fresh = runtime(world)
+    before = world.points.count("desk")
+    fresh.resume("order")
+    fresh.resume("order")
+    assert world.points.count("desk") == before + 1
+    world.lasting = {}
+    assert fresh.send_cases() == 0
+    assert list(world.cases) == ["order/approval/m"]
+
+
 def test_a_function_says_which_calls_need_a_person_and_one_that_fails_says_all(
     world: World, caplog: pytest.LogCaptureFixture
 ) -> None:

@@ -169,6 +169,21 @@ def test_a_case_that_the_desk_did_not_take_is_kept_and_sent_again(
     assert runtime(world).saga("order").ending == saga.ending or not saga.ending.case_sent  # type: ignore[union-attr]
 
 
+@pytest.mark.parametrize("send_again", [Runtime.send_cases, Runtime.recover])
+@pytest.mark.parametrize(("fault", "attempts"), [("refuse/all", 1), ("down/all", 6)])
+def test_resume_does_not_send_a_case_again_that_the_desk_rejected(world, fault, attempts, send_again):
+    running = runtime(world, undo=_refuse)
+    saga = running.start("order")
+    saga.call("a", {"what": "a"})
+    world.lasting = {"desk": fault}
+    saga.give_up()
+    assert [running.resume("order").ending.case_sent for _ in range(2)] == [False, False]
+    assert world.points.count("desk") == attempts
+    world.lasting = {}
+    send_again(running)
+    assert list(world.cases) == ["order/case"]
+
+
 def test_recovery_sends_a_kept_case_too(world: World) -> None:
     saga = runtime(world, undo=_refuse).start("order")
     saga.call("a", {"what": "a"})

@@ -6,7 +6,7 @@ from typing import Any
 
 from sagaproof.saga._cases.case import Case
 from sagaproof.saga._cases.steps import shortened
-from sagaproof.saga._engine.core import Core, describe_error, json_copy
+from sagaproof.saga._engine.core import Core, json_copy
 from sagaproof.saga._engine.escalation import send_to_desk
 from sagaproof.saga._engine.pivot import pivot_view
 from sagaproof.saga._engine.summary import steps_of
@@ -93,14 +93,12 @@ async def send_questions(core: Core) -> bool:
 
 async def _send_question(core: Core, index: int, question: Question) -> bool:
     key = question.key or join_key(core.state.id, question.desk_key)
-    attempts = await send_to_desk(core, question.package, key)
-    if attempts.error is not None:
-        core.log_error(f"the question {key} could not be sent: {describe_error(attempts.error)}")
+    receipt = await send_to_desk(core, question.package, key, f"the question {key}")
+    if receipt is None:
         return False
     with core.lock:
         if not question.is_sent:
-            ref = None if attempts.answer is None else str(attempts.answer)
-            core.write("question-sent", {"question": index, "ref": ref})
+            core.write("question-sent", {"question": index, **receipt})
     return True
 
 

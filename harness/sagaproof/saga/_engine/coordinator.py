@@ -160,6 +160,7 @@ class Coordinator:
         Errors are collected and raised as one group at the end, so that one saga does not block the others.
         Sagas that are parked, or in use here or elsewhere, are skipped.
         """
+        self.config.rejected_by_desk.clear()
         found: list[Core] = []
         errors: list[Exception] = []
         count = 0
@@ -233,6 +234,7 @@ class Coordinator:
 
         The cases of a saga that another runner holds are left to that runner and count as unsent.
         """
+        self.config.rejected_by_desk.clear()
         sagas = await self._open_sagas()
         left = {parked.saga: parked for parked in self.parked()}
         waiting = sum(not parked.told for parked in left.values())

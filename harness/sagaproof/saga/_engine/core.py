@@ -57,7 +57,10 @@ _ERROR_FIELDS: Final = ("error", "cause", "how")
 
 @dataclass(frozen=True, slots=True)
 class Config:
-    """The configuration that all sagas of one runtime share."""
+    """The configuration that all sagas of one runtime share.
+
+    `rejected_by_desk` holds the keys that the desk has rejected since the last `send_cases` or `recover`.
+    """
 
     tools: Mapping[str, Tool]
     journal: Journal
@@ -73,6 +76,7 @@ class Config:
     attempts_max: int = ATTEMPTS_MAX
     redact: tuple[str, ...] = ()
     rate_limits: RateLimits = field(default_factory=RateLimits)
+    rejected_by_desk: set[str] = field(default_factory=set)
 
 
 @dataclass(slots=True, weakref_slot=True, eq=False)

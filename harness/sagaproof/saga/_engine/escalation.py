@@ -45,17 +45,13 @@ async def send_case(core: Core) -> bool:
     assert state.case is not None
     if not state.case_sent and not state.settled:
         number = state.case_number
-        attempts = await send_to_desk(
-            core, state.case, state.case_key or join_key(state.id, _case_name(number))
-        )
-        if attempts.error is not None:
-            core.log_error(
-                f"the case of saga {state.id!r} could not be sent: {describe_error(attempts.error)}"
-            )
+        key = state.case_key or join_key(state.id, _case_name(number))
+        receipt = await send_to_desk(core, state.case, key, f"the case of saga {state.id!r}")
+        if receipt is None:
             return False
         with core.lock:
             if number == state.case_number:
-                core.write("case-sent", {"ref": None if attempts.answer is None else str(attempts.answer)})
+                core.write("case-sent", receipt)
     with core.lock:
         # A person may have answered while the case was sent.
         if not state.is_closed and state.decision is None:
@@ -63,12 +59,23 @@ async def send_case(core: Core) -> bool:
     return True
 
 
-async def send_to_desk(core: Core, package: dict[str, Any], key: str) -> Attempts:
-    """Redact a journalled case and send it to the desk, with retries."""
+async def send_to_desk(core: Core, package: dict[str, Any], key: str, what: str) -> dict[str, Any] | None:
+    """Redact a journalled case and send it, with retries. Return the fields to journal; None if it failed.
+
+    A case that the desk has rejected is not sent again by each request that resumes its saga.
+    """
     config = core.config
+    if key in config.rejected_by_desk:
+        return None
     attempt = partial(core.send, config.desk.open, core.redactor.case(package), key)
     classifier = core.lease.guard(classify_desk_error)
-    return await core.run(Attempts(attempt, config.desk_retry, classifier, config.clock), "desk")
+    attempts = await core.run(Attempts(attempt, config.desk_retry, classifier, config.clock), "desk")
+    if attempts.error is None:
+        return {"ref": None if attempts.answer is None else str(attempts.answer)}
+    if attempts.verdict is Verdict.DEFINITE:
+        config.rejected_by_desk.add(key)
+    core.log_error(f"{what} could not be sent: {describe_error(attempts.error)}")
+    return None
 
 
 def _case_name(number: int) -> str:
