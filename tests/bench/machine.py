@@ -50,9 +50,9 @@ NAMES = {
 }
 PHASES = (
     ("Live run, including restarts", LiveRun, "_resume"),
-    ("Fault-free runs to compare with", Runner, "run"),
+    ("Fault-free runs, and core faults after the examples", Runner, "run"),
     ("Checks and statistics", Trials, "judged"),
-    ("Checks and statistics", Session, "_count"),
+    ("Checks and statistics", Session, "_count_run"),
 )
 
 

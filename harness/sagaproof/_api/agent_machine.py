@@ -23,6 +23,7 @@ from sagaproof._api.subjects import subject_of_scenario, subject_of_test, system
 from sagaproof._checks.campaign_check import Check
 from sagaproof._drivers.tool_dispatcher import FedSaga
 from sagaproof._intercept.world_handle import WorldHandle
+from sagaproof._machine.drawing import hidden_rules
 from sagaproof._machine.profiles import PROFILES, at_leisure, promoted_at_most, register, usual
 from sagaproof._machine.rules import AgentRules
 from sagaproof._machine.run_script import Trial, Trials, kind_of
@@ -223,6 +224,12 @@ class AgentMachine(AgentRules):
                         f"{cls.__name__}.{name} has no effect. Write options = {{{name!r}: {value!r}}}",
                         f"the setting {name}",
                     )
+            for name in hidden_rules(cls):
+                trials.runner.note(
+                    f"{cls.__name__}.{name} hides the built-in rule of that name, which therefore never "
+                    f"runs. Rename it, or write {name} = None to disable the rule",
+                    f"the rule {name}",
+                )
             scripts = cls.scenario.scripts if cls.scenario is not None else tuple(cls.scripts)
             session = Session(trials, discover(trials, cls.tools, cls.irreversible, scripts))
             try:
@@ -293,7 +300,8 @@ def _reported(failure: Exception, result: MachineResult) -> Exception:
     if trial is None:
         failure.add_note(
             "Its script and plan do not reproduce it, so no regression test is given. Either a rule changes "
-            "state outside the tables of self.world, or the agent is not deterministic."
+            "state outside the tables of self.world or after the saga has ended, or the agent is not "
+            "deterministic."
         )
         return failure
     trial = session.found[kind] = shrunk(trials, trial, lambda one: kind_of(one) == kind)

@@ -72,9 +72,8 @@ class MachineResult:
         sample = replace(trials.campaign.sample, examples=self.session.tables.examples, tests=tests)
         campaign = replace(trials.campaign, name=name, sample=sample, notes=[], errors=[], incomplete=[])
         skipped = getattr(self.machine, "skip_checks", {}).items()
-        Collector(campaign).note(
-            *trials.campaign.notes, *(f"check {slug} is skipped: {reason}" for slug, reason in skipped)
-        )
+        skips = (f"check {slug} is skipped: {reason}" for slug, reason in skipped)
+        Collector(campaign).note(*trials.campaign.notes, *self.session.notes, *skips)
         return campaign
 
     def _program(self, history: History, name: str) -> str:

@@ -15,14 +15,14 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any, Final, NamedTuple, TypeVar
 
-from hypothesis import control, currently_in_test_context
+from hypothesis import control, currently_in_test_context, stateful
 from hypothesis import strategies as st
 from hypothesis.internal.conjecture.engine import ConjectureRunner
 from hypothesis.stateful import RuleBasedStateMachine
 
 from sagaproof._sandbox.patching import require
 
-__all__ = ["Draw", "drawn_by", "independent_examples", "select_rules_by_weight", "weight"]
+__all__ = ["Draw", "drawn_by", "hidden_rules", "independent_examples", "select_rules_by_weight", "weight"]
 
 T = TypeVar("T")
 F = TypeVar("F", bound=Callable[..., Any])
@@ -32,6 +32,7 @@ _WEIGHTED_SHARE: Final = 0.999
 """Hypothesis requires that some probability is left for a uniform draw."""
 
 _WEIGHTS_MAX: Final = 255
+_IDLE: Final = "idle"
 _MARK: Final = "_sagaproof_weight"
 _MUTATE: Final = "generate_mutations_from"
 
@@ -98,6 +99,21 @@ def weight(most: int, now: Callable[[Any], object], *, optional: bool = False) -
     return mark
 
 
+def _built_in_rules(machine: type) -> dict[str, Any]:
+    """Return the functions of the built-in rules by name, including those that a subclass hides."""
+    return {name: one for base in machine.__mro__ for name, one in vars(base).items() if hasattr(one, _MARK)}
+
+
+def _rule_of(function: object) -> Any:
+    return getattr(function, require(stateful, "RULE_MARKER"), None)
+
+
+def hidden_rules(machine: type) -> list[str]:
+    """Return the built-in rules that a subclass overrides with something other than a rule or None."""
+    overrides = {name: getattr(machine, name) for name in _built_in_rules(machine) if name != _IDLE}
+    return [name for name, one in overrides.items() if one is not None and _rule_of(one) is None]
+
+
 def select_rules_by_weight(machine: RuleBasedStateMachine, on_step: Callable[[str], None]) -> None:
     """Replace the rule strategy of a new machine. `on_step` receives the name of each rule that is drawn.
 
@@ -120,7 +136,7 @@ def select_rules_by_weight(machine: RuleBasedStateMachine, on_step: Callable[[st
     def next_step(_: Any, draw: Draw) -> tuple[Any, dict[str, Any]]:
         now = [on and current(rule, one) for rule, one, on in zip(rules, weights, enabled, strict=True)]
         if not any(now):
-            return next(rule for rule in rules if rule.function.__name__ == "idle"), {}
+            return _rule_of(_built_in_rules(type(machine))[_IDLE]), {}
         # Drawing among all rules, and not only those that apply, lets a step keep its meaning when the
         # shrinker deletes earlier ones.
         index = draw.weighted(dict(enumerate(now)))

@@ -1,13 +1,14 @@
 """Follow the generated examples with faults that are placed systematically.
 
-Chance may reach a compensation many times without ever failing it, so `fill_matrix` gives each operation the
-core faults that it has missed. `promote` goes further, and runs whole scripts under every single fault.
+Chance may miss a compensation, or reach it many times without failing it. `reach_compensations` gives up
+after each operation that was never compensated, and `fill_matrix` gives each operation the core faults that
+it has missed. `promote` goes further, and runs whole scripts under every single fault.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import chain, zip_longest
 from typing import Final
 
@@ -17,9 +18,22 @@ from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Injection
 from sagaproof._model.script import Script
 
-__all__ = ["Promotion", "fill_matrix", "promote"]
+__all__ = ["Promotion", "fill_matrix", "promote", "reach_compensations"]
 
 RUNS_MAX: Final = 4000
+
+
+def reach_compensations(session: Session) -> Iterator[Violation]:
+    """Give up after each turn of the smallest examples, until their operations have been compensated."""
+    for history in dict.fromkeys(session.matrix.reached.values()):
+        script = history.script
+        for turns in range(1, len(script.calls) + 1):
+            if not session.coverage.lacks_compensation(history):
+                break
+            cut = replace(script, give_up_after=turns, afterwards=())
+            violation = session.judge_promoted(session.trials.fault_free(cut))
+            if violation is not None:
+                yield violation
 
 
 def fill_matrix(session: Session) -> Iterator[Violation]:

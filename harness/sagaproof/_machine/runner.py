@@ -12,7 +12,7 @@ from hypothesis.errors import Flaky
 from hypothesis.stateful import RuleBasedStateMachine, run_state_machine_as_test
 
 from sagaproof._machine.drawing import independent_examples
-from sagaproof._machine.explore_new_scripts import fill_matrix, promote
+from sagaproof._machine.explore_new_scripts import fill_matrix, promote, reach_compensations
 from sagaproof._machine.profiles import is_saved_only
 from sagaproof._machine.session import SearchEnded, Session, Violation
 from sagaproof.errors import SagaproofError
@@ -70,9 +70,10 @@ def failures_of(
         session.passed_over.add(failure.kind)
         database = None if how.database is None else _KeepsEarlierExamples(how.database)
     if count < most and Phase.generate in phases:
-        session.note_failing_tools()
+        cuts = () if getattr(machine, "give_up", None) is None else reach_compensations(session)
         promoted = promote(session, promoted_max, is_enough=lambda: len(session.passed_over) >= most)
-        yield from islice(chain(fill_matrix(session), promoted), most - count)
+        yield from islice(chain(cuts, fill_matrix(session), promoted), most - count)
+        session.note_untested()
 
 
 def _search(machine: type[RuleBasedStateMachine], session: Session, how: settings) -> Exception | None:

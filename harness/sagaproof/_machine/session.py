@@ -19,6 +19,7 @@ from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import Script
 from sagaproof._search.candidates import cells_of
+from sagaproof._search.coverage import Coverage
 from sagaproof.errors import SagaproofError
 
 if TYPE_CHECKING:
@@ -61,6 +62,7 @@ class Session:
         first: The number of the example, from 1, that first showed each kind.
         passed_over: The kinds that no longer fail an example.
         promoted: The scripts that were the first to reach a cell of the fault matrix.
+        notes: The notes on compensations that never ran.
     """
 
     def __init__(self, trials: Trials, vocabulary: Vocabulary) -> None:
@@ -70,6 +72,8 @@ class Session:
         self.plays_model = bool(getattr(trials.subject.driver, "plays_model", False))
         self.tables = Tables()
         self.matrix = Matrix(trials.settings.faults)
+        self.coverage = Coverage()
+        self.notes: list[str] = []
         self.found: dict[Kind, Trial] = {}
         self.first: dict[Kind, int] = {}
         self.passed_over: set[Kind] = set()
@@ -150,8 +154,7 @@ class Session:
     def judge_promoted(self, history: History) -> Violation | None:
         """Judge a run that was not generated. Return its violation if that is of a new kind."""
         trial = self.trials.judged(history)
-        self.trials.kept(trial)
-        self.tables.count_trial(trial, {})
+        self._count_run(trial, {})
         kind = kind_of(trial)
         if kind is None or kind in self.passed_over:
             return None
@@ -159,15 +162,18 @@ class Session:
         self.first.setdefault(kind, self.tables.examples)
         return Violation(trial, kind)
 
-    def note_failing_tools(self) -> None:
-        """Report as a gap each tool that was rejected without any fault and never succeeded."""
-        for tool, error in self.tables.tool_errors.items():
+    def note_untested(self) -> None:
+        """Report each tool that never succeeded as a gap, and note each compensation that never ran."""
+        errors = self.tables.tool_errors
+        for tool in dict.fromkeys((*errors, *self.vocabulary.tools)):
             if tool not in self.tables.tools_ok:
-                self.trials.runner.note(
-                    f"the tool {tool} never succeeded. List valid arguments in `tools`, or add what it needs "
-                    f"in set_up. It returned: {error}",
-                    f"the tool {tool}",
-                )
+                advice = "No example called it without a fault. Raise max_examples"
+                if tool in errors:
+                    advice = "List valid arguments in `tools`, or add what it needs in set_up. "
+                    advice += f"It returned: {errors[tool]}"
+                self.trials.runner.note(f"the tool {tool} never succeeded. {advice}", f"the tool {tool}")
+        gaps = self.coverage.gaps(getattr(self.trials.subject.driver, "tools", ()))
+        self.notes = [gap.text for gap in gaps if gap.kind != "called"]
 
     def _compared(self, history: History) -> History:
         """Return the history with the fault-free run that a replay would compare it with."""
@@ -193,10 +199,14 @@ class Session:
                 self._fault_free.popitem(last=False)
         return self._fault_free[key]
 
-    def _count(self, trial: Trial, rule_of: Mapping[str, str]) -> None:
+    def _count_run(self, trial: Trial, rule_of: Mapping[str, str]) -> None:
         self.trials.kept(trial)
         self.tables.count_trial(trial, rule_of)
         self.matrix.add(trial)
+        self.coverage.add(trial.history)
+
+    def _count(self, trial: Trial, rule_of: Mapping[str, str]) -> None:
+        self._count_run(trial, rule_of)
         cells = cells_of(trial.history)
         if not self._cells.issuperset(cells):
             self._cells.update(cells)

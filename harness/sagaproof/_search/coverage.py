@@ -59,6 +59,10 @@ class Coverage:
         self._tools_undoable |= later._tools_undoable
         self._tools_undone |= later._tools_undone
 
+    def lacks_compensation(self, history: History) -> bool:
+        """Return whether a run applied a reversible operation that no run has compensated."""
+        return any(call.operation.full not in self._compensated for call in _before_pivot(history))
+
     def gaps(self, tools: Iterable[Any]) -> Iterator[Gap]:
         """Return what was not exercised. Each of a fed saga's `tools` has a `name` and maybe an `undo`."""
         for name, undo in self._never_run(tools):

@@ -6,10 +6,11 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import ClassVar
 
+import pytest
 from tests.harness.machine.till import Seller, Till
 
 from sagaproof import AgentMachine, Script, ToolCall
-from sagaproof._machine.explore_new_scripts import Promotion, fill_matrix, promote
+from sagaproof._machine.explore_new_scripts import Promotion, fill_matrix, promote, reach_compensations
 from sagaproof._machine.run_script import Kind
 from sagaproof._machine.session import Session
 from sagaproof._model.plan import EMPTY
@@ -61,20 +62,39 @@ def test_a_budget_that_ends_says_what_it_left_out() -> None:
         assert made.promotion.runs == 0
 
 
-def test_a_compensation_gets_the_core_faults_that_chance_did_not_give_it():
-    class Swallows(Seller):
-        def give_up(self):
-            with suppress(Exception):
-                super().give_up()
-            return "compensated"
+class Swallows(Seller):
+    def give_up(self):
+        with suppress(Exception):
+            super().give_up()
+        return "compensated"
 
-    class Machine(Shop):
-        agent = Swallows
-        options: ClassVar = {"level": "basic"}
 
-    with Machine._new_session() as made:
-        made.start_run().take_turn(SCRIPT.calls[0])
-        made._run.end(gives_up=True)
-        made.finish_run([], {})
+class Swallowing(Shop):
+    agent = Swallows
+    options: ClassVar = {"level": "basic"}
+
+
+def sell_once(session, *, gives_up):
+    session.start_run().take_turn(SCRIPT.calls[0])
+    session._run.end(gives_up=gives_up)
+    session.finish_run([], {})
+
+
+@pytest.mark.parametrize("is_reached", [True, False])
+def test_a_compensation_gets_the_core_faults_that_chance_did_not_give_it(is_reached):
+    with Swallowing._new_session() as made:
+        sell_once(made, gives_up=is_reached)
+        runs = made.trials.runs
+        assert list(reach_compensations(made)) == []
+        assert made.trials.runs == runs + (not is_reached)
         found = {one.kind.problem: str(one.trial.plan) for one in fill_matrix(made)}
+        made.note_untested()
     assert found["silent-compensation-failure"] == "till.void.1=503"
+    assert made.notes == []
+
+
+def test_a_compensation_that_never_ran_is_noted():
+    with Swallowing._new_session() as made:
+        sell_once(made, gives_up=False)
+        made.note_untested()
+    assert made.notes == ["no run compensated these operations: till.sell (by void)"]

@@ -248,3 +248,37 @@ def test_a_tool_that_never_succeeds_and_a_misplaced_option_are_gaps():
     gaps = run(Blind).as_json()["unchecked"]
     assert "'sale_0'" in gaps["the tool look"]
     assert "options = {'faults': 1}" in gaps["the setting faults"]
+
+
+def test_a_method_that_hides_a_built_in_rule_is_a_gap():
+    class Helped(Shop):
+        def give_up(self):
+            pytest.fail("it is not a rule")
+
+        idle = give_up  # the machine can do without this one
+
+    gaps = run(Helped).as_json()["unchecked"]
+    assert list(gaps) == ["the rule give_up"]
+    assert "Helped.give_up hides" in gaps["the rule give_up"]
+
+
+def test_a_built_in_rule_can_be_replaced_without_a_gap():
+    class Own(Shop):
+        @rule()
+        def give_up(self):
+            super().give_up()
+
+    result = run(Own).as_json()
+    assert (result["unchecked"], result["rules"]["give_up"]["drawn"] > 0) == ({}, True)
+
+
+def test_a_tool_that_no_example_called_is_a_gap():
+    class Sells(Shop):
+        tools = {**Shop.tools, "look": {"sale": ["sale_1"]}}
+        call_tool = call_with_other_arguments = call_in_parallel = call_after_end = None
+
+        @rule()
+        def sell(self):
+            self.call("sell", amount=5)
+
+    assert "No example called it" in run(Sells).as_json()["unchecked"]["the tool look"]
