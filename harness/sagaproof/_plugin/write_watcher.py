@@ -6,7 +6,6 @@ import asyncio
 import inspect
 import os
 import re
-import sys
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
@@ -22,7 +21,7 @@ from greenlet import getcurrent
 from sagaproof._api.pytest_compat import fixture_caller_name
 from sagaproof._drivers.saga_call import address_of, request_line, watching_test_clients
 from sagaproof._intercept.interceptors import intercepting
-from sagaproof._sandbox.call_sites import is_foreign
+from sagaproof._sandbox.call_sites import is_foreign, stacks
 from sagaproof._wire.messages import Request, Target
 from sagaproof._wire.suggestions import route_for
 
@@ -160,7 +159,7 @@ class WriteWatcher:
         """Prepend the stack of the test if the write comes from a thread or task that it waits for."""
         frames = own
         if threading.get_ident() != self._thread:
-            frames = [*_frames(sys._current_frames().get(self._thread), greenlets=False), *own]  # noqa: SLF001
+            frames = [*_frames(stacks().get(self._thread), greenlets=False), *own]
         if any(frame.f_code is self._body for frame in frames):
             return frames
         loops = (frame.f_locals.get("self") for frame in frames if frame.f_code.co_name == "run_forever")

@@ -106,7 +106,7 @@ def place(frame: FrameType) -> str:
 
 def stacks() -> dict[int, FrameType]:
     """The innermost frame of each thread, by ident: also of threads that `threading` does not know."""
-    # CPython 3.11 holds the lock of its thread list here. A finalizer that needs it would deadlock.
+    # CPython 3.11 can deadlock if it collects garbage during this call (python/cpython#106883).
     collects = gc.isenabled()
     gc.disable()
     try:

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import gc
 import json
 import sys
 
+import pytest
 import tenacity
 
-from sagaproof._sandbox.call_sites import caller_site, is_foreign
+from sagaproof._sandbox.call_sites import caller_site, is_foreign, stacks
 
 
 def here() -> str:
@@ -67,3 +69,13 @@ def test_the_caller_of_a_helper_is_found_through_a_retry_decorator():
 
     inner, outer = (int(place.rpartition(":")[2]) for place in helper().split(" < "))
     assert outer == inner + 2
+
+
+@pytest.mark.parametrize("collects", [True, False])
+def test_stacks_are_read_without_garbage_collection_which_is_then_as_before(monkeypatch, collects):
+    monkeypatch.setattr(sys, "_current_frames", lambda: {"collects": gc.isenabled()})
+    (gc.enable if collects else gc.disable)()
+    try:
+        assert (stacks(), gc.isenabled()) == ({"collects": False}, collects)
+    finally:
+        gc.enable()
