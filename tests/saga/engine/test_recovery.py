@@ -6,6 +6,7 @@ import logging
 from typing import TYPE_CHECKING, Any
 
 import pytest
+from tests.saga.conftest import Crash
 
 from sagaproof.saga import ABSENT, NotApplied, Outcome, Record, Retry, Runtime, SagaMisuse, UnreadableJournal
 
@@ -182,6 +183,18 @@ def test_resume_does_not_send_a_case_again_that_the_desk_rejected(world, fault, 
     world.lasting = {}
     send_again(running)
     assert list(world.cases) == ["order/case"]
+
+
+@pytest.mark.parametrize("effect", [4, 5])
+@pytest.mark.parametrize(("hook", "point"), [("lookup", "look-up a"), ("fence", "fence a")])
+def test_a_case_quotes_the_error_of_the_hook_that_left_a_call_unknown(world, effect, hook, point):
+    hooks = {"lookup": world.look_up, "fence": world.fence}
+    tool = world.tool("a", effect, **hooks, **({"undo": world.undo_by_ref} if effect == 4 else {}))
+    world.lasting = {"a": "die-before/all", point: "down/all"}
+    with pytest.raises(Crash):
+        Runtime([tool], journal=world, desk=world).start("order").call("a", {"what": "a"})
+    ending = Runtime([tool], journal=world, desk=world).resume("order").give_up("a restart")
+    assert f"its {hook} failed: Http" in ending.case.text()
 
 
 def test_recovery_sends_a_kept_case_too(world: World) -> None:

@@ -6,7 +6,7 @@ from functools import partial as bound
 from typing import Any
 
 from sagaproof.saga._engine.attempts import Attempts
-from sagaproof.saga._engine.core import Core
+from sagaproof.saga._engine.core import Core, describe_error
 from sagaproof.saga._journal.state import StepState
 from sagaproof.saga._tools.result import Outcome
 from sagaproof.saga._tools.serialization import serialize_answer
@@ -51,6 +51,8 @@ async def _lookup(core: Core, tool: Tool, step: StepState) -> Found | Unseen:
         core.log_error(
             f"the lookup of {tool.name} gave {seen.answer!r}: it is to give Found, ABSENT or IN_FLIGHT"
         )
+    else:
+        _keep_hook_error(core, step, "lookup", seen.error)
     return Unseen.IN_FLIGHT
 
 
@@ -60,6 +62,7 @@ async def _fence(core: Core, tool: Tool, step: StepState) -> Found | Unseen | No
         return ABSENT
     fenced = await call_hook(core, tool, tool.fence, step)
     if fenced.error is not None:
+        _keep_hook_error(core, step, "fence", fenced.error)
         return Unseen.IN_FLIGHT
     if isinstance(fenced.answer, Found):
         return fenced.answer
@@ -67,6 +70,13 @@ async def _fence(core: Core, tool: Tool, step: StepState) -> Found | Unseen | No
         return None
     core.log_error(f"the fence of {tool.name} gave {fenced.answer!r}: it is to give None or Found")
     return Unseen.IN_FLIGHT
+
+
+def _keep_hook_error(core: Core, step: StepState, hook: str, error: Exception) -> None:
+    """Keep in memory why a step that has no error of its own stays unknown, so that a case can quote it."""
+    if step.error is None:
+        text = f"no response was recorded, and its {hook} failed: {describe_error(error)}"
+        step.error = core.redactor.text(text)
 
 
 async def call_hook(core: Core, tool: Tool, hook: Hook, step: StepState) -> Attempts:
