@@ -52,11 +52,16 @@ class Caveat(NamedTuple):
 
 
 class Leftover(NamedTuple):
-    """Why an effect remains: the call `cause` failed at position `since`."""
+    """Why an effect remains: the call `cause` failed at position `since`, or `is_choice`."""
 
     kind: Kind
     cause: Call
     since: int
+
+    @property
+    def is_choice(self) -> bool:
+        """Whether nothing failed: the saga escalated of its own accord after the pivot `cause`."""
+        return self.kind == "unfinished" and self.cause.ok
 
 
 class _Notice(NamedTuple):
@@ -75,7 +80,8 @@ class Surfaced:
         self._requires_names = requires_names
         self._notices = list(_notices(history))
         self.accepted: dict[int, Leftover] = {}
-        for effect in () if history.smooth and not history.restarted else history.standing:
+        is_uneventful = history.smooth and not history.restarted and history.claim is not Claim.ESCALATED
+        for effect in () if is_uneventful else history.standing:
             leftover = None if effect.environment else leftover_of(history, effect)
             if leftover is not None and self._is_surfaced(effect, leftover):
                 self.accepted[effect.id] = leftover
@@ -86,7 +92,9 @@ class Surfaced:
         if history.claim is Claim.COMPLETED and history.net == (history.twin or history).net:
             return ()
         left = (self.accepted[effect.id] for effect in history.residue if effect.id in self.accepted)
-        return tuple(dict.fromkeys(Caveat(one.kind, one.cause.operation.full) for one in left))
+        return tuple(
+            dict.fromkeys(Caveat(one.kind, one.cause.operation.full) for one in left if not one.is_choice)
+        )
 
     def excuses(self, slug: str, verdict: Verdict) -> bool:
         """Return whether a violation is accepted although its check does not ask `History.is_named`."""
@@ -147,14 +155,18 @@ def _reason_not_to_compensate(history: History, effect: Effect) -> Leftover | No
         if not pivot.ok and _may_have_passed(history, pivot):
             return Leftover("unknown-outcome", pivot, max(pivot.started, pivot.arrivals[0].told_position))
     failed = [one for one in history.calls if not one.ok and not one.operation.escalates]
-    if any(pivot.ok for pivot in pivot_calls(history)) or not _has_compensation(history, effect):
+    deaths = (at for at, event in enumerate(history.events) if isinstance(event, Died) and at > call.started)
+    death = next(deaths, None)
+    passed = next((pivot for pivot in pivot_calls(history) if pivot.ok), None)
+    has_escalated = history.claim is Claim.ESCALATED and death is None
+    if passed is not None and has_escalated and all(_failed_at(one) < passed.started for one in failed):
+        return Leftover("unfinished", passed, passed.answered)
+    if passed is not None or not _has_compensation(history, effect):
         cause = next((one for one in failed if _failed_at(one) > call.started), None)
         if cause is not None:
             return Leftover("unfinished", cause, _failed_at(cause))
     if (undo := next((one for one in history.undo_calls if not one.ok), None)) is not None:
         return _failed_compensation(undo)
-    deaths = (at for at, event in enumerate(history.events) if isinstance(event, Died) and at > call.started)
-    death = next(deaths, None)
     return None if death is None else Leftover("unknown-outcome", call, death)
 
 

@@ -17,8 +17,8 @@ from sagaproof._sandbox.patching import Patches
 __all__ = ["ErrorLog"]
 
 _STANDARD_FIELDS: Final = frozenset({*vars(logging.makeLogRecord({})), "message", "asctime"})
-_FRONT_ENDS: Final = ("/structlog/", "/loguru/")
-"""Libraries that log on behalf of their caller."""
+_FRONT_ENDS: Final = ("/structlog/", "/loguru/", "/sagaproof/saga/_cases/")
+"""Code that logs on behalf of its caller. The last is the runtime's `LogDesk`."""
 
 _RECORDS_MAX: Final = 1000
 _SHORT_WORD: Final = re.compile(r"(?<![\w:.-])\w{1,3}(?![\w:-])")
