@@ -91,6 +91,7 @@ class AgentMachine(AgentRules):
         allow_hosts: Globs of real hosts that may be reached.
         claim: Translates the result of the saga into a reported outcome, as in `@explore`.
         world_invariants: Functions of the world that must hold after each turn of the agent and at rest.
+        independent: Steps whose compensations may run in any order, as in `@explore`.
         checks: Custom checks, in addition to the built-in ones.
         skip_checks: Built-in checks to omit, each with a reason.
         options: The options of `@explore` that select faults (`exclude`, `families`, `statuses` and
@@ -111,6 +112,7 @@ class AgentMachine(AgentRules):
     allow_hosts: ClassVar[Sequence[str]] = ()
     claim: ClassVar[Callable[[Any], object] | None] = None
     world_invariants: ClassVar[Sequence[Callable[[WorldHandle], object]]] = ()
+    independent: ClassVar[Sequence[str | tuple[str, str]]] = ()
     checks: ClassVar[Sequence[Check]] = ()
     skip_checks: ClassVar[Mapping[str, str]] = {}
     options: ClassVar[Mapping[str, Any]] = {}
@@ -271,11 +273,16 @@ class AgentMachine(AgentRules):
                 f"{cls.__name__} does not define an agent",
                 advice="Set agent = to the dispatcher factory, as in @explore(agent=...).",
             )
+        if not _is_list(cls.independent):
+            raise UsageError(
+                f"independent = {cls.independent!r} is not valid", where=cls.__name__, advice="Give a list."
+            )
         exploration = Exploration(
             body=cls._set_up_world,
             options=options,
             claim=cls.claim,
             invariants=tuple(cls.world_invariants),
+            independent=tuple(cls.independent),
             checks=tuple(cls.checks),
             skip_checks=cls.skip_checks,
             systems=cls.systems,

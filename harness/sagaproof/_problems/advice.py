@@ -86,7 +86,7 @@ _GENERAL: Final[dict[str, str]] = {
         after a definite rejection, and 'unknown' otherwise.""",
     _M.WRONG_ORDER: """
         Compensate the most recent step first. If the order of these steps does not matter, list them in
-        independent= of @explore.""",
+        independent= of @explore or of the machine.""",
     _M.LOST_ESCALATION: """
         Retry {operations}, and store the escalation so that recovery can send it again.""",
     _M.INCOMPLETE_ESCALATION: """

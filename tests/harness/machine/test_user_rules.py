@@ -17,7 +17,7 @@ from hypothesis.stateful import (
 )
 from tests.harness.machine.till import Seller, Till
 
-from sagaproof import AgentMachine
+from sagaproof import AgentMachine, Script, ToolCall
 from sagaproof._api.agent_machine import close_unfinished_machine
 from sagaproof._api.machine_results import RESULTS
 from sagaproof._machine.run_script import Found
@@ -282,3 +282,24 @@ def test_a_tool_that_no_example_called_is_a_gap():
             self.call("sell", amount=5)
 
     assert "No example called it" in run(Sells).as_json()["unchecked"]["the tool look"]
+
+
+def test_independent_steps_may_be_compensated_in_any_order():
+    class OldestFirst(Careful):
+        def give_up(self):
+            self._sold.reverse()
+            return super().give_up()
+
+    class Strict(Shop):
+        agent = OldestFirst
+        options = {}
+
+    sales = tuple(ToolCall("sell", {"amount": n}, f"c{n}") for n in (1, 2))
+    script = Script("two sales", sales, give_up_after=2)
+    with pytest.raises(Found, match="independent="):
+        Strict.replay(script)
+    Strict.independent = ["till.sell"]
+    Strict.replay(script)
+    Strict.independent = "till.sell"
+    with pytest.raises(UsageError, match="Give a list"):
+        Strict.replay(script)
