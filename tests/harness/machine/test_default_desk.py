@@ -48,7 +48,7 @@ def test_the_default_desk_is_not_enough_at_strict():
 
 def test_an_escalation_after_the_pivot_that_omits_an_effect_is_blamed_for_that_effect():
     def vague(world):
-        return CallableDesk(lambda _case, key: world.direct.desk.open_case(title="msg_1", package={}))
+        return CallableDesk(lambda *_: world.direct.desk.open_case(title="msg_1", package={}))
 
     _, cause = trial_of(AFTER_PIVOT, "", "strict", vague).worst
     assert (cause.mistake, cause.operation) == ("incomplete-escalation", "billing.issue_credit")
