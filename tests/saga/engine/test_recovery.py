@@ -197,6 +197,15 @@ def test_a_case_quotes_the_error_of_the_hook_that_left_a_call_unknown(world, eff
     assert f"its {hook} failed: Http" in ending.case.text()
 
 
+def test_a_case_quotes_both_the_error_of_a_call_and_that_of_its_lookup(world):
+    world.lasting = {"a": "lost/all", "look-up a": "refuse/all"}
+    saga = runtime(world, "a", lookup=world.look_up).start("order")
+    saga.call("a", {"what": "a"})
+    (step,) = saga.finish().case.steps
+    assert step.error.startswith("TimeoutError: no answer; its lookup failed: Http")
+    assert step.error.count("its lookup failed") == 1
+
+
 def test_recovery_sends_a_kept_case_too(world: World) -> None:
     saga = runtime(world, undo=_refuse).start("order")
     saga.call("a", {"what": "a"})

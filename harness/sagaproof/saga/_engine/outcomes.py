@@ -73,10 +73,10 @@ async def _fence(core: Core, tool: Tool, step: StepState) -> Found | Unseen | No
 
 
 def _keep_hook_error(core: Core, step: StepState, hook: str, error: Exception) -> None:
-    """Keep in memory why a step that has no error of its own stays unknown, so that a case can quote it."""
-    if step.error is None:
-        text = f"no response was recorded, and its {hook} failed: {describe_error(error)}"
-        step.error = core.redactor.text(text)
+    """Add a hook's latest error to that of an unknown step, in memory only, so that a case can quote it."""
+    separator = f"; its {hook} failed: "
+    own = (step.error or "no response was recorded").partition(separator)[0]
+    step.error = f"{own}{separator}{core.redactor.text(describe_error(error))}"
 
 
 async def call_hook(core: Core, tool: Tool, hook: Hook, step: StepState) -> Attempts:
