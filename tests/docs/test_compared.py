@@ -17,7 +17,7 @@ from sagaproof._selfcheck.comparison import Comparison, Row, shows_in_a_run
 
 SCRIPT: Final = runpy.run_path(str(Path(__file__).with_name("compared.py")))
 STALE: Final = f"out of date. Run: {SCRIPT['COMMAND']}"
-FRAME: Final = {"bug", "---", "**killed**"}
+FRAME: Final = {"bug", "---", "**detected**"}
 SEEN: Final = re.compile(r"(\d) of (\d)(?:, run (\d+))?")
 
 
@@ -63,7 +63,7 @@ def test_the_columns_are_the_means(table: Mapping[str, list[str]]) -> None:
 
 
 def test_the_totals_are_those_of_the_rows(table: Mapping[str, list[str]], rows: list[list[str]]) -> None:
-    explored, errors, *drawn = (cell.strip("*") for cell in table["**killed**"])
+    explored, errors, *drawn = (cell.strip("*") for cell in table["**detected**"])
 
     assert explored == f"{sum(row[0] != '-' for row in rows)} of {len(rows)}"
     assert errors == f"{sum(row[1] != '-' for row in rows)} of {len(rows)}"
@@ -84,7 +84,7 @@ def test_the_readme_has_the_figures_of_the_page(table: Mapping[str, list[str]]) 
     words = " ".join(part(SCRIPT["README"]).split())
 
     assert f"**{words}**" in part(SCRIPT["PAGE"])
-    figures = [re.findall(r"\d+", cell) for cell in table["**killed**"]]
+    figures = [re.findall(r"\d+", cell) for cell in table["**detected**"]]
     assert re.findall(r"\d+ planted|finds \d+|errors \d+", words) == [
         f"{figures[0][1]} planted",
         f"finds {figures[0][0]}",

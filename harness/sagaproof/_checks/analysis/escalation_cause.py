@@ -41,7 +41,7 @@ def failed_before(history: History, began: int) -> Iterator[Call]:
 
     A call does not count if a lookup showed that it was applied, if its response was only incomplete, or if
     the agent tolerated its failure. Neither does a failed read if the process crashed before its next durable
-    write, or if the saga was cancelled meanwhile.
+    write, if the saga was cancelled meanwhile, or if recovery continued without it.
     """
     over = got_over(history)
     failed = [
@@ -53,10 +53,28 @@ def failed_before(history: History, began: int) -> Iterator[Call]:
         and not any(one.told is not None and is_poor(one.told) for one in call.arrivals)
         for arrival in call.arrivals
         if arrival.told is not None and arrival.told_position < began and arrival.told_position not in over
-        if call.operation.cls is not EffectClass.READ
-        or not (_died_with(history, arrival.told_position, began) or _outlived_cancellation(arrival))
+        if call.operation.cls is not EffectClass.READ or not _is_moot(history, arrival, began)
     ]
     return (history.calls[index] for _, index in sorted(failed))
+
+
+def _is_moot(history: History, read: Arrival, began: int) -> bool:
+    """Return whether a failed read cannot be what made the saga give up."""
+    return (
+        _died_with(history, read.told_position, began)
+        or _outlived_cancellation(read)
+        or _recovered_without(history, read, began)
+    )
+
+
+def _recovered_without(history: History, read: Arrival, began: int) -> bool:
+    """Return whether a read failed after a restart, as a lookup may, and a write succeeded afterwards."""
+    return read.called.point.restart > 0 and any(
+        call.phase is Phase.FORWARD
+        and call.operation.writes
+        and read.told_position < call.arrivals[-1].position <= call.answered < began
+        for call in history.calls
+    )
 
 
 def _outlived_cancellation(arrival: Arrival) -> bool:
