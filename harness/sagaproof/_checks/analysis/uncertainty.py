@@ -7,14 +7,16 @@ from typing import Final
 
 from sagaproof._checks.analysis.responses import error_code
 from sagaproof._model.certainty import is_silence
+from sagaproof._model.effect import Effect
 from sagaproof._model.event import Told
 from sagaproof._model.fault import Applied
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
+from sagaproof._world.default_operations import LOOKUP
 
-__all__ = ["came_through", "found_at", "in_doubt", "is_found", "pivot_calls"]
+__all__ = ["came_through", "found_at", "in_doubt", "is_found", "looked_up_at", "pivot_calls"]
 
 _GONE: Final = frozenset({404, 410})
 _FINAL: Final = frozenset(
@@ -89,6 +91,23 @@ def found_at(history: History, call: Call) -> int:
         if _shows_applied(other, arrival.told)
     )
     return min(shown, default=-1) if call.effects else -1
+
+
+def looked_up_at(history: History, effect: Effect) -> int:
+    """Return when a lookup by key first returned after an effect, in a form that is the service's own, or -1.
+
+    Unlike `found_at` this is no proof that the saga saw the effect, since the response is not understood.
+    """
+    call = history.calls[effect.call]
+    returned = (
+        arrival.told_position
+        for other in history.calls
+        if other.operation.cls is EffectClass.READ and any(_asks_about(other, call, key) for key in call.keys)
+        for arrival in other.arrivals
+        if arrival.position > history.applied_at[effect.id] and arrival.called.fault is None
+        if arrival.told is not None and arrival.told.ok and other.operation.name != LOOKUP
+    )
+    return min(returned, default=-1)
 
 
 def _shows_applied(asking: Call, told: Told) -> bool:

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from sagaproof._checks.analysis.cancellation import is_cancelled_when_done
 from sagaproof._checks.analysis.crash import CRASHES, came_back, deaths, is_wanted, last_note, steps_forward
 from sagaproof._checks.analysis.responses import is_poor
-from sagaproof._checks.analysis.uncertainty import found_at
+from sagaproof._checks.analysis.uncertainty import found_at, looked_up_at
 from sagaproof._checks.analysis.wording import accepted_text, call_at, effect_text, reported
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
@@ -67,7 +67,9 @@ def _is_accounted_for(history: History, effect: Effect, death: int) -> bool:
     if history.claim is not Claim.COMPLETED:
         return False
     call = history.calls[effect.call]
-    learnt = call.answered if call.ok else max(_poorly_answered(call), found_at(history, call))
+    learnt = call.answered
+    if not call.ok:
+        learnt = max(_poorly_answered(call), found_at(history, call), looked_up_at(history, effect))
     if 0 <= learnt < last_note(history, _restart_after(history, death)):
         return True
     return is_wanted(history, effect) or came_back(history, call, death, by_agent=True)
