@@ -164,7 +164,8 @@ class AgentRules(RuleBasedStateMachine):
         if not calls:
             return
         earlier = calls[-1 - back % len(calls)]
-        if same_id:
+        # No server can recognize a call that failed without a trace and was then retried under another id.
+        if same_id and not isinstance(earlier.if_failed, tuple):
             self._run.take_turn(earlier._replace(if_failed=IfFailed.GO_ON))
         else:
             self._request((earlier.tool, earlier.args))

@@ -303,3 +303,14 @@ def test_independent_steps_may_be_compensated_in_any_order():
     Strict.independent = "till.sell"
     with pytest.raises(UsageError, match="Give a list"):
         Strict.replay(script)
+
+
+@pytest.mark.parametrize(("was_retried", "last_id"), [(False, "c1"), (True, "c3")])
+def test_the_id_of_a_call_is_not_repeated_after_its_retry_under_another(was_retried, last_id):
+    machine = Shop()
+    machine.fail_next_call("422")
+    assert machine.call("sell", amount=5) is None
+    if was_retried:
+        machine.retry_failed_call()
+    AgentMachine.repeat_call(machine, 0, same_id=True)
+    assert machine._run.draft.calls[-1].call_id == last_id
