@@ -283,6 +283,7 @@ def test_a_reusable_authorization_is_as_before_once_its_capture_is_refunded(worl
     with pytest.raises(ToolError, match="409 already_refunded"):
         direct.refund_payment(payment_id="held")
     assert direct.void_payment(payment_id="held")["status"] == "void"
+    assert broken(world) == {}
 
 
 # Credits -------------------------------------------------------------------------------------------------

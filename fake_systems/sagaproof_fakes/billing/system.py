@@ -44,7 +44,9 @@ class Billing(SetUp):
             refunded, captured, authorized = row["refunded"], row["captured"], row["authorized"]
             if not refunded <= captured <= authorized:
                 return f"{row['id']}: refunded {refunded}, captured {captured}, authorized {authorized}"
-            if row["status"] != "authorized" and back[row["id"], row["captures"]] != refunded:
+            # A full refund resets a reusable authorization, which may then be voided.
+            is_reset = row["status"] == "authorized" or (row["captures"] and not captured)
+            if not is_reset and back[row["id"], row["captures"]] != refunded:
                 return f"{row['id']}: refund lines are {back[row['id'], row['captures']]}, not {refunded}"
         return None
 
