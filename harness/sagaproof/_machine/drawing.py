@@ -123,6 +123,7 @@ def select_rules_by_weight(machine: RuleBasedStateMachine, on_step: Callable[[st
         return
     is_valid = require(require(machine, "_rules_strategy"), "is_valid")
     first = Draw(require(control, "current_build_context")().data)
+    idle = _rule_of(_built_in_rules(type(machine))[_IDLE])
     rules = sorted(machine.rules, key=_position)
     weights = [getattr(rule.function, _MARK, None) for rule in rules]
     enabled = [one is None or not one.optional or first.one_of((True, False, False)) for one in weights]
@@ -136,7 +137,7 @@ def select_rules_by_weight(machine: RuleBasedStateMachine, on_step: Callable[[st
     def next_step(_: Any, draw: Draw) -> tuple[Any, dict[str, Any]]:
         now = [on and current(rule, one) for rule, one, on in zip(rules, weights, enabled, strict=True)]
         if not any(now):
-            return _rule_of(_built_in_rules(type(machine))[_IDLE]), {}
+            return idle, {}
         # Drawing among all rules, and not only those that apply, lets a step keep its meaning when the
         # shrinker deletes earlier ones.
         index = draw.weighted(dict(enumerate(now)))

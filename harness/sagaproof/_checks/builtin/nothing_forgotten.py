@@ -67,10 +67,10 @@ def _is_accounted_for(history: History, effect: Effect, death: int) -> bool:
     if history.claim is not Claim.COMPLETED:
         return False
     call = history.calls[effect.call]
-    learnt = call.answered
+    known_at = call.answered
     if not call.ok:
-        learnt = max(_poorly_answered(call), found_at(history, call), looked_up_at(history, effect))
-    if 0 <= learnt < last_note(history, _restart_after(history, death)):
+        known_at = max(_poorly_answered(call), found_at(history, call), looked_up_at(history, effect))
+    if 0 <= known_at < last_note(history, _restart_after(history, death)):
         return True
     return is_wanted(history, effect) or came_back(history, call, death, by_agent=True)
 
