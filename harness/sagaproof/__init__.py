@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from sagaproof._api.explore import explore
     from sagaproof._checks.campaign_check import CampaignCheck
     from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, RunCheck, Verdict, violated
+    from sagaproof._intercept.databases.declaration import database
     from sagaproof._intercept.direct import ToolError
     from sagaproof._intercept.world_handle import WorldHandle as World
     from sagaproof._model.claim import Claim
@@ -51,6 +52,7 @@ _WHERE = {
     "ToolError": "_intercept.direct",
     "Verdict": "_checks.protocol",
     "World": "_intercept.world_handle",
+    "database": "_intercept.databases.declaration",
     "explore": "_api.explore",
     "invariant": "_world.operation",
     "observed": "_wire.declarations",
@@ -80,6 +82,7 @@ __all__ = [
     "ToolError",
     "Verdict",
     "World",
+    "database",
     "explore",
     "invariant",
     "observed",

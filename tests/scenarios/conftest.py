@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import pytest
-from tests.scenarios.postgres import Missing, kept
+from tests.postgres import Missing, kept
 
 
 @pytest.fixture(scope="session")

@@ -10,8 +10,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from tests.scenarios import postgres
-from tests.scenarios.postgres import Missing, kept, sweep
+from tests import postgres
+from tests.postgres import Missing, kept, sweep
 
 pytestmark = pytest.mark.integration
 

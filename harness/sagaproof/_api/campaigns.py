@@ -254,14 +254,15 @@ _JOURNAL: Final = "journal.append"
 def deferred_operations(plan: Plan, systems: Collection[str]) -> set[str]:
     """Return the operations of a plan that exist only once the body runs.
 
-    These are the functions that `world.tool` wraps and the stores of `world.durable`, and none belongs to one
-    of `systems`. Raises `UsageError` for a fault that does not apply to a write to a store.
+    These are the functions that `world.tool` wraps, the stores of `world.durable` and the points of choices.
+    None belongs to one of `systems`. Raises `UsageError` for a fault that does not apply to a write to a
+    store.
     """
     found = set()
     for injection in plan:
         operation = injection.point.operation
         owner = operation.partition(".")[0]
-        if owner == "tools":
+        if owner == "tools" or FAULTS[injection.fault].is_choice:
             found.add(operation)
         elif owner not in systems and (_is_crash(injection) or operation == _JOURNAL):
             _require_applicable(injection, plan)

@@ -47,6 +47,7 @@ def explore(
     agent: Callable[..., FedSaga] | None = None,
     recover: Callable[..., Any] | None = None,
     scripts: Iterable[Script] = (),
+    redeliver: bool | Callable[..., Any] = False,
     **options: Unpack[ExploreOptions],
 ) -> Callable[[Callable[P, object]], Callable[P, None]]: ...
 def explore(
@@ -69,6 +70,7 @@ def explore(
     agent: Callable[..., FedSaga] | None = None,
     recover: Callable[..., Any] | None = None,
     scripts: Iterable[Script] = (),
+    redeliver: bool | Callable[..., Any] = False,
     **options: Unpack[ExploreOptions],
 ) -> Any:
     """Run the saga of a test under each plan of faults, and fail the test if a check is violated.
@@ -98,8 +100,9 @@ def explore(
         checks: Custom checks, in addition to the built-in ones.
         sometimes: Custom `sagaproof.sometimes.Sometimes` properties: states that some run should reach.
         skip_checks: Built-in checks to omit, each with a reason: `{"slug": "reason"}`.
-        systems: The systems of the world: registered names, "module:Class", classes, instances or
-            `observed(...)` services. By default those of the project, or else all registered ones.
+        systems: The systems of the world: registered names, "module:Class", classes, instances,
+            `observed(...)` services or a `database(...)`. By default those of the project, or else all
+            registered ones.
         hosts: The URLs at which your clients expect systems: `{"billing": "https://billing.acme.test/api"}`.
         allow_hosts: Globs of real hosts that may be reached.
         allow_fixtures: The function-scoped fixtures that all runs share: their names, or True for all. The
@@ -113,6 +116,9 @@ def explore(
             it enables crashes before and after each call and each write to `world.journal` or through
             `world.durable`.
         scripts: The tool calls of the agent. Each script is also explored cut short after each of its calls.
+        redeliver: Whether the request may be delivered again: after a success, a failure or a crash. True
+            repeats the call of `saga`. Otherwise pass the function that handles the request again; it may
+            take the world. This enables crashes at every level.
         **options: The options of the campaign, below. pytest's command line overrides them, and they override
             `[tool.sagaproof]`.
 
@@ -172,6 +178,7 @@ def explore(
         "agent": agent,
         "recover": recover,
         "scripts": tuple(scripts),
+        "redeliver": redeliver,
     }
 
     def decorate(body: Callable[..., object]) -> Callable[..., None]:

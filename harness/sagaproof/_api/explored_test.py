@@ -50,8 +50,10 @@ class Exploration:
     agent: Callable[..., FedSaga] | None = None
     recover: Callable[..., Any] | None = None
     scripts: tuple[Script, ...] = ()
+    redeliver: bool | Callable[..., Any] = False
 
     def __post_init__(self) -> None:
+        self._check_redelivery()
         if bool(self.scripts) != (self.agent is not None):
             raise UsageError(
                 "scripts= and agent= must be used together",
@@ -95,6 +97,23 @@ class Exploration:
                 )
         self.with_conditions(merge_settings([self.options]))  # validates the options
         RetryBudgets(self.attempts)
+
+    def _check_redelivery(self) -> None:
+        if not (isinstance(self.redeliver, bool) or callable(self.redeliver)):
+            problem, advice = f"redeliver={self.redeliver!r} is not valid", "Pass True or a function."
+        elif self.redeliver and self.agent is not None:
+            problem, advice = (
+                "redeliver= and agent= cannot be combined",
+                "Repeat the call in a script instead.",
+            )
+        elif self.redeliver is True and self.saga is None:
+            problem = "redeliver=True needs saga=, or else the set-up of the test would be repeated too"
+            advice = (
+                "Name the handler with saga=, or pass redeliver= a function that makes the request again."
+            )
+        else:
+            return
+        raise UsageError(problem, where=self.name, advice=advice)
 
     @property
     def name(self) -> str:

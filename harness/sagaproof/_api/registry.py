@@ -11,6 +11,8 @@ from importlib.metadata import EntryPoint, entry_points
 from pathlib import Path
 from typing import Any, TypeAlias, TypeVar
 
+from sagaproof._intercept.databases.declaration import DatabaseSpec
+from sagaproof._intercept.databases.system import Database
 from sagaproof._search.scenario import Scenario
 from sagaproof._wire.declarations import Observed
 from sagaproof._wire.observed import ObservedSystem
@@ -75,8 +77,8 @@ PLANTED = "sagaproof.planted"
 
 _Registered = TypeVar("_Registered", Planted, Scenario)
 
-SystemSpec: TypeAlias = "str | type[System] | System | Observed"
-"""A registered name, a `module:Class`, a class, an instance or an observed service."""
+SystemSpec: TypeAlias = "str | type[System] | System | Observed | DatabaseSpec"
+"""A registered name, a `module:Class`, a class, an instance, an observed service or a database."""
 
 
 def systems(specs: Iterable[SystemSpec] | None = None) -> dict[str, System]:
@@ -90,7 +92,7 @@ def systems(specs: Iterable[SystemSpec] | None = None) -> dict[str, System]:
         if system.name in found:
             raise UsageError(
                 f"two systems are named {system.name!r}",
-                advice="Give one of them another name; observed() takes name=.",
+                advice="Give one of them another name; observed() and database() take name=.",
             )
         found[system.name] = system
     return found
@@ -111,10 +113,12 @@ def _system(spec: SystemSpec) -> System:
     system = made() if isinstance(made, type) and issubclass(made, System) else made
     if isinstance(made, Observed):
         system = ObservedSystem(made)
+    elif isinstance(made, DatabaseSpec):
+        system = Database(made)
     if not isinstance(system, System):
         raise UsageError(
             f"{where} is {made!r}, which is not a System",
-            advice="Name a subclass of sagaproof.System, or use observed().",
+            advice="Name a subclass of sagaproof.System, or use observed() or database().",
         )
     if isinstance(spec, str) and ":" not in spec and system.name != spec:
         raise UsageError(

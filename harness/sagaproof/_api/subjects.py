@@ -71,7 +71,8 @@ def subject_of_test(
         host = hosted = HostedBody(body, runs)
         driver = _driver(exploration, functools.wraps(body)(lambda _: hosted.call_body()))
     else:
-        host = HostedSaga(body, runs, saga, claim, _recovery(exploration))
+        redeliver = _redelivery(exploration) or exploration.redeliver
+        host = HostedSaga(body, runs, saga, claim, _recovery(exploration), redeliver=redeliver)
         driver, claim = host.driver, host.claim
     known = world.state.systems
     _check_hosts(exploration, known)
@@ -125,7 +126,7 @@ def _driver_of_scenario(scenario: Scenario) -> Driver:
     if scenario.agent is not None:
         return FedDriver(scenario.agent, scenario.recover)
     assert scenario.body is not None
-    return CallableDriver(scenario.body, scenario.recover)
+    return CallableDriver(scenario.body, scenario.recover, scenario.redeliver)
 
 
 def _framework_driver(
@@ -199,7 +200,7 @@ def _driver(exploration: Exploration, body: Callable[[WorldHandle], Any]) -> Dri
     agent = exploration.agent
     _check_recovery(agent, exploration.recover, exploration.name)
     if agent is None:
-        return CallableDriver(body, _recovery(exploration))
+        return CallableDriver(body, _recovery(exploration), _redelivery(exploration))
 
     def set_up(world: WorldHandle) -> None:
         if body(world) is not None:
@@ -224,10 +225,17 @@ def _driver(exploration: Exploration, body: Callable[[WorldHandle], Any]) -> Dri
 
 
 def _recovery(exploration: Exploration) -> Callable[[WorldHandle], Any] | None:
-    recover = exploration.recover
-    if recover is None or inspect.signature(recover).parameters:
-        return recover
-    return lambda _: recover()
+    return _taking_world(exploration.recover)
+
+
+def _redelivery(exploration: Exploration) -> Callable[[WorldHandle], Any] | None:
+    return _taking_world(exploration.redeliver) if callable(exploration.redeliver) else None
+
+
+def _taking_world(function: Callable[..., Any] | None) -> Callable[[WorldHandle], Any] | None:
+    if function is None or inspect.signature(function).parameters:
+        return function
+    return lambda _: function()
 
 
 def _checks(exploration: Exploration) -> tuple[Check, ...]:

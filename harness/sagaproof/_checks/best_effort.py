@@ -53,10 +53,14 @@ class BestEffort:
         if history.twin is history:
             view.twin = view
         elif history.twin is not None:
-            if history.twin not in self._twins:
-                self._twins[history.twin] = self.view(history.twin)
-            view.twin = self._twins[history.twin]
+            view.twin = self._shared_view(history.twin)
+        view.serial = tuple(map(self._shared_view, history.serial))
         return view
+
+    def _shared_view(self, history: History) -> History:
+        if history not in self._twins:
+            self._twins[history] = self.view(history)
+        return self._twins[history]
 
     def judge(self, check: RunCheck, history: History, view: History) -> Verdict:
         """Apply a check to a history or to its `view`, whichever concerns it."""
@@ -103,6 +107,10 @@ class _View(History):
     @cached
     def differences(self) -> list[Difference]:
         return [one for one in super().differences if not self._is_optional(self.effects[one.effect])]
+
+    @cached
+    def has_skipped_steps(self) -> bool:
+        return any(call.operation.full in self._names and not call.ok for call in self.calls)
 
     def is_settled(self, system: str, table: str, key: str) -> bool:
         return (system, table, key) in self._own_rows or super().is_settled(system, table, key)

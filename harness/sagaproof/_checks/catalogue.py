@@ -9,6 +9,7 @@ from sagaproof._checks.builtin.ambiguous_pivot_is_pivot import AmbiguousPivotIsP
 from sagaproof._checks.builtin.applied_once import AppliedOnce
 from sagaproof._checks.builtin.books_balance import BooksBalance
 from sagaproof._checks.builtin.cancellation_safe import CancellationSafe
+from sagaproof._checks.builtin.commit_before_pivot import CommitBeforePivot
 from sagaproof._checks.builtin.compensated_is_clean import CompensatedIsClean
 from sagaproof._checks.builtin.completed_is_complete import CompletedIsComplete
 from sagaproof._checks.builtin.corrupt_journal_is_loud import CorruptJournalIsLoud
@@ -35,6 +36,8 @@ from sagaproof._checks.builtin.rejected_pivot_unwinds import RejectedPivotUnwind
 from sagaproof._checks.builtin.rest_is_rest import RestIsRest
 from sagaproof._checks.builtin.retry_budgets import RetryBudgets
 from sagaproof._checks.builtin.reverse_order import ReverseOrder
+from sagaproof._checks.builtin.rows_match_outcome import RowsMatchOutcome
+from sagaproof._checks.builtin.same_as_serial import SameAsSerial
 from sagaproof._checks.builtin.same_as_twin import SameAsTwin
 from sagaproof._checks.builtin.terminates import Terminates
 from sagaproof._checks.builtin.truthful_claim import TruthfulClaim
@@ -73,6 +76,8 @@ def checks(
         TruthfulToAgent(),
         RestIsRest(),
         SameAsTwin(),
+        SameAsSerial(),
+        RowsMatchOutcome(),
         AppliedOnce(),
         UndoneOnce(),
         UndoTwiceIsOnce(),
@@ -89,6 +94,7 @@ def checks(
         AmbiguousPivotIsPivot(),
         RejectedPivotUnwinds(),
         ForwardAfterPivot(),
+        CommitBeforePivot(),
         OneIrreversiblePerStep(),
         OneKeyPerIntent(),
         OriginalErrorKept(),
@@ -114,6 +120,8 @@ _PRIORITY: Final = (
     "user-assertion",
     "user-invariant",
     "terminates",
+    "same-as-serial",
+    "commit-before-pivot",
     "no-unwind-past-pivot",
     "no-forward-in-unwind",
     "no-clobber",
@@ -139,6 +147,7 @@ _PRIORITY: Final = (
     "truthful-claim",
     "rest-is-rest",
     "no-silent-residue",
+    "rows-match-outcome",
     "books-balance",
 )
 """Checks that name a cause come before those that name a consequence. Unlisted checks come last."""

@@ -9,6 +9,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Final, Literal, NamedTuple, TypeAlias
 
+from sagaproof._checks.analysis.committed_rows import is_only_notifying, rows_left
 from sagaproof._checks.analysis.compensations import has_declared_undo, undos_for
 from sagaproof._checks.analysis.uncertainty import found_at, in_doubt, pivot_calls
 from sagaproof._checks.protocol import Verdict
@@ -20,6 +21,7 @@ from sagaproof._model.fault import Learnt
 from sagaproof._model.history import Call, History
 from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.operation import EffectClass
+from sagaproof._model.point import Phase
 from sagaproof._wire.normalize import is_masked
 
 __all__ = ["Caveat", "Kind", "Leftover", "Surfaced", "leftover_of"]
@@ -85,13 +87,19 @@ class Surfaced:
             leftover = None if effect.environment else leftover_of(history, effect)
             if leftover is not None and self._is_surfaced(effect, leftover):
                 self.accepted[effect.id] = leftover
+        left = rows_left(history) if history.commits and not is_uneventful else []
+        for commit in (history.effects[row.effect] for row in left):
+            leftover = _reason_to_keep_rows(history, commit)
+            if leftover is not None and self._are_rows_surfaced(leftover):
+                self.accepted[commit.id] = leftover
 
     def caveats(self) -> tuple[Caveat, ...]:
         """Return a warning for each failure that left an accepted effect, unless the saga needs it."""
         history = self._history
         if history.claim is Claim.COMPLETED and history.net == (history.twin or history).net:
             return ()
-        left = (self.accepted[effect.id] for effect in history.residue if effect.id in self.accepted)
+        effects = (*history.residue, *history.commits)
+        left = (self.accepted[effect.id] for effect in effects if effect.id in self.accepted)
         return tuple(
             dict.fromkeys(Caveat(one.kind, one.cause.operation.full) for one in left if not one.is_choice)
         )
@@ -127,6 +135,16 @@ class Surfaced:
             return bool(notices) or _undo_error_reached_caller(history, effect)
         return bool(notices) or history.claim is Claim.RAISED
 
+    def _are_rows_surfaced(self, leftover: Leftover) -> bool:
+        """Rows are their own record, so a notice need not name them."""
+        history = self._history
+        if any(notice.position > leftover.since for notice in self._notices):
+            return True
+        if self._requires_names or history.claim is not Claim.RAISED:
+            return False
+        causes = {link.call for link in history.ending.errors}
+        return leftover.kind != "failed-compensation" or leftover.cause.index in causes
+
     def _names(self, notice: _Notice, effect: Effect, leftover: Leftover) -> bool:
         """Return whether a notice lets a person find an effect. One to be removed by hand needs its id."""
         call = self._history.calls[effect.call]
@@ -155,6 +173,8 @@ def _reason_not_to_compensate(history: History, effect: Effect) -> Leftover | No
         if not pivot.ok and _may_have_passed(history, pivot):
             return Leftover("unknown-outcome", pivot, max(pivot.started, pivot.arrivals[0].told_position))
     failed = [one for one in history.calls if not one.ok and not one.operation.escalates]
+    if unconfirmed := next((one for one in failed if one.operation.is_commit and one.effects), None):
+        return Leftover("unknown-outcome", unconfirmed, _failed_at(unconfirmed))
     deaths = (at for at, event in enumerate(history.events) if isinstance(event, Died) and at > call.started)
     death = next(deaths, None)
     passed = next((pivot for pivot in pivot_calls(history) if pivot.ok), None)
@@ -168,6 +188,24 @@ def _reason_not_to_compensate(history: History, effect: Effect) -> Leftover | No
     if (undo := next((one for one in history.undo_calls if not one.ok), None)) is not None:
         return _failed_compensation(undo)
     return None if death is None else Leftover("unknown-outcome", call, death)
+
+
+def _reason_to_keep_rows(history: History, commit: Effect) -> Leftover | None:
+    """Return the failure after which a failed saga may leave the rows of a commit as they are."""
+    failed = [
+        one for one in history.calls if not one.ok and one.operation.writes and not one.operation.escalates
+    ]
+    for call in reversed(failed):
+        if call.phase is Phase.UNDO:
+            return _failed_compensation(call)
+    for call in failed:
+        if _may_have_passed(history, call) and (call.effects or not call.operation.is_commit):
+            return Leftover("unknown-outcome", call, max(call.started, call.arrivals[0].told_position))
+    passed = next((pivot for pivot in pivot_calls(history) if pivot.ok), None)
+    if failed and (passed is not None or is_only_notifying(history, failed[-1])):
+        return Leftover("unfinished", failed[-1], _failed_at(failed[-1]))
+    death = next((at for at, event in enumerate(history.events) if isinstance(event, Died)), None)
+    return None if death is None else Leftover("unknown-outcome", history.calls[commit.call], death)
 
 
 def _failed_compensation(undo: Call) -> Leftover:

@@ -15,17 +15,23 @@ __all__ = ["CallableDriver"]
 
 
 class CallableDriver:
-    """Runs `body(world)`, or `recover(world)` after a crash. The return value is the outcome."""
+    """Runs `body(world)`, or `recover(world)` after a crash. The return value is the outcome.
+
+    `redeliver(world)` handles the same request again. Without `recover`, it also runs after a crash.
+    """
 
     def __init__(
         self,
         body: Callable[[WorldHandle], Any],
         recover: Callable[[WorldHandle], Any] | None = None,
+        redeliver: Callable[[WorldHandle], Any] | None = None,
     ) -> None:
         self.body = body
         self.asynchronous = inspect.iscoroutinefunction(inspect.unwrap(body))
-        self.restarts = recover is not None
-        self._recover = recover
+        self.recovers = recover is not None
+        self.restarts = self.recovers or redeliver is not None
+        self.redeliver = redeliver
+        self._recover = recover or redeliver
         self._world: WorldHandle | None = None
 
     def __getstate__(self) -> dict[str, Any]:

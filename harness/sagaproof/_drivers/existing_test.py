@@ -10,7 +10,7 @@ import asyncio
 import inspect
 import traceback
 from collections.abc import Awaitable, Callable, Mapping
-from contextlib import AbstractContextManager, suppress
+from contextlib import AbstractContextManager, nullcontext, suppress
 from types import FunctionType
 from typing import Any, Protocol
 
@@ -81,6 +81,8 @@ class HostedTest:
     def __init__(self, body: Callable[..., Any], runs: TestRuns) -> None:
         self.runs = runs
         self.notes: dict[str, None] = {}
+        self.around_body: Callable[[], AbstractContextManager[None]] = nullcontext
+        """Encloses each call of the test function, inside its fixtures."""
         self._body = body
         self._call: Callable[[], Any] = lambda: None
         self._saga: Callable[[], None] | None = None
@@ -98,7 +100,7 @@ class HostedTest:
     def run(self, saga: Callable[[], None], *, fault_free: bool) -> None:
         """Run the test, calling `saga` where it reaches the saga. Under faults its own outcome is ignored."""
         self._saga, self._error, self._fault_free = saga, None, fault_free
-        failure = _failure_of(lambda: self.runs.run(self._call_test))
+        failure = _failure_of(lambda: self._run_test(self._call_test))
         reached, self._saga, self._call = self._saga is None, None, lambda: None
         if self._error is not None:
             raise self._error
@@ -109,6 +111,20 @@ class HostedTest:
         if not reached:
             raise _not_repeatable("did not call the saga")
         self._has_passed = True
+
+    def _run_test(self, call: TestCall) -> None:
+        __tracebackhide__ = True
+
+        def enclosed(args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
+            __tracebackhide__ = True
+            try:
+                with self.around_body():
+                    call(args, kwargs)
+            except SagaproofError as error:
+                self._error = self._error or error
+                raise
+
+        self.runs.run(enclosed)
 
     def _call_test(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
         raise NotImplementedError
@@ -153,9 +169,12 @@ class HostedSaga(HostedTest):
         saga: FunctionType | Route,
         claim: Callable[[Any], object] | None,
         recover: Callable[[WorldHandle], Any] | None,
+        *,
+        redeliver: bool | Callable[[WorldHandle], Any] = False,
     ) -> None:
         super().__init__(body, runs)
-        self.driver = CallableDriver(self._call_saga, recover)
+        again = self._call_saga if redeliver is True else redeliver or None
+        self.driver = CallableDriver(self._call_saga, recover, again)
         self.adopt_thread: Callable[[], None] = lambda: None
         self._entry = EntryPoint(saga)
         self._claim = claim
@@ -171,7 +190,7 @@ class HostedSaga(HostedTest):
         """Run the test as it is, to see that it passes and how it calls the saga."""
         self.adopt_thread = adopt_thread
         entry = self._entry
-        self.runs.run(lambda args, kwargs: self._call_body(entry.discovering(), args, kwargs))
+        self._run_test(lambda args, kwargs: self._call_body(entry.discovering(), args, kwargs))
         self._has_passed = True
         self.driver.asynchronous = entry.is_async
         if not entry.calls:
@@ -227,6 +246,7 @@ class HostedSaga(HostedTest):
         return outcome()
 
     def _call_saga(self, _world: WorldHandle) -> Any:
+        self._outcome = self._entry.status = None
         return self._call_async() if self._entry.is_async else self._call_sync()
 
     def _call_sync(self) -> Any:

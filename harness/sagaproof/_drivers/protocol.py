@@ -48,7 +48,9 @@ class Driver(Protocol):
 
     For an opaque script, `call` is not used: `start` only stores its arguments, and `claim` runs the body.
 
-    A driver may also have `process()`, an asynchronous context manager that encloses each process.
+    A driver may also have `process()`, an asynchronous context manager that encloses each process. If its
+    `redeliver` is not None, that is a function of the world which delivers the request again; `restart` does
+    the same unless the driver `recovers`.
     """
 
     @property

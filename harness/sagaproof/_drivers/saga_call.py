@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import inspect
 import sys
 from collections.abc import Awaitable, Callable, Iterator
@@ -34,6 +35,7 @@ _TEST_CLIENTS: Final = (
     ("django.test.client", "Client", "request"),
     ("django.test.client", "AsyncClient", "request"),
 )
+_BODY_STREAMS: Final = ("wsgi.input", "_body_file")
 _FRAMEWORKS: Final = frozenset(
     {"anyio", "asgiref", "django", "fastapi", "flask", "rest_framework", "starlette"}
 )
@@ -207,7 +209,7 @@ class _Requests:
         self._on_request = on_request or (lambda _index, _client, send: send())
 
     def send(self, original: Callable[..., Any], client: Any, /, *args: Any, **kwargs: Any) -> Any:
-        send = partial(original, client, *args, **kwargs)
+        send = partial(_send, original, client, args, kwargs)
         if self.is_open:
             return send()
         with self._open(args, is_async=False):
@@ -218,7 +220,7 @@ class _Requests:
     async def send_async(
         self, original: Callable[..., Any], client: Any, /, *args: Any, **kwargs: Any
     ) -> Any:
-        send = partial(original, client, *args, **kwargs)
+        send = partial(_send, original, client, args, kwargs)
         if self.is_open:
             return await send()
         with self._open(args, is_async=True):
@@ -234,6 +236,12 @@ class _Requests:
             yield
         finally:
             self.is_open = False
+
+
+def _send(original: Callable[..., Any], client: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
+    """Send a request so that it can be sent again. Django passes the body as a stream."""
+    unread = {name: copy.deepcopy(kwargs[name]) for name in _BODY_STREAMS if name in kwargs}
+    return original(client, *args, **(kwargs | unread))
 
 
 @contextmanager

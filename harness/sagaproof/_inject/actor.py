@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 from sagaproof._inject.events import Events, EventsState
 from sagaproof._inject.logical_calls import LogicalCalls
 from sagaproof._inject.process import Process, ProcessState
+from sagaproof._inject.scheduler import Scheduler
 from sagaproof._inject.storage_faults import StorageFaults
 from sagaproof._model.claim import Claim
 from sagaproof._model.fault import Fault
@@ -38,13 +39,14 @@ class Actor:
         self,
         world: World,
         fault_at: Callable[[Point], Fault | None],
+        scheduler: Scheduler,
         *,
         on_death: Callable[[], None] | None = None,
         read_claim: Callable[[Any], Claim | None] | None = None,
     ) -> None:
         self.process = Process(world, on_death)
         self.calls = LogicalCalls()
-        self.events = Events(world, self.process, fault_at, read_claim)
+        self.events = Events(world, self.process, fault_at, scheduler, read_claim)
         self.storage = StorageFaults(world, self.process)
         self.escalation_failed = False
         """Whether a call that alerts a person has failed at least once."""
@@ -67,6 +69,10 @@ class Actor:
     def is_root_caller(self) -> bool:
         """Return whether the caller is the saga itself, and not a task that it has started."""
         return self._root is None or _current_task() is self._root
+
+    def is_root_loop(self, loop: object) -> bool:
+        """Return whether the saga is running in this event loop."""
+        return self._root is not None and self._root.get_loop() is loop
 
     def cancel(self) -> None:
         """Cancel an asynchronous saga at its current or next await. Any thread may call this."""

@@ -2,6 +2,7 @@
 
 An event is delivered before the saga's next call, while it sleeps, or at its end, whichever comes first. An
 asynchronous saga gets it on the next iteration of its loop. A late call sends its event when it arrives.
+With a database, an event waits for open transactions to end, and for an asynchronous saga to call or idle.
 Handlers belong to a process: events that are sent after a crash go to the handlers of the next one.
 """
 
@@ -12,11 +13,13 @@ import copy
 import inspect
 import threading
 from collections import Counter
-from collections.abc import Awaitable, Callable, Hashable, Iterable
+from collections.abc import Awaitable, Callable, Collection, Hashable, Iterable
 from fnmatch import fnmatchcase
+from functools import partial
 from typing import Any, Final, NamedTuple
 
 from sagaproof._inject.process import Process
+from sagaproof._inject.scheduler import Scheduler
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Record
 from sagaproof._model.event import Heard, Notified, Sent
@@ -47,7 +50,8 @@ class _Message(NamedTuple):
 class _Subscription(NamedTuple):
     handler: Handler
     patterns: tuple[str, ...]
-    restart: int
+    restart: int | None
+    """The process that subscribed, or None for a handler that all processes have."""
 
     def matches(self, type_: str) -> bool:
         return not self.patterns or any(fnmatchcase(type_, pattern) for pattern in self.patterns)
@@ -61,6 +65,7 @@ class EventsState(NamedTuple):
     late: list[_Message]
     retries: list[_Message]
     is_after_end: bool
+    overtaking: set[Point]
 
 
 class Events:
@@ -71,12 +76,19 @@ class Events:
         world: World,
         process: Process,
         fault_at: Callable[[Point], Fault | None],
+        scheduler: Scheduler,
         read_claim: Callable[[Any], Claim | None] | None = None,
     ) -> None:
         self._world = world
         self._process = process
         self._fault_at = fault_at
+        self._scheduler = scheduler
         self._read_claim = read_claim
+        self._overtaking: set[Point] = set()
+        """The events that were sent ahead of their turn."""
+        self._before_commit: list[_Message] = []
+        self._postponed: list[_Message] = []
+        """The retries of early events. A sender waits longer than the saga needs for its next steps."""
         self._subscriptions: list[_Subscription] = []
         self._counts: Counter[str] = Counter()
         self._reordered: list[_Message] = []
@@ -100,6 +112,39 @@ class Events:
             self._world.outbox.clear()  # these were sent during set-up
         self._subscriptions.append(_Subscription(handler, patterns, self._process.restarts))
 
+    def keep_handlers(self) -> None:
+        """Let the current handlers serve all later processes too."""
+        self._subscriptions = [one._replace(restart=None) for one in self._subscriptions]
+
+    def deliver_before_call(self) -> None:
+        """Deliver what is due, unless a handler would run inside a transaction or inside another saga."""
+        if not self._scheduler.is_active and not self._world.uncommitted(None):
+            self.deliver_due()
+
+    def deliver_while_waiting(self) -> bool:
+        """Deliver what a sleeping or idle saga may be waiting for. Return whether there was anything."""
+        if self._process.dead or self._scheduler.is_in_handler():
+            return False
+        waiting, self._before_commit, self._postponed = [*self._before_commit, *self._postponed], [], []
+        if not waiting and not self._world.outbox:
+            return False
+        self.deliver_due(waiting)
+        return not self._world.outbox
+
+    def deliver_early(self, points: Collection[Point], *, at_commit: bool) -> None:
+        """Send the events at these points ahead of their turn, and deliver those that a commit is due for."""
+        counts = self._counts.copy()
+        for entry in [*self._world.outbox]:
+            system, emission = entry
+            if self._subscribers(emission.type) and (point := self._next_point(system, counts)) in points:
+                self._world.outbox[:] = [one for one in self._world.outbox if one is not entry]
+                self._overtaking.add(point)
+                self._send_at(point, system, emission)
+                self.deliver_early(points, at_commit=at_commit)
+                return
+        while at_commit and self._before_commit:
+            self._notify(self._before_commit.pop(0), is_early=True)
+
     def deliver_due(self, first: Iterable[_Message] = ()) -> None:
         """Deliver `first`, then everything that is due. Does nothing inside a handler."""
         if self._process.dead or not self._delivering.acquire(blocking=False):
@@ -115,7 +160,7 @@ class Events:
 
     def deliver_soon(self) -> None:
         """Schedule a delivery on the running loop, since the saga may be waiting for just this event."""
-        if self._subscribers():
+        if self._subscribers() and not self._world.has_database and not self._scheduler.is_active:
             try:
                 loop = asyncio.get_running_loop()
             except RuntimeError:
@@ -127,10 +172,13 @@ class Events:
 
     async def drain(self) -> None:
         """Deliver everything except late events, and wait for the handlers."""
+        await self._scheduler.join()
         self.deliver_due()
-        while not self._process.dead and (self._is_due() or self._tasks):
-            reordered, self._reordered = self._reordered, []
-            self.deliver_due(reordered)
+        while not self._process.dead and (self._is_due() or self._tasks or self._scheduler.is_active):
+            delayed = [*self._before_commit, *self._reordered, *self._postponed]
+            self._before_commit, self._reordered, self._postponed = [], [], []
+            self.deliver_due(delayed)
+            await self._scheduler.join()
             tasks, self._tasks = self._tasks, []
             for outcome in await asyncio.gather(*tasks, return_exceptions=True) if tasks else ():
                 # A crash in a handler has marked the process dead already.
@@ -153,7 +201,7 @@ class Events:
 
     def pending(self) -> Hashable:
         """Describe the undelivered events."""
-        messages = (*self._reordered, *self._retries, *self._late)
+        messages = (*self._reordered, *self._before_commit, *self._postponed, *self._retries, *self._late)
         queued = tuple((one.point.operation, one.type, repr(one.body["data"])) for one in messages)
         return (queued, tuple((system.name, repr(emission)) for system, emission in self._world.outbox))
 
@@ -161,30 +209,41 @@ class Events:
         """Return the queues of a process that is about to exit. Unacknowledged events are sent again."""
         for message in [*self._unacknowledged]:
             self._retry(message)
-        return EventsState(self._counts, self._reordered, self._late, self._retries, self._is_after_end)
+        retries = [*self._before_commit, *self._postponed, *self._retries]
+        return EventsState(
+            self._counts, self._reordered, self._late, retries, self._is_after_end, self._overtaking
+        )
 
     def restore(self, state: EventsState) -> None:
         """Continue with the queues of another process."""
         self._counts, self._reordered, self._late = state.counts, state.reordered, state.late
         self._retries, self._is_after_end = state.retries, state.is_after_end
+        self._overtaking = state.overtaking
 
     def _is_due(self) -> bool:
-        return bool(self._reordered or self._retries or self._world.outbox)
+        return bool(
+            self._reordered or self._retries or self._world.outbox or self._before_commit or self._postponed
+        )
 
     def _subscribers(self, type_: str | None = None) -> list[_Subscription]:
         """Return the subscriptions of the current process, to one type or to any."""
-        current = [one for one in self._subscriptions if one.restart == self._process.restarts]
+        current = [one for one in self._subscriptions if one.restart in {None, self._process.restarts}]
         return current if type_ is None else [one for one in current if one.matches(type_)]
 
     def _send(self, system: System, emission: Emission) -> None:
-        """Log an event, and deliver it never, once, twice or later, as its fault says."""
-        if not self._subscribers(emission.type):
-            return
+        if self._subscribers(emission.type):
+            self._send_at(self._next_point(system, self._counts), system, emission)
+
+    def _next_point(self, system: System, counts: Counter[str]) -> Point:
         source = f"{system.name}.events"
-        self._counts[source] += 1
-        number = self._counts[source]
-        point = Point(source, number, 1, self._process.restarts)
-        body = {"id": f"evt_{system.name}_{number}", "type": emission.type, "data": emission.data}
+        counts[source] += 1
+        while any(one[:2] == (source, counts[source]) for one in self._overtaking):
+            counts[source] += 1
+        return Point(source, counts[source], 1, self._process.restarts)
+
+    def _send_at(self, point: Point, system: System, emission: Emission) -> None:
+        """Log an event, and deliver it never, once, twice, early or later, as its fault says."""
+        body = {"id": f"evt_{system.name}_{point.n}", "type": emission.type, "data": emission.data}
         fault = self._fault_at(point)
         name = None if fault is None else fault.name
         self._world.log.append(Sent(self._world.clock.elapsed, point, emission.type, body, name))
@@ -193,34 +252,49 @@ class Events:
         if fault is not None and applied is Applied.LATE:
             (self._late if fault.lands is Lands.END else self._reordered).append(message)
             return
+        if fault is not None and fault.is_early and point in self._overtaking:
+            if fault.lands is Lands.BEFORE_COMMIT:
+                self._before_commit.append(message)
+            else:
+                self._notify(message, is_early=True)
+            return
         overtaken, self._reordered = self._reordered, []
         copies = {Applied.NO: 0, Applied.TWICE: 2}.get(applied, 1)
         for due in (*[message] * copies, *overtaken):
             self._notify(due)
 
-    def _notify(self, message: _Message) -> None:
+    def _notify(self, message: _Message, *, is_early: bool = False) -> None:
         subscribers = self._subscribers(message.type)
         if subscribers:
             at = self._world.clock.elapsed
             self._world.log.append(Notified(at, message.point, message.type, self._is_after_end))
+        # Such a handler must neither share the saga's transaction nor block the saga while it waits for it.
+        is_concurrent = is_early or self._scheduler.is_active or bool(self._world.uncommitted(None))
         for subscriber in subscribers:
-            self._call(subscriber.handler, message)
+            if is_concurrent:
+                self._scheduler.run_handler(partial(self._call, subscriber.handler, message, beside=True))
+            else:
+                self._call(subscriber.handler, message)
 
-    def _call(self, handler: Handler, message: _Message) -> None:
+    def _call(self, handler: Handler, message: _Message, *, beside: bool = False) -> Awaitable[None] | None:
+        """Call a handler. The rest of an asynchronous one is returned if it runs `beside` the saga."""
         self._unacknowledged.append(message)
         try:
             result = handler(copy.deepcopy(dict(message.body)))
         except BaseException as error:  # noqa: BLE001  # a handler may raise anything
             self._failed(message, error)
-            return
+            return None
         if not inspect.isawaitable(result):
             self._acknowledge(message, result)
-            return
+            return None
         try:
             loop = asyncio.get_running_loop()
         except RuntimeError:
             raise _no_loop(result) from None
+        if beside:
+            return self._await(result, message)
         self._tasks.append(loop.create_task(self._await(result, message)))
+        return None
 
     async def _await(self, pending: Awaitable[Any], message: _Message) -> None:
         try:
@@ -253,7 +327,8 @@ class Events:
             self._unacknowledged.remove(message)
         if message.point.attempt < TRIES_MAX:
             point = message.point._replace(attempt=message.point.attempt + 1)
-            self._retries.append(message._replace(point=point))
+            queue = self._postponed if message.point in self._overtaking else self._retries
+            queue.append(message._replace(point=point))
 
 
 _STOPS: Final = (SagaStopped, asyncio.CancelledError)

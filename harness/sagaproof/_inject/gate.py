@@ -11,7 +11,7 @@ from __future__ import annotations
 import asyncio
 import threading
 import traceback
-from collections.abc import Callable, Hashable
+from collections.abc import Callable, Hashable, Sequence
 from typing import Any, Final, NamedTuple
 
 from sagaproof._inject.actor import Actor, ActorState
@@ -20,14 +20,17 @@ from sagaproof._inject.injector import Injector, require_applicable
 from sagaproof._inject.live import Live
 from sagaproof._inject.reply import Admission, Delay, Reply, service_reply, without_response
 from sagaproof._inject.response_faults import faulty_reply
+from sagaproof._inject.scheduler import Scheduler
 from sagaproof._inject.storage_faults import NO_HOOKS, Store, Write
 from sagaproof._model.claim import Claim
-from sagaproof._model.event import Called, Told
+from sagaproof._model.event import Called, Choice, Told
 from sagaproof._model.fault import Applied, Fault, Lands, Learnt
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import Operation
 from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.point import Phase, Point
 from sagaproof._sandbox.call_sites import caller_site
+from sagaproof._sandbox.greenlet_bridge import bridged
 from sagaproof._sandbox.interrupts import SagaStopped
 from sagaproof._world.delivery import Delivery
 from sagaproof._world.keys import LIFETIME_S
@@ -63,6 +66,7 @@ class Hooks(NamedTuple):
     after_turn: Callable[[], None] | None = None
     read_claim: Callable[[Any], Claim | None] | None = None
     live: Live | None = None
+    together: Callable[[Sequence[Any], int | None], Any] | None = None
 
 
 _NO_HOOKS: Final = Hooks()
@@ -95,7 +99,10 @@ class Gate:
         self.world = world
         self.plan = plan
         self.hooks = hooks
-        self.actor = Actor(world, self._fault_at, on_death=hooks.on_death, read_claim=hooks.read_claim)
+        self.scheduler = Scheduler(world, self.choose, self.close)
+        self.actor = Actor(
+            world, self._fault_at, self.scheduler, on_death=hooks.on_death, read_claim=hooks.read_claim
+        )
         self.closed = ""
         """Why no further call is accepted."""
         self.mock_errors: list[str] = []
@@ -104,7 +111,9 @@ class Gate:
         self._sites = sites
         self._injector = Injector(plan)
         self._has_faults = bool(plan) or hooks.live is not None
+        self._early = {one.point for one in plan if FAULTS[one.fault].is_early}
         self._arrivals = 0
+        self._resolving = 0
         self._deliveries = Deliveries(world)
         self._lock = threading.RLock()
 
@@ -124,11 +133,12 @@ class Gate:
         self, system: System, delivery: Delivery, timeout_s: float | None = None, *, blocks: bool = False
     ) -> Reply:
         """Admit, resolve and reply without releasing the lock, unless the caller has to wait."""
+        self.step()
         self._deliver_events()
         with self._lock:
             admission = self._admit(system, delivery, timeout_s)
             reply = self._resolve(admission)
-            if not (waits := reply.wait_s):
+            if not (waits := reply.wait_s or self._early):
                 reply = self._reply(admission, reply, blocks=blocks)
         if waits:
             return self.reply(admission, reply, blocks=blocks)
@@ -138,27 +148,42 @@ class Gate:
     def admit(
         self, system: System, delivery: Delivery, timeout_s: float | None = None, *, awaits: bool = False
     ) -> Admission:
-        """Log the arrival of a call, and find its logical call and its fault."""
+        """Log the arrival of a call, and find its logical call and its fault.
+
+        A caller that `awaits` its response has to await `step_async` first.
+        """
+        if not awaits:
+            self.step()
         self._deliver_events()
         with self._lock:
             admission = self._admit(system, delivery, timeout_s)
         return admission._replace(awaits=True) if awaits and admission.fault is not None else admission
 
+    def admit_commit(self, system: System, delivery: Delivery) -> Admission:
+        """Like `admit`, for a commit that has made its `step`. Only early events are delivered before it."""
+        self._deliver_early(at_commit=True)
+        with self._lock:
+            return self._admit(system, delivery, None)
+
     def resolve(self, admission: Admission, *, user_code: bool = False) -> Reply:
         """Apply a call as its fault says. With `user_code`, an exception is logged as a failed call."""
         with self._lock:
+            self._resolving += 1
             try:
                 return self._resolve(admission)
             except Exception as error:
                 if user_code:
                     self._log_exception(admission, error)
                 raise
+            finally:
+                self._resolving -= 1
 
     def reply(self, admission: Admission, reply: Reply, *, blocks: bool = False) -> Reply:
         """Log and return what a caller receives that does not await its response.
 
         A caller that `blocks` its thread cannot be cancelled during the call.
         """
+        self._deliver_early()
         if reply.wait_s and not admission.awaits and self.hooks.delay is not None:
             self.hooks.delay.block(reply.wait_s)
         with self._lock:
@@ -171,6 +196,8 @@ class Gate:
 
         Raises `CancelledError` if the saga is cancelled during this call, unless the call is shielded.
         """
+        if self._early:
+            await bridged(self._deliver_early)
         if reply.learnt is Learnt.CANCELLED:
             reply = await self._cancel_at_await(admission, reply)
         elif reply.wait_s and self.hooks.delay is not None:
@@ -192,10 +219,30 @@ class Gate:
         with self._lock:
             self._count_arrival()
 
+    # Schedules and redeliveries
+
+    def step(self) -> None:
+        """Let another saga run first if the plan says so. Precedes each call, write and statement."""
+        if self.scheduler.is_active and not self._resolving:  # what a backend does is part of its call
+            self.scheduler.step()
+
+    async def step_async(self) -> None:
+        """Like `step`, for a caller in an event loop."""
+        if self.scheduler.is_active:
+            await bridged(self.step)
+
+    def choose(self, point: Point, option: str, preempts: bool = False) -> bool:  # noqa: FBT001, FBT002
+        """Log a choice, and return whether the plan takes its option."""
+        is_taken = self._has_faults and self._injector.takes(point, option)
+        at = self.world.clock.elapsed
+        self.world.log.append(Choice(at, point, option, option if is_taken else None, preempts))
+        return is_taken
+
     # Durable writes
 
     def begin_write(self, operation: Operation, record: object, store: Store = NO_HOOKS) -> Write:
         """Find the point and the fault of a write to one of the saga's own stores."""
+        self.step()
         with self._lock:
             self._count_arrival()
             point = self.actor.storage.next_point(operation)
@@ -275,7 +322,12 @@ class Gate:
         """Deliver due events. The lock is not held, because handlers may wait."""
         if self.world.outbox and not self.closed:
             self.actor.process.raise_if_dead()
-            self.actor.events.deliver_due()
+            self.actor.events.deliver_before_call()
+
+    def _deliver_early(self, *, at_commit: bool = False) -> None:
+        if self._early and self._has_faults and not self.closed and not self._resolving:
+            self.actor.events.deliver_early(self._early, at_commit=at_commit)
+            self.actor.process.raise_if_dead()
 
     def _count_arrival(self) -> None:
         if self.closed:
@@ -298,7 +350,8 @@ class Gate:
                 f"{system.name} has no operation {delivery.operation!r}",
                 advice=suggest(delivery.operation, system.operations()),
             )
-        logical = self.actor.calls.identify(operation, delivery, world, restarts)
+        saga = self.scheduler.saga()
+        logical = self.actor.calls.identify(operation, delivery, world, restarts, saga)
         point = Point(operation.full, logical.n, logical.attempts, restarts)
         fault = (
             self._injector.fault_at(point, operation, logical, clock.elapsed) if self._has_faults else None
@@ -315,6 +368,7 @@ class Gate:
             None if fault is None else fault.name,
             delivery.over_http,
             logical.overtaken,
+            world.uncommitted(saga),
         )
         if fault is None and self._adds_fault(point, called):
             fault = self._injector.fault_at(point, operation, logical, clock.elapsed)

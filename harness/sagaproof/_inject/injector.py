@@ -6,11 +6,11 @@ from collections.abc import Hashable, Iterable
 from math import inf
 
 from sagaproof._inject.logical_calls import LogicalCall
-from sagaproof._model.fault import CALLABLE, FORWARDED, REDIRECTS, Fault, can_forward
+from sagaproof._model.fault import CALLABLE, FORWARDED, REDIRECTS, Fault, applicable, can_forward
 from sagaproof._model.fault_table import FAULTS
-from sagaproof._model.operation import Operation
+from sagaproof._model.operation import COMMIT, Operation
 from sagaproof._model.plan import ALL, Injection, Plan
-from sagaproof._model.point import Point
+from sagaproof._model.point import Phase, Point
 from sagaproof.errors import UsageError
 
 __all__ = ["Injector", "require_applicable"]
@@ -32,20 +32,28 @@ def require_applicable(fault: Fault, point: Point, operation: Operation, *, over
             f"{fault.name!r} cannot be injected at {point}, a call to an observed service",
             advice="It needs a fake that knows the API. Choose another fault, or write a System.",
         )
+    if fault.is_choice or (
+        (operation.is_commit or fault.trait == COMMIT) and not applicable(fault, operation, Phase.FORWARD)
+    ):
+        fitting = (name for name, known in FAULTS.items() if applicable(known, operation, Phase.FORWARD))
+        raise UsageError(
+            f"{fault.name!r} cannot be injected at {point}",
+            advice=f"Use one of these faults: {', '.join(fitting)}.",
+        )
     if fault.family == _STORE:
         _require_store(fault, point, operation)
     if (fault.trait == _EVENT) == (_EVENT in operation.traits):
         return
-    fitting = ", ".join(name for name, known in FAULTS.items() if known.trait == _EVENT)
+    of_events = ", ".join(name for name, known in FAULTS.items() if known.trait == _EVENT)
     if fault.trait == _EVENT:
         raise UsageError(
             f"{point} is not an event, so {fault.name!r} cannot be injected there",
-            advice=f"{fitting} apply to the events that a saga subscribes to, such as "
+            advice=f"{of_events} apply to the events that a saga subscribes to, such as "
             f"{operation.system}.events.N.",
         )
     raise UsageError(
         f"{point} is an event that {operation.system} sends, so {fault.name!r} cannot be injected there",
-        advice=f"Use one of these faults: {fitting}.",
+        advice=f"Use one of these faults: {of_events}.",
     )
 
 
@@ -117,6 +125,14 @@ class Injector:
         """Describe the faults that are still in force: outages, and those with attempts left."""
         left = ((c.injection, c.left) for c in calls if c.injection is not None and c.left)
         return (tuple(self._lasting), tuple(left))
+
+    def takes(self, point: Point, option: str) -> bool:
+        """Return whether the plan takes the option of a choice."""
+        injection = self._armed.get(point)
+        if injection is None or injection.fault != option:
+            return False
+        self.hits[injection] += 1
+        return True
 
     def fault_at_write(self, point: Point) -> Fault | None:
         """Return the fault for a durable write or an event.

@@ -93,7 +93,7 @@ class LogicalCall:
 
     `left` is the number of further attempts that its `injection` will hit. `requested` holds the agent's
     requests at its first attempt. `caller` is the thread or task of its latest attempt, with the number of
-    caller changes in the run so far. `overtaken` is as in `Called`.
+    caller changes in the run so far. `overtaken` is as in `Called`. `saga` is as in `Switched`.
     """
 
     __slots__ = (
@@ -108,6 +108,7 @@ class LogicalCall:
         "overtaken",
         "phase",
         "requested",
+        "saga",
         "succeeded",
         "target_key",
         "undoes",
@@ -130,6 +131,7 @@ class LogicalCall:
         self.undoes: Binding | None = None
         self.phase = Phase.FORWARD
         self.requested = requested
+        self.saga = 0
 
 
 class LogicalCalls:
@@ -138,33 +140,46 @@ class LogicalCalls:
     `set_up_turns` are the numbers of the turns of its script whose set-up method has been called.
     """
 
-    __slots__ = ("_by_key", "_caller", "_counts", "_open", "_unwinding", "all", "requested", "set_up_turns")
+    __slots__ = (
+        "_by_key",
+        "_caller",
+        "_counts",
+        "_open",
+        "_saga",
+        "_unwinding",
+        "all",
+        "requested",
+        "set_up_turns",
+    )
 
     def __init__(self) -> None:
         self.all: list[LogicalCall] = []
         self._counts: dict[str, int] = {}
         self._open: dict[str, list[LogicalCall]] = {}
-        self._by_key: dict[tuple[str, str], LogicalCall] = {}
-        self._unwinding = False
+        self._by_key: dict[tuple[int, str, str], LogicalCall] = {}
+        self._saga = 0
+        self._unwinding: set[int] = set()
         self._caller = ("", 0)
         self.requested = RequestedCalls()
         self.set_up_turns: set[int] = set()
 
-    def identify(self, operation: Operation, delivery: Delivery, world: World, restart: int) -> LogicalCall:
+    def identify(
+        self, operation: Operation, delivery: Delivery, world: World, restart: int, saga: int = 0
+    ) -> LogicalCall:
         """Return the logical call with the same key, else an open one with the same arguments.
 
         If the agent repeats a request that succeeded, that is a new call whatever the response to the first
         was, because the saga may have looked its result up. A new call is bound to the effect that it undoes
-        before it is applied.
+        before it is applied. No call repeats one of another `saga`, and every commit is a call of its own.
         """
-        name, key = operation.full, delivery.key
-        logical = None if key is None else self._by_key.get((name, key))
-        if logical is None and self._open.get(name):
+        name, key, self._saga = operation.full, delivery.key, saga
+        logical = None if key is None else self._by_key.get((saga, name, key))
+        if logical is None and self._open.get(name) and not operation.is_commit:
             logical = self._repeated(operation, delivery, world)
         if logical is None:
             logical = self._new(operation, delivery, world.standing)
         if key is not None:
-            self._by_key.setdefault((name, key), logical)
+            self._by_key.setdefault((saga, name, key), logical)
         logical.attempts += 1
         caller = f"{_current_caller()}@{restart}"  # a forked process uses the same names again
         if caller != self._caller[0]:
@@ -184,7 +199,10 @@ class LogicalCalls:
         name = operation.full
         n = self._counts[name] = self._counts.get(name, 0) + 1
         logical = LogicalCall(len(self.all), n, name, delivery, self.requested.current)
-        if operation.undoes or operation.restores is not None or delivery.target_key is not None:
+        logical.saga = self._saga
+        if delivery.reverts is not None:
+            logical.undoes = Binding(delivery.reverts, None)
+        elif operation.undoes or operation.restores is not None or delivery.target_key is not None:
             logical.undoes = self._binding(operation, delivery, standing)
         logical.phase = self._phase(operation, logical.undoes)
         self.all.append(logical)
@@ -198,7 +216,7 @@ class LogicalCalls:
         """
         keyed = set() if keyed_too else set(map(id, self._by_key.values()))
         return (
-            self._unwinding,
+            bool(self._unwinding),
             tuple(
                 (c.index, c.n, tuple(sorted(c.requested & self.requested.succeeded, key=repr)))
                 for c in self.all
@@ -212,6 +230,7 @@ class LogicalCalls:
             logical
             for logical in reversed(self._open[operation.full])
             if logical.target_key == delivery.target_key
+            and logical.saga == self._saga
             and not self.requested.repeat_succeeded(logical.requested)
         ]
         for logical in candidates:
@@ -226,9 +245,10 @@ class LogicalCalls:
             binding = standing.bind(operation, delivery.args)
             # Restoring a value is an undo only if the agent did not request it.
             is_wanted = binding and not binding.certain and self.requested.mention(delivery.args.values())
-            return None if is_wanted else binding
+            owner = self._saga if binding is None or binding.call is None else self.all[binding.call].saga
+            return None if is_wanted or owner != self._saga else binding
         for target in operation.undoes:
-            forward = self._by_key.get((f"{operation.system}.{target}", delivery.target_key))
+            forward = self._by_key.get((self._saga, f"{operation.system}.{target}", delivery.target_key))
             if forward is not None:
                 effect = standing.of_call(forward.index)
                 return Binding(forward.index, None if effect is None else effect.id)
@@ -236,10 +256,11 @@ class LogicalCalls:
 
     def _phase(self, operation: Operation, undoes: Binding | None) -> Phase:
         if undoes is not None:
-            self._unwinding = True
+            if not operation.is_commit:
+                self._unwinding.add(self._saga)
             return Phase.UNDO
         if operation.escalates:
             return Phase.ESCALATE
-        if operation.cls is EffectClass.READ and self._unwinding:
+        if operation.cls is EffectClass.READ and self._saga in self._unwinding:
             return Phase.QUERY
         return Phase.FORWARD

@@ -264,6 +264,7 @@ class Dispatcher:
 
     async def _reply_async(self, system: System, delivery: Delivery, timeout_s: float | None) -> Reply:
         gate = self._gate()
+        await gate.step_async()
         if not self.observed:
             admission = gate.admit(system, delivery, timeout_s, awaits=True)
             return await gate.reply_async(admission, gate.resolve(admission))

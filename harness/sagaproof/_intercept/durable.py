@@ -24,6 +24,7 @@ def durable(
         @functools.wraps(write)
         async def async_wrapper(*args: Any, **kwargs: Any) -> Any:
             gate = get_gate()
+            await gate.step_async()
             begun = gate.begin_write(operation, _record(args, kwargs), store)
             stored = False
             try:

@@ -240,6 +240,7 @@ class _Wrapper:
     def around_async(self, fn: Callable[..., Awaitable[Any]]) -> Callable[..., Awaitable[Any]]:
         async def wrapper(*args: Any, **kwargs: Any) -> Any:
             gate = self._gate()
+            await gate.step_async()
             admission = gate.admit(self._tools, self._delivery(args, kwargs), awaits=True)
             outcomes = [await _outcome(fn, args, kwargs) for _ in range(_deliveries(admission))]
             self._tools.outcomes.extend(outcomes)  # from here on nothing else can run in between

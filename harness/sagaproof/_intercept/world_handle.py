@@ -92,6 +92,23 @@ class WorldHandle:
         """
         self.gate.actor.events.subscribe(handler, types)
 
+    def together(self, *sagas: Any, preemptions: int | None = 1) -> Any:
+        """Run sagas at the same time, under every schedule with at most this many `preemptions`.
+
+        Each saga is a function without arguments, and runs in a thread of its own. In an async test, each is
+        an async function or a coroutine, and the result of this call has to be awaited. A saga can be
+        preempted before each intercepted call and each database statement. With None, there is no limit.
+
+        Return a list with the result or the exception of each saga. What the test does before this call is
+        set-up, and gets no faults.
+        """
+        if self.gate.hooks.together is None:
+            raise UsageError(
+                "world.together is not available outside a run",
+                advice="Use it in a test decorated with @explore.",
+            )
+        return self.gate.hooks.together(sagas, preemptions)
+
     def provide(self, name: str, make: Callable[[WorldHandle], Any]) -> None:
         """Register a factory for an object that is created on first use and lasts for one run."""
         self._makers[name] = make

@@ -43,12 +43,11 @@ class _Row:
 
 
 def differences(
-    events: Iterable[Event], tables: Mapping[tuple[str, str], TableInfo], escalating: Container[str]
+    events: Iterable[Event], tables: Mapping[tuple[str, str], TableInfo], ignored: Container[str]
 ) -> list[Difference]:
     """Fold all changes and compare, in each service's own equivalence (a void invoice is no invoice).
 
-    Fields set by convergent writes and what `escalating` operations wrote are left out: nobody has to take
-    them back.
+    Fields set by convergent writes and the rows that `ignored` operations wrote are left out.
     """
     rows: dict[tuple[str, str, str], _Row] = {}
     cases: set[tuple[str, str, str]] = set()
@@ -57,7 +56,7 @@ def differences(
         if event.__class__ is Applied:
             assert isinstance(event, Applied)
             started = True
-            if event.effect.full in escalating:
+            if event.effect.full in ignored:
                 cases.update((event.effect.system, c.table, c.key) for c in event.effect.changes)
                 continue
             for change in event.effect.changes:

@@ -15,11 +15,14 @@ __all__ = [
     "Answered",
     "Applied",
     "Asked",
+    "Blocked",
     "Broke",
     "Called",
+    "Choice",
     "Died",
     "Ended",
     "Event",
+    "Finished",
     "Heard",
     "Landed",
     "Logged",
@@ -27,12 +30,15 @@ __all__ = [
     "Noted",
     "Notified",
     "Paused",
+    "Redelivered",
     "Rejected",
     "Restarted",
     "Rested",
     "Sent",
     "Slept",
     "Spoiled",
+    "Switched",
+    "Together",
     "Told",
     "Woke",
     "Wrote",
@@ -43,6 +49,7 @@ class Called(NamedTuple):
     """An attempt was intercepted. `site` is the user's file:line, and `fault` the injected fault.
 
     `overtaken` marks a retry by the thread or task of the previous attempt, after another one made a call.
+    `uncommitted` names the tables, as `db.orders`, in which the saga had uncommitted writes at that moment.
     """
 
     at: float
@@ -56,6 +63,7 @@ class Called(NamedTuple):
     fault: str | None
     over_http: bool = False
     overtaken: bool = False
+    uncommitted: tuple[str, ...] = ()
 
 
 class Applied(NamedTuple):
@@ -244,6 +252,58 @@ class Answered(NamedTuple):
     text: str
 
 
+class Choice(NamedTuple):
+    """The run could take the `option` here: switch to another saga, or redeliver the request.
+
+    `fault` is the option if the plan takes it. A switch `preempts` if the saga was running and could go on.
+    """
+
+    at: float
+    point: Point
+    option: str
+    fault: str | None
+    preempts: bool = False
+
+
+class Together(NamedTuple):
+    """`world.together` started this many sagas. `preemptions` is the most to explore, or None for any."""
+
+    at: float
+    sagas: int
+    preemptions: int | None
+
+
+class Switched(NamedTuple):
+    """Saga number `saga`, counted from 1, runs from here on. 0 is the test or an event handler."""
+
+    at: float
+    saga: int
+
+
+class Blocked(NamedTuple):
+    """A saga or an event handler has to wait for `what`, such as a lock, at the user's line `site`."""
+
+    at: float
+    saga: int
+    what: str
+    site: str
+
+
+class Finished(NamedTuple):
+    """One of the sagas of `world.together` ended."""
+
+    at: float
+    saga: int
+    ending: Ending
+
+
+class Redelivered(NamedTuple):
+    """The request is delivered again. `ending` is that of the previous delivery, or None if it crashed."""
+
+    at: float
+    ending: Ending | None
+
+
 class Ended(NamedTuple):
     """The saga ended. Delayed calls may still arrive."""
 
@@ -294,6 +354,12 @@ Event: TypeAlias = (
     | Asked
     | Answered
     | Slept
+    | Choice
+    | Together
+    | Switched
+    | Blocked
+    | Finished
+    | Redelivered
     | Ended
     | Rested
 )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
-from sagaproof._model.operation import EffectClass, Operation
+from sagaproof._model.operation import COMMIT, EffectClass, Operation
 from sagaproof._model.point import Phase
 
 __all__ = [
@@ -71,6 +71,8 @@ class Lands(StrEnum):
     UNDO = "after the first undo"
     END = "after the end"
     NEXT_EVENT = "after the next event"
+    BEFORE_RESPONSE = "before the response"
+    BEFORE_COMMIT = "before the next commit"
 
 
 class Scope(StrEnum):
@@ -150,6 +152,16 @@ class Fault:
         return self.scope is not Scope.CALL
 
     @property
+    def is_choice(self) -> bool:
+        """Whether it is a switch between sagas or a redelivery, which does not count against `faults`."""
+        return not self.phases
+
+    @property
+    def is_early(self) -> bool:
+        """Whether it delivers an event earlier than usual."""
+        return self.lands in {Lands.BEFORE_RESPONSE, Lands.BEFORE_COMMIT}
+
+    @property
     def delays(self) -> bool:
         """Whether the caller waits for about as long as its timeout."""
         return self.slow or self.learnt is Learnt.TIMEOUT
@@ -179,6 +191,8 @@ def applicable(fault: Fault, operation: Operation, phase: Phase) -> bool:
     """Return whether the fault can occur at a call of this operation in this phase."""
     if phase not in fault.phases or (fault.trait and fault.trait not in operation.traits):
         return False
+    if operation.is_commit:
+        return fault.trait == COMMIT or fault.pauses or (fault.learnt is Learnt.DEATH and not fault.lands)
     reads = operation.cls is EffectClass.READ
     return not (
         (fault.writes_only and reads)

@@ -6,9 +6,13 @@ import errno
 from typing import Any, Final
 
 from sagaproof._model.fault import CALLS, Applied, Fault, Harm, Lands, Learnt, Scope
+from sagaproof._model.operation import COMMIT
 from sagaproof._model.point import Phase
 
-__all__ = ["FAULTS", "simplicity"]
+__all__ = ["CHOICES", "FAULTS", "REDELIVERED", "SWITCH", "simplicity"]
+
+SWITCH: Final = "switch"
+REDELIVERED: Final = "redelivered"
 
 _NO, _YES, _LATE, _TWICE, _PARTLY = (
     Applied.NO, Applied.YES, Applied.LATE, Applied.TWICE, Applied.PARTLY,
@@ -116,6 +120,25 @@ def _event(name: str, applied: Applied, meaning: str, lands: Lands | None = None
         name, number, "event", applied, Learnt.ANSWER, meaning,
         lands=lands, phases=frozenset({Phase.EVENT}), trait="event", spans=False,
     )  # fmt: skip
+
+
+def _early(name: str, lands: Lands, meaning: str) -> Fault:
+    """Return an event that overtakes the saga. It is opt-in unless the test declares a database."""
+    return Fault(
+        name, 61, "early event", _YES, Learnt.ANSWER, meaning,
+        lands=lands, phases=frozenset({Phase.EVENT}), trait="event", spans=False, opt_in=True,
+    )  # fmt: skip
+
+
+def _commit(name: str, applied: Applied, learnt: Learnt, meaning: str) -> Fault:
+    return Fault(name, 60, "commit", applied, learnt, meaning, trait=COMMIT, phases=_BOTH_WAYS, spans=False)
+
+
+def _choice(name: str, number: int, family: str, meaning: str) -> Fault:
+    """Return an option of a `Choice` event. It applies to no call."""
+    return Fault(
+        name, number, family, _YES, Learnt.ANSWER, meaning, phases=frozenset(), spans=False, opt_in=True
+    )
 
 
 def _crash(name: str, number: int, applied: Applied, meaning: str, phases: frozenset[Phase]) -> Fault:
@@ -246,6 +269,10 @@ _TABLE: Final = (
     _event("event-twice", _TWICE, "the event arrives twice", number=16),
     _event("event-lost", _NO, "the event is lost"),
     _event("event-reordered", _LATE, "the event arrives after the next one", Lands.NEXT_EVENT),
+    _early("event-early", Lands.BEFORE_RESPONSE, "the event is handled before its call returns"),
+    _early("event-before-commit", Lands.BEFORE_COMMIT, "the event is handled just before the next commit"),
+    _commit("commit-fails", _NO, Learnt.REFUSED, "the commit fails and is rolled back"),
+    _commit("commit-lost", _YES, Learnt.RESET, "the commit succeeds, but reports an error"),
     Fault(
         "dropped", 43, "mail", _NO, Learnt.RESET, "the connection drops before the message is sent",
         trait="mail",
@@ -297,10 +324,14 @@ _TABLE: Final = (
     _harmed("torn-record", 36, Harm.TORN, "tear", "the process crashes and leaves a partial record"),
     _harmed("corrupt", 36, Harm.CORRUPT, "garble", "the record is corrupted, a crash one write later"),
     _harmed("version", 37, Harm.FOREIGN, "outdate", "a new version cannot read the record"),
+    _choice(SWITCH, 62, "schedule", "another saga runs first"),
+    _choice(REDELIVERED, 63, "redelivery", "the request is delivered again"),
 )  # fmt: skip
 
 FAULTS: Final[dict[str, Fault]] = {fault.name: fault for fault in _TABLE}
 """Every kind of fault by its name in plan texts, simplest first."""
+
+CHOICES: Final = frozenset(name for name, fault in FAULTS.items() if fault.is_choice)
 
 _ORDER = {name: i for i, name in enumerate(FAULTS)}
 

@@ -11,11 +11,22 @@ from typing import Any, Final, Generic, TypeVar, overload
 from sagaproof._model.claim import Claim, Ending
 from sagaproof._model.diff import Difference, changed_fields, differences
 from sagaproof._model.effect import Effect
-from sagaproof._model.event import Applied, Asked, Died, Ended, Event, Logged, Noted, Spoiled
+from sagaproof._model.event import (
+    Applied,
+    Asked,
+    Died,
+    Ended,
+    Event,
+    Logged,
+    Noted,
+    Redelivered,
+    Spoiled,
+    Together,
+)
 from sagaproof._model.fault import Harm
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history_index import Arrival, Call, Index
-from sagaproof._model.matching import Request, match_requests
+from sagaproof._model.matching import Request, like_usual, match_requests
 from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.operation import EffectClass, Operation, TableInfo
 from sagaproof._model.plan import Injection, Plan
@@ -73,6 +84,9 @@ class History:
 
     Below level strict, `logs` has the errors that the saga logged, and judging the run sets `accepted` to the
     ids of the leftover effects whose failure was surfaced.
+
+    With `world.together`, `serial` has the fault-free runs in which the sagas go one after the other. In the
+    history of one of these sagas, `saga` is its number.
     """
 
     def __init__(
@@ -91,6 +105,8 @@ class History:
         timed: bool = True,
         logs: tuple[Logged, ...] = (),
         accepted: frozenset[int] = frozenset(),
+        serial: tuple[History, ...] = (),
+        saga: int = 0,
     ) -> None:
         self.script = script
         self.plan = plan
@@ -105,9 +121,11 @@ class History:
         self.timed = timed
         self.logs = logs
         self.accepted = accepted
+        self.serial = serial
+        self.saga = saga
 
     def bare(self) -> History:
-        """Return a copy without cached views and without its twin."""
+        """Return a copy without cached views and without the runs to compare it with."""
         return History(
             self.script,
             self.plan,
@@ -121,6 +139,7 @@ class History:
             timed=self.timed,
             logs=self.logs,
             accepted=self.accepted,
+            saga=self.saga,
         )
 
     @cached
@@ -137,6 +156,27 @@ class History:
     def effects(self) -> list[Effect]:
         """All effects, by id."""
         return self.index.effects
+
+    @cached
+    def commits(self) -> list[Effect]:
+        """The effects that are commits to a database. They are judged by their rows, not as steps."""
+        return [effect for effect in self.effects if self.operations[effect.full].is_commit]
+
+    @cached
+    def records(self) -> list[tuple[int, object]]:
+        """The stored records and the committed rows, with their positions."""
+        found: list[tuple[int, object]] = [
+            (at, event.record)
+            for at, event in enumerate(self.events)
+            if isinstance(event, Noted) and event.kept
+        ]
+        found += [(self.applied_at[one.id], [change.after for change in one.changes]) for one in self.commits]
+        return sorted(found, key=lambda record: record[0])
+
+    @property
+    def is_interleaved(self) -> bool:
+        """Whether it has the events of several sagas."""
+        return Together in self.kinds
 
     @cached
     def applied_at(self) -> list[int]:
@@ -184,6 +224,11 @@ class History:
         """Whether every attempt of every call succeeded."""
         return self.index.failed == 0
 
+    @cached
+    def has_skipped_steps(self) -> bool:
+        """Whether a best-effort step failed. Only the view for `best_effort=` knows of any."""
+        return False
+
     @property
     def asserted(self) -> bool:
         """Whether an assertion of the test ended the run, so that the saga reported no outcome."""
@@ -221,11 +266,11 @@ class History:
 
     @cached
     def standing(self) -> list[Effect]:
-        """The forward effects that were not compensated, except escalations."""
+        """The forward effects that were not compensated, except escalations and commits."""
         return [
             e
             for e in self.effects
-            if e.undoes is None and not self.operations[e.full].escalates and not self.is_undone(e)
+            if e.undoes is None and _is_step(self.operations[e.full]) and not self.is_undone(e)
         ]
 
     @cached
@@ -245,9 +290,9 @@ class History:
 
     @cached
     def differences(self) -> list[Difference]:
-        """The differences between the initial and final rows, except those that the environment caused."""
-        escalating = {name for name, op in self.operations.items() if op.escalates}
-        found = differences(self.events, self.tables, escalating)
+        """How the final rows of services differ from the initial ones, apart from the environment."""
+        no_steps = {name for name, op in self.operations.items() if not _is_step(op)}
+        found = differences(self.events, self.tables, no_steps)
         excused = {(e.system, c.table, c.key) for e in self.effects if e.environment for c in e.changes}
         excused.update(self._reversals.settled_rows)
         return [d for d in found if (d.system, d.table, d.key) not in excused] if excused else found
@@ -331,7 +376,7 @@ class History:
         A process that crashes before it stores a record or does anything else loses the response, as if it
         had crashed during the call. This is not assumed if no durable store is visible.
         """
-        if not self.restarted or Noted not in self.kinds:
+        if not self.restarted or not (Noted in self.kinds or self.commits):
             return call.answered
         answers = (one.told_position for one in call.arrivals if one.told is not None and one.told.ok)
         return next((at for at in answers if not self._dies_next(at)), -1)
@@ -376,13 +421,13 @@ class History:
     def undo_calls(self) -> list[Call]:
         """The compensating calls, in the order of their first attempts.
 
-        This omits `routine` calls, the closing of an escalation, and the undo of an undo.
+        This omits commits, `routine` calls, the closing of an escalation, and the undo of an undo.
         """
         found = [call for call in self.calls if call.arrivals[0].called.phase is Phase.UNDO]
         if not found:
             return found
         found = [c for c in found if c.operation.full not in self.routine and not self._redoes(c)]
-        return [c for c in found if not self._closes_a_case(c)]
+        return [c for c in found if not self._closes_a_case(c) and not c.operation.is_commit]
 
     def _closes_a_case(self, call: Call) -> bool:
         target = None if call.undoes is None else call.undoes.call
@@ -440,7 +485,14 @@ class History:
             at = self.events[self.applied_at[effect.id]].at
             requests.append(Request(effect.id, effect.full, args, at, (effect.full, args)))
         usual = [] if self.twin is None or self.twin is self else [*self.twin._requests.values()]  # noqa: SLF001
-        return match_requests(requests, usual, self._drift)
+        matched = match_requests(requests, usual, self._drift)
+        # A second delivery, or a saga that has another one beside it, draws other ids from the database.
+        if self.saga or Redelivered in self.kinds:
+            since = next((at for at, event in enumerate(self.events) if isinstance(event, Redelivered)), 0)
+            matched |= {
+                at: like_usual(one, usual) for at, one in matched.items() if self.applied_at[at] > since
+            }
+        return matched
 
     def _volatile(self, system: str) -> frozenset[str]:
         return volatile_fields(self.tables.values(), system)
@@ -459,8 +511,9 @@ class History:
 
     @cached
     def created(self) -> frozenset[str]:
-        """The ids of the rows that this run created."""
-        return frozenset([c.key for e in self.effects for c in e.changes if c.before is None])
+        """The ids of the rows that this run created in services."""
+        effects = [e for e in self.effects if not self.operations[e.full].is_commit]
+        return frozenset([c.key for e in effects for c in e.changes if c.before is None])
 
     @cached
     def kinds(self) -> frozenset[type[Event]]:
@@ -470,6 +523,10 @@ class History:
     def of(self, kind: type[Event]) -> Iterator[Any]:
         """Return the events of one type."""
         return (event for event in self.events if event.__class__ is kind) if kind in self.kinds else iter(())
+
+
+def _is_step(operation: Operation) -> bool:
+    return not (operation.escalates or operation.is_commit)
 
 
 def _words_of_cases(cases: Iterable[Effect]) -> frozenset[str]:

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Hashable, Iterable, Sequence
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from sagaproof._model.timestamps import Drift, same_request, without_timestamps
 
-__all__ = ["Request", "match_requests"]
+__all__ = ["Request", "like_usual", "match_requests", "without_numbers"]
+
+_NUMBER: Final = re.compile(r"(?=[a-f-]*\d)[\da-f-]{8,}|\d+")
 
 
 class Request(NamedTuple):
@@ -18,6 +21,20 @@ class Request(NamedTuple):
     args: Hashable
     at: float
     meaning: Hashable
+
+
+def without_numbers(text: str) -> str:
+    """Blank out the decimal and hexadecimal numbers in a text, which is how generated ids differ."""
+    return _NUMBER.sub("#", text)
+
+
+def like_usual(request: Request, usual: Sequence[Request]) -> Request:
+    """Give a request the meaning of one in `usual` that differs only in numbers, unless one is equal."""
+    if any(other.meaning == request.meaning for other in usual):
+        return request
+    shape = (request.operation, without_numbers(repr(request.args)))
+    similar = (other for other in usual if (other.operation, without_numbers(repr(other.args))) == shape)
+    return next((request._replace(meaning=other.meaning) for other in similar), request)
 
 
 def match_requests(

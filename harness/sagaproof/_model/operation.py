@@ -11,6 +11,7 @@ from typing import Literal
 from sagaproof.errors import UsageError
 
 __all__ = [
+    "COMMIT",
     "MEANWHILE",
     "STORE_HOOKS",
     "EffectClass",
@@ -23,6 +24,9 @@ __all__ = [
 ]
 
 EffectName = Literal["read", "convergent", "reversible", "compensable", "irreversible"]
+
+COMMIT = "commit"
+"""The name and the trait of the one operation of a database."""
 
 MEANWHILE = ("meddled", "consumed", "bounced")
 """What another writer may do to the object of a call: change it, use it up, or send it back."""
@@ -92,6 +96,11 @@ class Operation:
         """Whether a call can leave an effect."""
         return self.cls > EffectClass.READ
 
+    @property
+    def is_commit(self) -> bool:
+        """Whether a call is a commit to the user's database."""
+        return COMMIT in self.traits
+
 
 STORE_HOOKS = ("lose", "tear", "garble", "outdate")
 """The kinds of damage to a store: a record is lost, torn, corrupted, or from another version."""
@@ -109,9 +118,13 @@ def event_source(system: str) -> Operation:
 
 @dataclass(frozen=True, slots=True)
 class TableInfo:
-    """The rules for comparing the rows of a table. See `Table` for `gone` and `volatile`."""
+    """The rules for comparing the rows of a table. See `Table` for `gone` and `volatile`.
+
+    `role` is empty unless the table is in the user's database.
+    """
 
     system: str
     name: str
     gone: tuple[tuple[str, tuple[object, ...]], ...] = ()
     volatile: frozenset[str] = frozenset()
+    role: Literal["", "business", "journal", "outbox"] = ""

@@ -3,6 +3,8 @@
 Each injection is OPERATION.N[:ATTEMPT][@RESTART]=FAULT[/TIMES|/all]. N counts the logical calls of the
 operation from 1, ATTEMPT the attempts of that call, and RESTART the restarts before it. No character needs
 quoting in a shell. Spaces around the separators and the order of the injections do not matter.
+
+A plan may also hold choices, such as `saga-1.step.3=switch` and `request.end.1=redelivered`.
 """
 
 from __future__ import annotations
@@ -12,7 +14,7 @@ from collections.abc import Collection, Iterator
 from itertools import combinations
 from typing import Final, NamedTuple
 
-from sagaproof._model.fault_table import FAULTS, simplicity
+from sagaproof._model.fault_table import CHOICES, FAULTS, simplicity
 from sagaproof._model.point import Point
 from sagaproof.errors import PlanError, suggest
 
@@ -61,6 +63,18 @@ class Plan(tuple[Injection, ...]):
     def of(cls, *injections: Injection) -> Plan:
         """Return the plan of these injections."""
         return cls(sorted(injections))
+
+    @property
+    def faults(self) -> Plan:
+        """This plan without its switches and redeliveries."""
+        if CHOICES.isdisjoint([one.fault for one in self]):
+            return self
+        return Plan(one for one in self if one.fault not in CHOICES)
+
+    @property
+    def has_choices(self) -> bool:
+        """Whether it has a switch or a redelivery."""
+        return self.faults is not self
 
     def plus(self, injection: Injection) -> Plan:
         """Return this plan with another injection."""

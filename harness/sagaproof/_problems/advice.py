@@ -66,6 +66,26 @@ _GENERAL: Final[dict[str, str]] = {
         step has an idempotency key, retry it with that key until you get a response. {report}""",
     _M.LATE_EVENT: """
         In the event handler, check the status of the saga first, and never change a final one.""",
+    _M.EARLY_EVENT: """
+        Commit the row that the handler looks for before making the call, and do not overwrite its status
+        afterwards. Or let the handler raise if the row is not ready, so that the event is sent again.""",
+    _M.RACE: """
+        Make the check and the write one step: hold a lock from one to the other (SELECT ... FOR UPDATE),
+        claim the row with a conditional UPDATE or a unique constraint, or send an idempotency key that both
+        sagas derive from the same object.""",
+    _M.DEADLOCK: """
+        Take locks in the same order everywhere, and release them on every path.""",
+    _M.PIVOT_BEFORE_COMMIT: """
+        Call {operations} after the commit, for example in transaction.on_commit. To make sure that it
+        follows, write it to an outbox table in the same transaction and send it from there.""",
+    _M.ROWS_LEFT: """
+        When a later step fails, restore these rows or mark them as cancelled. If they already are, declare
+        that with cancelled= in database(); if they only record the attempt, list their table in journal=.
+        {report}""",
+    _M.REDELIVERY: """
+        Store the id of the request under a unique constraint, in the same transaction as its first write.
+        When it comes again, return the stored result if it has one, and otherwise finish the remaining steps
+        with the same idempotency keys.""",
     _M.EXPIRED_KEY: """
         Stop retrying {operations} before the service forgets the key. After that, look the object up
         instead. {report}""",

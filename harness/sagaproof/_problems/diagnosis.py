@@ -19,10 +19,11 @@ from sagaproof._checks.protocol import Verdict
 from sagaproof._checks.surfaced import Leftover, Surfaced, leftover_of
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
-from sagaproof._model.event import Answered, Died, Heard, Notified, Sent, Woke
+from sagaproof._model.event import Answered, Died, Heard, Notified, Redelivered, Sent, Woke
 from sagaproof._model.fault import Learnt
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Call, History, cached
+from sagaproof._model.interleaving import DEADLOCK, is_preempted
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.point import Phase
 from sagaproof._problems.mistakes import Mistake, Severity, severity_of
@@ -42,6 +43,7 @@ _CONDUCT: Final = {
     "undo-tries-as-hard": Mistake.WEAK_COMPENSATION_RETRY,
     "one-key-per-intent": Mistake.REUSED_KEY,
     "undo-commutes": Mistake.LATE_EFFECT,
+    "commit-before-pivot": Mistake.PIVOT_BEFORE_COMMIT,
 }
 _DISRUPTIONS: Final = {
     "terminates": Mistake.NO_END,
@@ -64,6 +66,7 @@ _LAST_RESORT: Final = {
     "late-effect-fenced": Mistake.LATE_EFFECT,
     "rest-is-rest": Mistake.LATE_EFFECT,
     "same-as-twin": Mistake.LATE_EFFECT,
+    "same-as-serial": Mistake.DUPLICATE_WRITE,
     "books-balance": Mistake.BROKEN_INVARIANT,
     "user-invariant": Mistake.BROKEN_INVARIANT,
     "user-assertion": Mistake.FAILED_ASSERTION,
@@ -149,6 +152,8 @@ class _Diagnosis:
             return self._disruption
         if slug in _CONDUCT:
             return self._conduct(slug, call)
+        if slug == "rows-match-outcome":
+            return self._wrong_rows(call)
         if slug == "no-silent-undo-failure" and call is not None:
             return self._compensation_past_pivot() or self._failed_compensation(call)
         return self._damage or self._cause(_LAST_RESORT.get(slug, Mistake.FALSE_OUTCOME), call)
@@ -165,6 +170,41 @@ class _Diagnosis:
         if slug == "full-picture":
             return self._incomplete_escalation(call)
         return self._cause(_CONDUCT[slug], call)
+
+    def _wrong_rows(self, call: Call | None) -> Cause:
+        history = self._history
+        if history.claim is Claim.COMPLETED:
+            return (
+                self._damage
+                or self._mishandled_redelivery()
+                or self._ignored_failure()
+                or self._cause(
+                    Mistake.FORGOTTEN_AFTER_CRASH if history.restarted else Mistake.FALSE_OUTCOME, call
+                )
+            )
+        undo = next((one for one in reversed(history.calls) if one.phase is Phase.UNDO), None)
+        if undo is not None and undo.operation.is_commit and not undo.ok:
+            return self._cause(Mistake.SILENT_COMPENSATION_FAILURE, undo, Mistake.ROWS_LEFT)
+        if call is None:
+            return self._cause(Mistake.ROWS_LEFT, call)
+        if history.restarted and self._crashed_after(call):
+            return self._cause(Mistake.FORGOTTEN_AFTER_CRASH, call, Mistake.ROWS_LEFT)
+        if any(effect.id in self._surfaced for effect in call.effects):
+            return self._cause(Mistake.MISSING_ESCALATION, call, Mistake.ROWS_LEFT)
+        return self._cause(Mistake.ROWS_LEFT, call)
+
+    def _mishandled_redelivery(self) -> Cause | None:
+        history = self._history
+        if Redelivered not in history.kinds:
+            return None
+        return self._cause(Mistake.REDELIVERY, history.calls[0] if history.calls else None)
+
+    def _ignored_failure(self) -> Cause | None:
+        failed = (
+            one for one in self._history.calls if one.operation.writes and not one.ok and not one.effects
+        )
+        call = next(failed, None)
+        return None if call is None else self._cause(Mistake.IGNORED_FAILURE, call)
 
     @cached
     def _rekeyed(self) -> frozenset[str]:
@@ -225,13 +265,29 @@ class _Diagnosis:
     def _disruption(self) -> Cause | None:
         """A cause that disrupts the whole saga and so explains every violation, such as a hang."""
         history = self._history
-        if cause := self._proven(_DISRUPTIONS):
+        if cause := self._bad_timing() or self._proven(_DISRUPTIONS):
             return cause
         if Woke in history.kinds:
             return self._cause(Mistake.STALE_PROCESS, history.calls[-1] if history.calls else None)
         if any(link.type == "CancelledError" for link in history.ending.errors) and not history.cases:
             return self._cause(Mistake.UNHANDLED_CANCELLATION, history.calls[-1] if history.calls else None)
         return self._late_event() if Notified in history.kinds else None
+
+    def _bad_timing(self) -> Cause | None:
+        """Find a deadlock, an early event or a preemption, without which the run would have passed."""
+        history = self._history
+        if history.ending.where.startswith(DEADLOCK):
+            return self._cause(Mistake.DEADLOCK, None)
+        if len(history.plan) == 1 and FAULTS[history.plan[0].fault].is_early:
+            point = history.plan[0].point
+            sent = next(at for at, one in enumerate(history.events) if isinstance(one, Sent) and one.fault)
+            before = (call for call in reversed(history.calls) if call.started < sent)
+            source = next((c for c in before if point.operation == f"{c.operation.system}.events"), None)
+            return self._cause(Mistake.EARLY_EVENT, source)
+        if "terminates" not in self._violations and is_preempted(history):
+            calls = [self._call_of(slug) for slug in self._violations]
+            return self._cause(Mistake.RACE, next((call for call in calls if call is not None), None))
+        return None
 
     def _late_event(self) -> Cause | None:
         """Find a delayed event whose handler acted after the rollback began or the saga ended."""
@@ -429,15 +485,13 @@ class _Diagnosis:
         return any(isinstance(event, Died) for event in self._history.events[call.started :])
 
     def _false_success(self) -> Cause | None:
-        history = self._history
         if "truthful-to-agent" in self._violations:
             return self._cause(Mistake.AGENT_MISINFORMED, self._call_of("truthful-to-agent"))
         if "written-ahead" in self._violations:
             return self._cause(Mistake.FORGOTTEN_AFTER_CRASH, self._call_of("written-ahead"))
-        if "completed-is-complete" in self._violations:
-            failed = (one for one in history.calls if one.operation.writes and not one.ok and not one.effects)
-            if (call := next(failed, None)) is not None:
-                return self._cause(Mistake.IGNORED_FAILURE, call)
+        is_incomplete = "completed-is-complete" in self._violations
+        if is_incomplete and (cause := self._mishandled_redelivery() or self._ignored_failure()):
+            return cause
         if (malformed := self._escaped_parse_error()) is not None:
             return self._cause(Mistake.MALFORMED_RESPONSE, malformed)
         return None

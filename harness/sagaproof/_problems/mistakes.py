@@ -53,6 +53,12 @@ class Mistake(StrEnum):
     RETRY_COUNT = "retry-count"
     BLIND_RETRY = "blind-retry"
     EARLY_RETRY = "early-retry"
+    ROWS_LEFT = "rows-left-behind"
+    PIVOT_BEFORE_COMMIT = "pivot-before-commit"
+    REDELIVERY = "mishandled-redelivery"
+    EARLY_EVENT = "early-event"
+    RACE = "race"
+    DEADLOCK = "deadlock"
 
 
 class _Harm(Enum):
@@ -94,6 +100,12 @@ _ENTRIES: Final[dict[str, _Entry]] = {
         (_M.LATE_EFFECT, _EFFECT, "{} can arrive late and take effect after the saga has moved on"),
         (_M.LATE_EVENT, _EFFECT, "a late event changes a saga that has ended or is rolling back"),
         (_M.EXPIRED_KEY, _EFFECT, "{} is applied twice if it is retried after its idempotency key expired"),
+        (_M.RACE, _EFFECT, "sagas that overlap end differently than they would one after the other"),
+        (_M.PIVOT_BEFORE_COMMIT, _EFFECT, "{} is irreversible, but its transaction can still roll back"),
+        (_M.ROWS_LEFT, _EFFECT, "the rows of {} stay changed when the saga fails"),
+        (_M.REDELIVERY, _EFFECT, "a request that is delivered again takes effect twice or not at all"),
+        (_M.EARLY_EVENT, _EFFECT, "an event that overtakes the saga is lost or overwritten"),
+        (_M.DEADLOCK, _SILENCE, "a saga can wait for a lock forever"),
         (_M.MISSING_ESCALATION, _SILENCE, "{} can be left behind without a record that names it"),
         (_M.NO_END, _SILENCE, "the saga can hang or loop forever"),
         (_M.BROKEN_INVARIANT, _SILENCE, "an invariant is violated"),

@@ -268,6 +268,9 @@ class Step(Part):
     `remark`), "died" (a crash), "spoiled" (a corrupted record), "restarted" (the `n`-th restart), "asked"
     (the agent's `n`-th tool call, with the response in `told`), "event" (sent by a system), "logged" (an
     error in the saga's log) and "ended".
+
+    With `world.together`, `saga` is the number of the saga that a row belongs to, or 0. A commit has a line
+    in `rows` for each row that it changed.
     """
 
     kind: Literal[
@@ -306,6 +309,8 @@ class Step(Part):
     faults: tuple[int, ...] = ()
     about: bool = False
     site: str = ""
+    saga: int = 0
+    rows: tuple[str, ...] = ()
 
     @property
     def label(self) -> str:

@@ -14,6 +14,7 @@ from sagaproof._drivers.protocol import Driver
 from sagaproof._drivers.reported_outcome import error_links, read_claim
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.claim import Claim, Ending
+from sagaproof._model.event import Together
 from sagaproof._model.script import Script
 from sagaproof._run.agent import Agent
 from sagaproof._run.conversation import converse, converse_at_rest
@@ -23,7 +24,7 @@ from sagaproof._sandbox.call_sites import is_of_user
 from sagaproof._sandbox.interrupts import SagaStopped
 from sagaproof.errors import SagaproofError
 
-__all__ = ["drive", "drive_after_crash", "recover_only"]
+__all__ = ["ReadClaim", "drive", "drive_after_crash", "drive_again", "ending_of_error", "recover_only"]
 
 _CANCELLATIONS_MAX = 4
 """How often a cancelled recovery is started again. Two faults cause at most this many cancellations."""
@@ -33,18 +34,23 @@ ReadClaim = Callable[[Any], object] | None
 
 async def drive(driver: Driver, world: WorldHandle, script: Script, claim: ReadClaim) -> Ending:
     """Run the first process of a saga. Only exceptions that stop the whole session propagate."""
-    return await _ending(driver, _begin(driver, world, script, claim), claim)
+    return await _ending(driver, world, _begin(driver, world, script, claim), claim)
 
 
 async def drive_after_crash(driver: Driver, world: WorldHandle, script: Script, claim: ReadClaim) -> Ending:
     """Recover a saga after a crash, and continue its script as `after_restart` says."""
-    return await _ending(driver, _continue(driver, world, script, claim), claim)
+    return await _ending(driver, world, _continue(driver, world, script, claim), claim)
+
+
+async def drive_again(driver: Driver, world: WorldHandle, _script: Script, claim: ReadClaim) -> Ending:
+    """Deliver the request of a saga that has ended once more."""
+    return await _ending(driver, world, _redeliver(driver, world), claim)
 
 
 async def recover_only(driver: Driver, world: WorldHandle) -> Ending:
     """Run the recovery of a saga that has ended. Its reported outcome is ignored."""
     steps = converse_at_rest(driver, world) if isinstance(driver, ModelDriver) else _recover(driver, world)
-    return await _ending(driver, steps, lambda _: Claim.COMPLETED)
+    return await _ending(driver, world, steps, lambda _: Claim.COMPLETED)
 
 
 async def _begin(driver: Driver, world: WorldHandle, script: Script, claim: ReadClaim) -> Any:
@@ -56,6 +62,10 @@ async def _begin(driver: Driver, world: WorldHandle, script: Script, claim: Read
 
 async def _recover(driver: Driver, world: WorldHandle) -> Any:
     return await result_of(driver, driver.restart(world))
+
+
+async def _redeliver(driver: Any, world: WorldHandle) -> Any:
+    return await result_of(driver, driver.redeliver(world))
 
 
 async def _continue(driver: Driver, world: WorldHandle, script: Script, claim: ReadClaim) -> Any:
@@ -83,23 +93,30 @@ async def _until_not_cancelled(
     return await recover()
 
 
-async def _ending(driver: Driver, steps: Awaitable[Any], claim: ReadClaim) -> Ending:
+async def _ending(driver: Driver, world: WorldHandle, steps: Awaitable[Any], claim: ReadClaim) -> Ending:
     has_returned = False
     try:
         async with getattr(driver, "process", nullcontext)():
             result = await steps
         has_returned = True
+        if Together in map(type, world.state.log):  # each saga has reported its own outcome
+            return Ending("returned", Claim.COMPLETED)
         return Ending("returned", read_claim(result, claim))
     except BaseException as error:  # noqa: BLE001  # any exception is a way for a saga to end
-        for one in _members(error):
-            if isinstance(one, KeyboardInterrupt | SagaproofError | GeneratorExit) or is_outcome(one):
-                raise one from one.__cause__  # not an error of the saga, even inside a group
-        for one in _members(error):
-            if isinstance(one, SagaStopped):
-                return Ending("hung", None, where=one.why)
         # After the saga has returned, only an assertion in the test's claim= can raise.
-        how = "failed-assertion" if has_returned or _is_assertion_of(driver, error) else "raised"
-        return Ending(how, Claim.RAISED, error_links(error), where=_innermost(error))
+        return ending_of_error(error, is_assertion=has_returned or _is_assertion_of(driver, error))
+
+
+def ending_of_error(error: BaseException, *, is_assertion: bool = False) -> Ending:
+    """Return the ending of a saga that raised. An exception that stops the whole session is raised again."""
+    for one in _members(error):
+        if isinstance(one, KeyboardInterrupt | SagaproofError | GeneratorExit) or is_outcome(one):
+            raise one from one.__cause__  # not an error of the saga, even inside a group
+    for one in _members(error):
+        if isinstance(one, SagaStopped):
+            return Ending("hung", None, where=one.why)
+    how = "failed-assertion" if is_assertion else "raised"
+    return Ending(how, Claim.RAISED, error_links(error), where=_innermost(error))
 
 
 def _members(error: BaseException) -> Iterator[BaseException]:

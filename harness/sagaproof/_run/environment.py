@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple, Protocol, Self
 
 from sagaproof._drivers.journal import Journals
+from sagaproof._intercept.databases.session import Databases
 from sagaproof._intercept.dispatcher import Dispatcher
 from sagaproof._intercept.network_guard import Leak, LeakGuard
 from sagaproof._intercept.world_handle import WorldHandle
@@ -19,7 +20,7 @@ from sagaproof._model.point import Phase
 from sagaproof._run.crash.dead_process import DeadProcess
 from sagaproof._run.error_log import ErrorLog
 from sagaproof._run.unintercepted_writes import traffic_gap
-from sagaproof._sandbox.active_run import run_of_thread
+from sagaproof._sandbox.active_run import OnIdle, run_of_thread
 from sagaproof._sandbox.background_tasks import BackgroundTasks
 from sagaproof._sandbox.leftover_threads import ThreadsOfRun
 from sagaproof._sandbox.quiet_output import Quiet
@@ -103,6 +104,7 @@ class Environment:
         self.world = world
         self.limits = limits
         self.dispatcher = dispatcher = Dispatcher(world.state.systems, lambda: world.gate, hosts, allow_hosts)
+        self.databases = Databases(world.state, lambda: world.gate, dispatcher.normalizer, self.note)
         self.quiet = Quiet()
         self.error_log = ErrorLog(world, dispatcher.normalizer.known_as)
         self.journals = Journals()
@@ -127,7 +129,14 @@ class Environment:
     def __enter__(self) -> Self:
         with ExitStack() as stack:
             stack.callback(self.journals.close)
-            for part in (self.dispatcher, self._leaks, self._time, self._randomness, self._watchdog):
+            for part in (
+                self.dispatcher,
+                self.databases,
+                self._leaks,
+                self._time,
+                self._randomness,
+                self._watchdog,
+            ):
                 stack.enter_context(part)
             self._stack = stack.pop_all()
         return self
@@ -144,7 +153,9 @@ class Environment:
         """
         self._is_setting_up = True
         self._time.prepare(self.world.clock)
-        if len(self.dispatcher.observed) < len(self.world.state.systems.keys() - {"tools"}):
+        if len(self.dispatcher.observed) + len(self.databases.all) < len(
+            self.world.state.systems.keys() - {"tools"}
+        ):
             self._randomness.begin(set_up=True)
         try:
             yield
@@ -170,7 +181,9 @@ class Environment:
         """Give the calling thread virtual time although it is older than the run."""
         self._time.adopt()
 
-    def begin(self, on_sleep: Callable[[float], None], *, anew: bool = True) -> None:
+    def begin(
+        self, on_sleep: Callable[[float], None], on_idle: OnIdle | None = None, *, anew: bool = True
+    ) -> None:
         """Start a process of the saga. `anew` is false for a restart."""
         self.quiet.begin()
         self._threads.begin()
@@ -178,7 +191,7 @@ class Environment:
         if self._random_state_at_crash is not None and not anew:
             self._randomness.restore(self._random_state_at_crash)
         self._random_state_at_crash = None
-        self._time.begin(self.world.clock, on_sleep)
+        self._time.begin(self.world.clock, on_sleep, on_idle)
         self._watchdog.begin(above=1)  # watch the frames below our caller
 
     def end(self, loop: LoopReport | None, *, died: bool = False) -> None:
@@ -200,6 +213,7 @@ class Environment:
             self.note(text, "unfinished threads")
         for task in loop.left if loop is not None and not died else ():
             self.note(f"task {task.name} outlived its run, at {task.site}", "unfinished tasks")
+        self.databases.end_process()
         self.dead_process.clean_up()
 
     @contextmanager

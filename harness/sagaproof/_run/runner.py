@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from functools import partial
 from typing import Final, Self
@@ -12,10 +12,11 @@ from sagaproof._drivers.protocol import Driver
 from sagaproof._inject.gate import Hooks
 from sagaproof._inject.live import Live
 from sagaproof._intercept.world_handle import WorldHandle
-from sagaproof._model.event import Called, Heard, Noted, Rested, Sent
+from sagaproof._model.event import Called, Heard, Noted, Rested, Sent, Together
 from sagaproof._model.fault import Learnt
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
+from sagaproof._model.interleaving import serial_plans
 from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.script import Script
 from sagaproof._run.crash.real_crash import RealCrash
@@ -73,7 +74,14 @@ class Runner:
         self._host = host
         self._sampled: set[str] = set()
         self._probed: set[str] = set()
+        self._serial: dict[str, tuple[History, ...]] = {}
+        """The serial runs of each script that calls `world.together`. They are made when first needed."""
         self._skew_s = 0.0
+        if real and self._env.databases.all:
+            raise UsageError(
+                'crash="real" does not work with database()',
+                advice='Open connections do not survive a fork. Use crash="simulated".',
+            )
         if real and (self._env.dispatcher.observed or (host is not None and host.is_strict)):
             raise UsageError(
                 'crash="real" does not work with saga= or observed services',
@@ -97,6 +105,7 @@ class Runner:
         __tracebackhide__ = True
         for system in self._env.dispatcher.observed:
             system.fixture_value = host.runs.fixture
+        host.around_body = partial(self._env.databases.in_test, self.world, host.runs.fixture)
         self._reset(Script("set-up"), EMPTY)
         try:
             with self._env.setting_up():
@@ -119,7 +128,12 @@ class Runner:
     @property
     def has_observed_services(self) -> bool:
         """Whether calls reach the user's own mocks, whose varying fields are learned by sampling."""
-        return bool(self._env.dispatcher.observed)
+        return bool(self._env.dispatcher.observed or self._env.databases.all)
+
+    @property
+    def shares_database(self) -> bool:
+        """Whether all runs use the same database, so that they cannot be made in parallel."""
+        return self._env.databases.is_shared
 
     def gaps(self) -> dict[str, str]:
         """Return the name of each gap in what was checked, with a note on it."""
@@ -127,7 +141,7 @@ class Runner:
 
     def watching_bypasses(self) -> Bypasses:
         """Return a context in which writes that are not intercepted are noted."""
-        return Bypasses(self._env.note)
+        return Bypasses(self._env.note, self._env.databases.is_declared)
 
     def export_notes(self) -> Notes:
         """Return the notes of this process, for `merge_notes` in another one."""
@@ -169,10 +183,11 @@ class Runner:
 
         Raises `NotInjected` if the run never reaches the point of a planned fault. Errors name the plan.
         """
-        run_once = self._run_saga if self._host is None else partial(self._run_in_test, self._host)
+        run_once = self._run_alone if self._host is None else partial(self._run_in_test, self._host)
         tasks = self._env.background_tasks
         try:
-            if not plan and self._env.dispatcher.observed and script.name not in self._sampled:
+            has_own_backend = self._env.dispatcher.observed or self._env.databases.all
+            if not plan and has_own_backend and script.name not in self._sampled:
                 # Find the fields that vary, from two runs at different times with different random values.
                 self._sampled.add(script.name)
                 normalizer = self._env.dispatcher.normalizer
@@ -190,15 +205,28 @@ class Runner:
                 if plan:
                     run_once(script, self._reset(script, EMPTY), None)
                 history = run_once(script, self._reset(script, plan), twin)
+            if plan and history.is_interleaved:
+                history.serial = self._serial_runs(history, run_once)
             return history if twin is None else self.compared(history, twin)
         except SagaproofError as error:
             error.under(script.name, str(plan), opaque=script.opaque)
             raise
 
+    def _serial_runs(
+        self, history: History, run_once: Callable[[Script, Supervisor, None], History]
+    ) -> tuple[History, ...]:
+        script = history.script
+        if not self._serial[script.name]:
+            plans = serial_plans(next(history.of(Together)).sagas)
+            self._serial[script.name] = tuple(
+                run_once(script, self._reset(script, one), None) for one in plans
+            )
+        return self._serial[script.name]
+
     def run_live(self, live: Live) -> History:
         """Make a run whose script and plan are decided as it goes. Pass its history to `compared`."""
         try:
-            return self._run_saga(live.script, self._reset(live.script, EMPTY, live), None)
+            return self._run_alone(live.script, self._reset(live.script, EMPTY, live), None)
         except SagaproofError as error:
             error.under(live.script.name, str(self.world.gate.plan), opaque=False)
             raise
@@ -266,13 +294,20 @@ class Runner:
             self._env.note(note)
         return histories[0]
 
+    def _run_alone(self, script: Script, supervisor: Supervisor, twin: History | None) -> History:
+        with self._env.databases.in_test(self.world, None):
+            return self._run_saga(script, supervisor, twin)
+
     def _run_saga(self, script: Script, supervisor: Supervisor, twin: History | None) -> History:
         world, gate, host, env = self.world, supervisor.gate, self._host, self._env
         self.runs += 1
         state, kills = world.state, self._kills(gate.plan)
         strict, entry = (False, None) if host is None else (host.is_strict, host.address)
         with env.dispatcher.observing(strict=strict, entry=entry), (kills and self._real) or nullcontext():
-            supervisor.run()
+            if script.name in self._serial:
+                gate.disable_faults()  # until the set-up is over
+            with env.databases.watching():
+                supervisor.run()
             plan = gate.plan  # that of a live run has grown
             ended_at = state.clock.elapsed
             check_system_invariants(world)
@@ -304,6 +339,8 @@ class Runner:
             timed=state.clock.timed,
             logs=env.error_log.take(),
         )
+        if history.is_interleaved:
+            self._serial.setdefault(script.name, ())
         for text in gate.mock_errors:
             env.note(text, "errors in mocks")
         report_late_errors(gate.late_errors, history, env.note, is_test_active=strict)

@@ -4,32 +4,37 @@ from __future__ import annotations
 
 import asyncio
 import copy
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Sequence
 from contextlib import suppress
 from contextvars import Context
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Final
 
 from sagaproof._drivers.protocol import Driver
 from sagaproof._drivers.reported_outcome import read_claim
 from sagaproof._inject.gate import Gate, Hooks
 from sagaproof._model.claim import Claim, Ending
-from sagaproof._model.event import Called, Ended, Noted, Slept
+from sagaproof._model.event import Called, Ended, Noted, Redelivered, Slept
+from sagaproof._model.fault_table import REDELIVERED
 from sagaproof._model.plan import Plan
 from sagaproof._model.point import Point
 from sagaproof._model.script import Script
 from sagaproof._run.crash.real_crash import RealCrash
 from sagaproof._run.crash.restart_state import restart_state
-from sagaproof._run.drive import ReadClaim, drive, drive_after_crash, recover_only
+from sagaproof._run.drive import ReadClaim, drive, drive_after_crash, drive_again, recover_only
 from sagaproof._run.environment import Environment
 from sagaproof._run.steps import finish_sync
+from sagaproof._run.together import together
 from sagaproof._sandbox.greenlet_bridge import is_bridged
-from sagaproof._sandbox.interrupts import SagaStopped
+from sagaproof._sandbox.interrupts import ProcessDied, SagaStopped
 from sagaproof._sandbox.virtual_loop import LoopReport, outside_loop, run_async, run_on_current_loop
 
 __all__ = ["Supervisor"]
 
 Steps = Coroutine[Any, Any, Ending]
+
+_PRECEDENCE: Final = {None: 3, Claim.COMPLETED: 2, Claim.ESCALATED: 1}
+"""Of the outcomes of two deliveries the higher one counts, and otherwise the first. None is a hang."""
 
 
 @dataclass(slots=True)
@@ -70,13 +75,19 @@ class Supervisor:
             on_pause=self._pause,
             on_death=environment.simulate_death if real is None else real.kill,
             read_claim=self._claim_of_handler,
+            together=self._together,
         )
         calls_max = environment.limits.calls_max
         self.gate = Gate(self._world.state, plan, hooks=hooks, calls_max=calls_max, sites=sites)
         self._actor = self.gate.actor
+        self._redelivers = getattr(driver, "redeliver", None) is not None
+        self._recovers = getattr(driver, "recovers", driver.restarts)
+        self.gate.scheduler.on_thread_end = environment.databases.end_thread
 
     def run(self) -> None:
         """Run the saga to its end, through any number of crashes, and close the gate."""
+        if self._redelivers:
+            self._actor.events.keep_handlers()
         self._spawn(self._run_process)
         while self._actor.process.dead:
             self._spawn(self._restart)
@@ -93,7 +104,9 @@ class Supervisor:
             self._real.fork(self.gate, process)
 
     def _restart(self) -> None:
-        process = self._actor.process
+        process, state = self._actor.process, self._world.state
+        if not self._recovers:
+            state.log.append(Redelivered(state.clock.elapsed, None))
         process.restart(self._env.threads_left)
         process.restart_state = restart_state(self.gate, self._env.stored, repeats=self._script.repeats)
         self._run_process(drive_after_crash)
@@ -110,9 +123,32 @@ class Supervisor:
         actor.storage.lose_unsynced()
         if self._dies_of_store_error(ending):
             return
-        state.log.append(Ended(state.clock.elapsed, self._instance.successor or ending))
+        ending = self._instance.successor or ending
+        if self._is_redelivered(ending):
+            state.log.append(Redelivered(state.clock.elapsed, ending))
+            actor.process.restart(self._env.threads_left)
+            self._run_process(drive_again)
+            return
+        state.log.append(Ended(state.clock.elapsed, self._of_all_deliveries(ending)))
         actor.events.mark_end()
         self._deliver_late()
+
+    def _is_redelivered(self, ending: Ending) -> bool:
+        """Return whether the plan delivers a request again that has been delivered only once."""
+        if not self._redelivers or ending.how in {"hung", "failed-assertion"}:
+            return False
+        is_first = Redelivered not in map(type, self._world.state.log)
+        return is_first and self.gate.choose(Point("request.end", 1), REDELIVERED)
+
+    def _of_all_deliveries(self, last: Ending) -> Ending:
+        if not self._redelivers:
+            return last
+        earlier = [one.ending for one in self._world.state.log if isinstance(one, Redelivered) and one.ending]
+        return max([*earlier, last], key=lambda ending: _PRECEDENCE.get(ending.claim, 0))
+
+    def _together(self, sagas: Sequence[Any], preemptions: int | None) -> Any:
+        self._redelivers = False
+        return together(self.gate, self._claim, sagas, preemptions)
 
     def _dies_of_store_error(self, ending: Ending) -> bool:
         """Mark the process dead if an error of its store ended it, since it would be restarted."""
@@ -130,9 +166,7 @@ class Supervisor:
     def _needs_final_recovery(self) -> bool:
         actor = self._actor
         has_store_failed = actor.storage.was_damaged or actor.storage.error_at is not None
-        return self._driver.restarts and bool(
-            actor.process.restarts or actor.escalation_failed or has_store_failed
-        )
+        return self._recovers and bool(actor.process.restarts or actor.escalation_failed or has_store_failed)
 
     def _recover_at_rest(self) -> None:
         """Run the recovery once more, without faults. At most an unsent escalation should be left."""
@@ -204,10 +238,11 @@ class Supervisor:
         """Run `steps` in virtual time and under the watchdog. The result is void if the process dies."""
         process = self._actor.process
         loop = LoopReport() if self._driver.asynchronous else None
-        self._env.begin(self._on_sleep, anew=process.restarts == 0)
+        self._env.begin(self._on_sleep, self._on_idle, anew=process.restarts == 0)
         try:
             return self._execute(steps, loop)
         finally:
+            self.gate.scheduler.stop(ProcessDied())
             self._env.end(loop, died=process.dead)
 
     def _execute(self, steps: Steps, loop: LoopReport | None) -> Ending:
@@ -252,5 +287,15 @@ class Supervisor:
         state = self._world.state
         if not self._env.delay.is_due():
             state.log.append(Slept(state.clock.elapsed, seconds))
-        if state.outbox and not self._driver.asynchronous:
-            self._actor.events.deliver_due()
+        if self.gate.scheduler.is_active:
+            self.gate.scheduler.slept()
+        if not self._driver.asynchronous:
+            self._actor.events.deliver_while_waiting()
+
+    def _on_idle(self, loop: object, has_timer: bool) -> bool:  # noqa: FBT001  # a callback
+        """Before an event loop waits, let another saga run, or deliver an event that was held back."""
+        scheduler = self.gate.scheduler
+        if scheduler.is_active and scheduler.idle(loop, has_timer=has_timer):
+            return True
+        is_waiting = self._driver.asynchronous and self._actor.is_root_loop(loop) and not self.gate.closed
+        return is_waiting and self._actor.events.deliver_while_waiting()

@@ -42,14 +42,26 @@ _ACCOUNTED_FOR: Final = (
 )
 """Modules whose I/O is intercepted, is a server's response or a log line, or is judged by the dispatcher."""
 
+_PASSES_ON: Final = "sagaproof._intercept.databases"
+"""The package that passes on the statements for databases that are not declared."""
+
+_DECLARE_CLIENT: Final = "Declare the client object with observed(...), or wrap its functions with world.tool"
+_DECLARE_DATABASE: Final = "Add database(...) to systems="
+
 _RUN_MODULES: Final = ("sagaproof._run.supervisor", "sagaproof._run.runner")
 
 
 class Bypasses:
-    """While entered, reports each kind of bypass with `note`, or that another profiler hides them."""
+    """While entered, reports each kind of bypass with `note`, or that another profiler hides them.
 
-    def __init__(self, note: Callable[[str, str], None]) -> None:
+    `is_declared` says whether a connection leads to a database that the test has declared.
+    """
+
+    def __init__(
+        self, note: Callable[[str, str], None], is_declared: Callable[[object], bool] = lambda _: False
+    ) -> None:
         self._note = note
+        self._is_declared = is_declared
         self._is_watching = False
         self._found: set[str] = set()
         self._changes_before: dict[int, int] = {}
@@ -89,23 +101,26 @@ class Bypasses:
         driver = _driver(frame.f_globals.get("__name__"))
         texts = (value for value in frame.f_locals.values() if isinstance(value, str)) if driver else iter(())
         if driver and not next(texts, "").lstrip().lower().startswith(_READ_ONLY):
-            self._database(frame, driver)
+            self._database(frame, driver, frame.f_locals.get("self"))
 
     def _native_statement(self, frame: FrameType, owner: object, event: str) -> None:
         if not isinstance(owner, sqlite3.Connection | sqlite3.Cursor):
             if driver := _driver(type(owner).__module__):
-                self._database(frame, driver)
+                self._database(frame, driver, owner)
             return
         with suppress(sqlite3.Error):  # it is closed
             changes = (owner.connection if isinstance(owner, sqlite3.Cursor) else owner).total_changes
             if event == "c_call":
                 self._changes_before[id(owner)] = changes
             elif self._changes_before.pop(id(owner), changes) != changes:
-                self._database(frame, "sqlite3")
+                self._database(frame, "sqlite3", owner)
 
-    def _database(self, frame: FrameType, driver: str) -> None:
-        if not str(frame.f_globals.get("__name__")).startswith("sagaproof."):
-            self._report(frame, "database writes", f"writes to a database with {driver}")
+    def _database(self, frame: FrameType, driver: str, owner: object) -> None:
+        module = str(frame.f_globals.get("__name__"))
+        is_ours = module.startswith("sagaproof.") and not module.startswith(_PASSES_ON)
+        if not is_ours and not self._is_declared(getattr(owner, "connection", owner)):
+            advice = _DECLARE_DATABASE if driver in {"sqlite3", "psycopg"} else _DECLARE_CLIENT
+            self._report(frame, "database writes", f"writes to a database with {driver}", advice)
 
     def _send(self, frame: FrameType, owner: object) -> None:
         if not isinstance(owner, socket.socket) or owner.family not in {socket.AF_INET, socket.AF_INET6}:
@@ -119,13 +134,13 @@ class Bypasses:
                 frame, traffic_gap(host), f"sends data to {host} with a client that is not intercepted"
             )
 
-    def _report(self, frame: FrameType, gap: str, what: str) -> None:
+    def _report(self, frame: FrameType, gap: str, what: str, advice: str = _DECLARE_CLIENT) -> None:
         site = "" if what in self._found or run_of_thread() is None else _site(frame)
         if site:
             self._found.add(what)
             self._note(
                 f"the saga {what} at {site}. These calls get no faults and their effects are not checked. "
-                "Declare the client object with observed(...), or wrap its functions with world.tool",
+                f"{advice}",
                 gap,
             )
 

@@ -11,10 +11,13 @@ from sagaproof._sandbox.call_sites import stacks
 from sagaproof._sandbox.idle_threads import busy_threads, loop_thread_of
 from sagaproof._world.clock import Clock
 
-__all__ = ["MONOTONIC_START", "SECONDS_MAX", "ActiveRun", "OnSleep", "run_of_thread"]
+__all__ = ["MONOTONIC_START", "SECONDS_MAX", "ActiveRun", "OnIdle", "OnSleep", "run_of_thread"]
 
 OnSleep = Callable[[float], None]
 """Called with the seconds by which time has just advanced, in the thread that slept."""
+
+OnIdle = Callable[[object, bool], bool]
+"""Called with an idle event loop and whether it has a timer. Returns whether it gave the loop work."""
 
 SECONDS_MAX: Final = 31 * 86400.0
 """How much virtual time a run may take: a wait of 30 days, and whatever else takes time in the same run."""
@@ -36,6 +39,7 @@ class ActiveRun:
         self.clock = clock
         self.on_sleep = on_sleep
         self.seconds_max = seconds_max
+        self.on_idle: OnIdle | None = None
         self.has_adopted = False
         self.owner = get_ident()
         self.foreground = {self.owner}

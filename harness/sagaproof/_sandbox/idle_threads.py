@@ -22,11 +22,15 @@ __all__ = [
     "is_idle",
     "is_polling",
     "loop_thread_of",
+    "parked",
     "polling",
 ]
 
 
 _threads: Final[list[int]] = []
+
+parked: Final[set[int]] = set()
+"""The idents of the threads that wait for their turn. They do not keep an event loop's time from jumping."""
 
 
 @contextmanager

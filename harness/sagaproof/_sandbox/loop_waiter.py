@@ -14,7 +14,7 @@ from typing import Any, Final
 from sagaproof._sandbox.active_run import ActiveRun
 from sagaproof._sandbox.call_sites import frames_of, is_of_user, stacks, tasks_of_user
 from sagaproof._sandbox.cpu_time import CpuAwareStopwatch
-from sagaproof._sandbox.idle_threads import is_blocked, is_idle, is_polling
+from sagaproof._sandbox.idle_threads import is_blocked, is_idle, is_polling, parked
 from sagaproof._sandbox.interrupts import SagaStopped
 from sagaproof._sandbox.thread_pools import Job, current_job, jobs_about_to_start, pending_jobs
 from sagaproof._world.clock import Clock
@@ -131,6 +131,13 @@ class LoopWaiter(ABC):
             if self._has_callbacks():
                 break
             if left <= 0:
+                run = ActiveRun.current
+                if (
+                    run is not None
+                    and run.on_idle is not None
+                    and run.on_idle(self._loop, timeout is not None)
+                ):
+                    break
                 return self._without_timer() if timeout is None else self._jump(clock, elapsed, timeout)
             # A thread that becomes idle does not wake the loop, so look again soon at first.
             events = self._poll(min(left, step))
@@ -196,7 +203,7 @@ class LoopWaiter(ABC):
         frames = stacks()
         others = frames.keys() - {get_ident()}
         if others:
-            others -= self._unrelated_threads()
+            others -= self._unrelated_threads() | parked.copy()
             others -= {job.thread.ident for job in delayed_jobs.copy() if job.thread}
         busy = self._has_io() or (bool(others) and jobs_about_to_start(ActiveRun.current))
         for ident in others:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import ctypes
+import gc
 import inspect
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import cache, wraps
 from importlib.abc import Loader, MetaPathFinder
@@ -15,7 +17,7 @@ from typing import Any, Final, TypeAlias
 
 from sagaproof.errors import InternalError
 
-__all__ = ["Around", "ImportWatcher", "Patches", "hooked", "require", "unpatched"]
+__all__ = ["Around", "ImportWatcher", "Patches", "hooked", "patched_type", "require", "unpatched"]
 
 Around: TypeAlias = Callable[..., Any]
 """Is called in place of a function, with the original function followed by its arguments."""
@@ -81,6 +83,43 @@ class Patches:
             else:
                 setattr(owner, name, original)
         self._patched.clear()
+
+
+@contextmanager
+def patched_type(owner: type, methods: Mapping[str, Around]) -> Iterator[None]:
+    """Wrap methods of a class that is written in C, for all instances, including those that exist already.
+
+    Such a class rejects `setattr`, so its dictionary is changed directly. That does not affect operators and
+    iteration, but it does affect `with`.
+    """
+    namespace = gc.get_referents(vars(owner))[0]
+    for name in methods:
+        if (owner, name) not in _native_methods:
+            _native_methods[owner, name] = _NativeMethod(namespace[name])
+    wrapped = {name: _native_methods[owner, name] for name in methods}
+    try:
+        for name, method in wrapped.items():
+            method.around, namespace[name] = methods[name], method.wrapper
+        ctypes.pythonapi.PyType_Modified(ctypes.py_object(owner))
+        yield
+    finally:
+        for name, method in wrapped.items():
+            method.around, namespace[name] = None, method.original
+        ctypes.pythonapi.PyType_Modified(ctypes.py_object(owner))
+
+
+class _NativeMethod:
+    def __init__(self, original: Callable[..., Any]) -> None:
+        def wrapper(*args: Any, **kwargs: Any) -> Any:
+            around = self.around
+            return original(*args, **kwargs) if around is None else around(original, *args, **kwargs)
+
+        self.original, self.wrapper = original, wrapper
+        self.around: Around | None = None
+
+
+_native_methods: Final[dict[tuple[type, str], _NativeMethod]] = {}
+"""Never emptied: CPython caches methods without a reference, and a stop may interrupt `patched_type`."""
 
 
 def unpatched(method: Any) -> Any:

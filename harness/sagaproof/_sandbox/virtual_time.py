@@ -18,7 +18,14 @@ from types import ModuleType
 from typing import Final, Self, SupportsIndex
 
 from sagaproof._sandbox import real_time
-from sagaproof._sandbox.active_run import MONOTONIC_START, SECONDS_MAX, ActiveRun, OnSleep, run_of_thread
+from sagaproof._sandbox.active_run import (
+    MONOTONIC_START,
+    SECONDS_MAX,
+    ActiveRun,
+    OnIdle,
+    OnSleep,
+    run_of_thread,
+)
 from sagaproof._sandbox.call_sites import caller_site
 from sagaproof._sandbox.interrupts import SagaStopped
 from sagaproof._sandbox.thread_pools import current_job, pending_jobs, pools_follow_runs
@@ -101,11 +108,12 @@ class VirtualTime:
         self.pause()
         self._setup = (clock, {get_ident()})
 
-    def begin(self, clock: Clock, on_sleep: OnSleep) -> None:
+    def begin(self, clock: Clock, on_sleep: OnSleep, on_idle: OnIdle | None = None) -> None:
         """Start a run in the calling thread, which may be any thread and may be running an event loop."""
         self.look()
         self._setup = None
         ActiveRun.current = ActiveRun(clock, on_sleep, self._seconds_max)
+        ActiveRun.current.on_idle = on_idle
         switch_loops()
 
     def adopt(self) -> None:

@@ -8,8 +8,18 @@ from functools import lru_cache, partial
 from typing import NamedTuple, TypeGuard
 
 from sagaproof._model.event import Applied as AppliedEvent
-from sagaproof._model.event import Called, Ended, Noted, Sent, Told
-from sagaproof._model.fault import CALLABLE, FORWARDED, RAISES, REDIRECTS, Applied, Fault, Learnt, applicable
+from sagaproof._model.event import Called, Choice, Ended, Finished, Noted, Sent, Together, Told
+from sagaproof._model.fault import (
+    CALLABLE,
+    FORWARDED,
+    RAISES,
+    REDIRECTS,
+    Applied,
+    Fault,
+    Lands,
+    Learnt,
+    applicable,
+)
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass, Operation
@@ -23,6 +33,7 @@ __all__ = ["Candidates", "cells_of", "classes_of", "point_class"]
 
 
 _POINTS = (Called, Noted, Sent)
+_POINTS_AND_CHOICES = (Called, Noted, Sent, Choice)
 _IN_BODY = frozenset({Learnt.SOFT, Learnt.ACCEPTED})
 _ROUNDS_MAX = 3
 _LOOP_MIN = 50
@@ -63,6 +74,24 @@ class Candidates:
             if not option.conditional or self._applies(option, called)
         )
 
+    @staticmethod
+    def choices(history: History) -> tuple[Injection, ...]:
+        """Return the switches and redeliveries that extend the history's plan, in trace order.
+
+        They are combined with at most one fault.
+        """
+        if Choice not in history.kinds or len(history.plan.faults) > 1:
+            return ()
+        bound = next((event.preemptions for event in history.of(Together)), None)
+        may_preempt = (
+            bound is None or sum(one.preempts and bool(one.fault) for one in history.of(Choice)) < bound
+        )
+        return tuple(
+            Injection(one.point, one.option)
+            for one in _after_plan(history)
+            if isinstance(one, Choice) and (may_preempt or not one.preempts)
+        )
+
     def in_progress(
         self, point: Point, called: Called | None, world: World, *, is_first: bool
     ) -> tuple[Phase, set[tuple[str, int]]]:
@@ -75,7 +104,7 @@ class Candidates:
         phase = other if called is None else called.phase
         if self._settings.profile.is_lenient and not is_first and phase is not Phase.UNDO:
             return phase, set()
-        options = self._at(operation, phase)
+        options = tuple(one for one in self._at(operation, phase) if not FAULTS[one.fault].is_early)
         if called is not None:
             log = world.log
             keys = (event.effect.key for event in log if isinstance(event, AppliedEvent))
@@ -99,8 +128,10 @@ class Candidates:
     def _options_by_point(
         self, history: History
     ) -> Iterator[tuple[Called | Noted | Sent, tuple[_Option, ...]]]:
-        points = _points(history)
-        if self._settings.profile.is_lenient and history.plan:
+        if history.plan.faults and history.plan.has_choices:
+            return
+        points = [one for one in _after_plan(history) if not isinstance(one, Choice)]
+        if self._settings.profile.is_lenient and history.plan.faults:
             points = [called for called in points if called.phase is Phase.UNDO]
         for called in self._first_rounds(points) if history.ending.how == "hung" else points:
             operation = history.operations[called.point.operation]
@@ -108,7 +139,18 @@ class Candidates:
             if operation.traits:
                 repeats = partial(_repeats_applied_key, history, called)
                 options = _for_call(options, operation, repeats, partial(_has_response, history, called))
-            yield called, options
+            if called.phase is Phase.EVENT:
+                options = tuple(one for one in options if _can_be_early(FAULTS[one.fault], history))
+            yield called, self._for_several_sagas(options) if history.is_interleaved else options
+
+    def _for_several_sagas(self, options: tuple[_Option, ...]) -> tuple[_Option, ...]:
+        """Drop the faults that stop a whole process."""
+        for name in ("crash-*", "cancel*", "store", "pause"):
+            if ("*", name) in self.excluded or any(
+                _stops_process(FAULTS[one.fault], name) for one in options
+            ):
+                self.excluded["*", name] = "the sagas of world.together share one process"
+        return tuple(one for one in options if not _stops_process(FAULTS[one.fault]))
 
     def _first_rounds(self, points: list[Called | Noted | Sent]) -> Iterator[Called | Noted | Sent]:
         """Drop the later iterations of an endless loop, whose number depends only on the run limits."""
@@ -243,6 +285,18 @@ def _needs_restart(fault: Fault) -> bool:
     return fault.learnt is Learnt.DEATH or fault.family == "store" or fault.pauses
 
 
+def _stops_process(fault: Fault, name: str = "") -> bool:
+    """Return whether a fault may end or pause the process, and belongs to the exclusion `name` if given."""
+    return (_needs_restart(fault) or fault.family == "cancel") and name.rstrip("-*") in {"", fault.family}
+
+
+def _can_be_early(fault: Fault, history: History) -> bool:
+    """An early event changes the run before its own point, so it must come first in a plan."""
+    if not fault.is_early:
+        return True
+    return not history.plan and (fault.lands is not Lands.BEFORE_COMMIT or bool(history.commits))
+
+
 def _blocks_escalation(phase: Phase, fault: Fault, times: int) -> str:
     """Return whether a fault blocks escalation permanently, which no single process can handle."""
     if phase is not Phase.ESCALATE:
@@ -256,17 +310,18 @@ def _blocks_escalation(phase: Phase, fault: Fault, times: int) -> str:
     )
 
 
-def _points(history: History) -> list[Called | Noted | Sent]:
-    """Return the unfaulted calls, journal writes and events between the last injection and the saga's end."""
+def _after_plan(history: History) -> list[Called | Noted | Sent | Choice]:
+    """Return the points without a fault between the last injection and the end of the saga or sagas."""
     last = -1
-    found: list[Called | Noted | Sent] = []
+    found: list[Called | Noted | Sent | Choice] = []
     armed = {injection.point for injection in history.plan}
+    running = next((event.sagas for event in history.of(Together)), 1)
     for event in history.events:
-        if isinstance(event, _POINTS):
+        if isinstance(event, _POINTS_AND_CHOICES):
             if event.point in armed:
                 last = len(found)
             found.append(event)
-        elif event.__class__ is Ended:
+        elif event.__class__ is Ended or (event.__class__ is Finished and not (running := running - 1)):
             break
     return [called for called in found[last + 1 :] if called.fault is None]
 
@@ -286,9 +341,9 @@ def classes_of(history: History, plan: Plan) -> tuple[PointClass, ...]:
 
 
 def cells_of(history: History) -> tuple[tuple[PointClass, str], ...]:
-    """Return the point class and fault name of each injection of a run."""
+    """Return the point class and name of each fault of a run."""
     classes = classes_of(history, history.plan)
-    return tuple(_cell(where, one.fault) for where, one in zip(classes, history.plan, strict=True))
+    return tuple(_cell(where, one.fault) for where, one in zip(classes, history.plan.faults, strict=True))
 
 
 @lru_cache(maxsize=4096)

@@ -186,7 +186,7 @@ class Collector:
 
     def count_run(self, result: RunResult) -> None:
         """Count a run in its level."""
-        levels, k = self.campaign.levels, len(result.plan)
+        levels, k = self.campaign.levels, len(result.plan.faults)
         levels[k].run += 1
         if k == self.campaign.settings.faults:
             levels[-1].skipped += result.extension_count
@@ -204,7 +204,7 @@ class Collector:
         """Replace the levels with those of a replay, which is no complete search of any level."""
         self.campaign.replayed = history
         if self.campaign.baseline is not None:
-            sizes = sorted({0, len(plan)})
+            sizes = sorted({0, len(plan.faults)})
             self.campaign.levels = [Level(k, run=1, bound="lower" if k else "exact") for k in sizes]
 
     def count_audit(self, k: int, *, agrees: bool) -> None:
@@ -240,7 +240,7 @@ class Collector:
 
     def count_after_failure(self, result: RunResult) -> None:
         """Count the extensions of a failing plan as skipped."""
-        level = self.campaign.levels[len(result.plan) + 1]
+        level = self.campaign.levels[len(result.plan.faults) + 1]
         level.skipped += result.extension_count
         level.after_failure += result.extension_count
 

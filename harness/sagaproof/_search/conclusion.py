@@ -116,6 +116,8 @@ class Conclusion:
         settings, spoils = self._campaign.settings, False
         if settings.faults < needed:
             why = f"is only reached with {'a fault' if needed == 1 else f'{needed} faults'} or more"
+        elif self._campaign.baseline is not None and self._campaign.baseline.is_interleaved:
+            why = "was never reached; explore each saga by itself too"
         elif settings.is_narrowed:
             why = "was never reached with the selected faults; allow more faults to test it"
         else:

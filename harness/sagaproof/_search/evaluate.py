@@ -61,11 +61,12 @@ class Evaluator:
         if not history.plan:
             history.twin = history
         violations, passed, caveats = self.judge.judge(history)
-        is_last = len(history.plan) >= self._settings.faults
+        is_last = len(history.plan.faults) >= self._settings.faults
         extensions = () if is_last else self.candidates.of(history)
         self.facts.add(history)
         self.coverage.add(history)
-        self.judge.campaign_checks.observe(history)
+        if _is_comparable(history):
+            self.judge.campaign_checks.observe(history)
         return RunResult(
             history.plan,
             history.claim,
@@ -79,11 +80,12 @@ class Evaluator:
             fingerprint_of(history) if self._settings.prunes and not is_last else None,
             caveats,
             self.judge.diagnose(history, violations),
+            self.candidates.choices(history),
         )
 
     def retain(self, history: History) -> None:
         """Retain a history for export if a campaign check needs whole histories."""
-        if self._needs_histories:
+        if self._needs_histories and _is_comparable(history):
             self._histories.append(history.bare())
 
     def export(self) -> Statistics:
@@ -112,11 +114,17 @@ class Evaluator:
         self.judge.campaign_checks.merge(batch.folds, batch.histories, batch.active)
 
 
+def _is_comparable(history: History) -> bool:
+    """Return whether a run is of one saga and one request, as the checks that compare runs assume."""
+    return not history.plan.has_choices and not history.is_interleaved
+
+
 def _is_inert(history: History) -> bool:
     """Return whether only the faulted call could distinguish this run from the fault-free one."""
     twin = history.twin
     return (
         len(history.plan) == 1
+        and not history.plan.has_choices
         and twin is not None
         and signature(history) == signature(twin, faulted_in=history)
     )

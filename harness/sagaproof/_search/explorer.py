@@ -9,13 +9,14 @@ from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
 from dataclasses import replace
 from itertools import islice
 from typing import Final, NamedTuple
 
 from sagaproof._intercept.world_handle import WorldHandle
+from sagaproof._model.event import Together
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import Script
@@ -28,7 +29,7 @@ from sagaproof._search.evaluate import Evaluator
 from sagaproof._search.fault_free import describe_exception, describe_unsuccessful, require_deterministic
 from sagaproof._search.first_problem import EarlyReport, FirstProblem
 from sagaproof._search.frontier import Frontier, Job, Turn
-from sagaproof._search.parallel.executor import Worker, executor_for
+from sagaproof._search.parallel.executor import LocalExecutor, Worker, executor_for
 from sagaproof._search.pruning import Pruner
 from sagaproof._search.results import ResultStore, RunResult
 from sagaproof._search.settings import Settings
@@ -67,6 +68,7 @@ class Explorer:
         early: EarlyReport | None = None,
     ) -> None:
         subject = replace(subject, checks=settings.profile.select(subject.checks))
+        settings = settings.with_families(*subject.implied_families())
         self._scripts = tuple(subject.all_scripts())
         self._settings = settings
         self._runner = runner
@@ -83,7 +85,7 @@ class Explorer:
         self._evaluator = Evaluator(subject, settings, self._collector.error)
         self._frontier = Frontier(settings, self._baselines, lambda: self._evaluator.facts.facts().undos)
         self._pruner = Pruner(subject, self._collector, self._stores)
-        worker = Worker(subject, settings, runner, self._baselines)
+        self._worker = worker = Worker(subject, settings, runner, self._baselines)
         self._executor = executor_for(worker, self._evaluator, self._collector.note)
         self._conclusion = Conclusion(worker, self._evaluator, self._collector, self._stores)
         self._first_problem = FirstProblem(worker, early)
@@ -99,14 +101,15 @@ class Explorer:
             rerun = self._first_problem.try_suspects(self._stores)
             if rerun is not None and self._settings.fail_fast:
                 return rerun
+            self._require_own_databases()
+            self._run_all(self._frontier.choice_turns())
+            self._note_schedules()
             while self._k < self._settings.faults:
                 self._k += 1
                 self._queue_level()
                 self._k = self._frontier.lowest_level(self._k)  # a failed audit reopens earlier levels
-                for turn in self._frontier.turns(self._k, self._settings.runs_max - self._runs):
-                    if self._should_stop():
-                        break
-                    self._run(turn)
+                self._run_all(self._frontier.turns(self._k, self._settings.runs_max - self._runs))
+                self._run_all(self._frontier.choice_turns())
         except KeyboardInterrupt:
             collector.incomplete("interrupted")
             collector.mark_unfinished(self._k)
@@ -123,6 +126,24 @@ class Explorer:
         collector.unchecked(*self._runner.gaps())
         collector.set_measurements(time.perf_counter() - began, code_of(self._runner))
         return collector.campaign
+
+    def _require_own_databases(self) -> None:
+        """Make the runs in this process if workers would write to the same database."""
+        if self._runner.shares_database and not isinstance(self._executor, LocalExecutor):
+            self._executor.close()
+            self._executor = LocalExecutor(self._worker, self._evaluator)
+            self._collector.note(
+                "all runs share one database, so they were made without workers. To use workers, create the "
+                "database in a function-scoped fixture"
+            )
+
+    def _note_schedules(self) -> None:
+        for name, baseline in self._baselines.items():
+            for event in baseline.of(Together):
+                bound = "" if event.preemptions is None else f", with preemptions={event.preemptions}"
+                self._collector.note(
+                    f"{len(self._stores[name].by_plan)} schedules of {event.sagas} sagas{bound}"
+                )
 
     def _should_stop(self) -> bool:
         """Return whether to skip all remaining plans."""
@@ -150,10 +171,18 @@ class Explorer:
         """
         skips_failing = self._settings.profile.is_lenient and not self._settings.has_baseline
         for result in store.take_new(self._k - 1):
+            if result.plan.faults and result.plan.has_choices:
+                continue
             if not (skips_failing and result.violations and result.plan):
                 yield result
             elif self._settings.owns(store.script.name, result.plan):
                 self._collector.count_after_failure(result)
+
+    def _run_all(self, turns: Iterable[Turn]) -> None:
+        for turn in turns:
+            if self._should_stop():
+                break
+            self._run(turn)
 
     def _run(self, turn: Turn) -> None:
         """Run the jobs of a turn, checking the budget between batches."""
@@ -184,8 +213,9 @@ class Explorer:
             left, findings = self._frontier.remaining[self._k], len(self._collector.findings())
             self._on_progress(Progress(self._k, self._runs, left, findings))
         # Store it first, so that a finding has its run even after Ctrl-C.
-        store.add_child(job.parent, job.position, result)
-        if self._k < self._settings.faults:
+        if job.position is not None:
+            store.add_child(job.parent, job.position, result)
+        if self._k < self._settings.faults or job.parent.choices or result.choices:
             store.add(result, job.parent.plan)
         self._frontier.done(job)
         self._record(result, store, job.number, owned=job.owned)
@@ -193,6 +223,8 @@ class Explorer:
     def _record(self, result: RunResult, store: ResultStore, number: int, *, owned: bool) -> None:
         """Charge a run to the budget, and count it unless another shard does."""
         self._runs += 1
+        if result.choices:
+            self._frontier.add_choices(store.script.name, result, number, owned=owned)
         self._has_enough = self._has_enough or not self._enough.isdisjoint(result.violations)
         if owned:
             self._collector.count_run(result)

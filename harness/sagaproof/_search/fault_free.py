@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from sagaproof._model.claim import Claim
+from sagaproof._model.event import Finished
 from sagaproof._model.history import History
 from sagaproof._model.stable_values import alike
 from sagaproof.errors import NotDeterministic
@@ -43,7 +44,10 @@ def describe_unsuccessful(history: History) -> str:
 
 def describe_exception(history: History) -> str:
     """Describe the exception of a fault-free run and its origin, or return an empty string."""
-    ending = history.ending
+    ending, who = history.ending, "the test"
+    first = next(history.of(Finished), None)
+    if first is not None and ending.how != "raised":  # a later saga may be meant to fail
+        ending, who = first.ending, f"saga {first.saga}"
     if ending.how != "raised" or not ending.errors:
         return ""
     newest = ending.errors[0]
@@ -51,7 +55,7 @@ def describe_exception(history: History) -> str:
     text = next(iter(newest.text.splitlines()), "")
     failed = _first_failure(history)
     why = f", after {failed}" if failed else ""
-    return f"without any fault the test raised {newest.type}: {text}{where}{why}. Fix that first"
+    return f"without any fault {who} raised {newest.type}: {text}{where}{why}. Fix that first"
 
 
 def _first_failure(history: History) -> str:

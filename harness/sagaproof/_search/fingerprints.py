@@ -128,7 +128,7 @@ def _certainties(history: History) -> Hashable:
     """
     return _timeouts_between(history), tuple(
         (one.point, _certainty(FAULTS[one.fault], history.operations[one.point.operation]))
-        for one in history.plan
+        for one in history.plan.faults
     )
 
 

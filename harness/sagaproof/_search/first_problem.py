@@ -7,7 +7,8 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from sagaproof._checks.protocol import RunName
-from sagaproof._model.plan import EMPTY, Plan
+from sagaproof._model.history import History
+from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.script import Script
 from sagaproof._problems.diagnosis import Cause
 from sagaproof._search.campaign import Campaign
@@ -32,6 +33,14 @@ class EarlyReport(NamedTuple):
 
     show: Callable[[Campaign], bool]
     suspects: Sequence[RunName] = ()
+
+
+def _next_steps(result: RunResult, history: History) -> Sequence[Injection]:
+    """Return the faults and choices that extend a plan, in trace order."""
+    if not result.choices:
+        return result.extensions
+    order = {getattr(event, "point", None): at for at, event in reversed(list(enumerate(history.events)))}
+    return sorted((*result.extensions, *result.choices), key=lambda one: order[one.point])
 
 
 class FirstProblem:
@@ -78,10 +87,14 @@ class FirstProblem:
         """
         worker, plan = self._worker, EMPTY
         evaluator = Evaluator(worker.subject, worker.settings)
-        result = evaluator.evaluate(worker.baselines[script])
-        while (added := next((one for one in result.extensions if one in suspect), None)) is not None:
+        history = worker.baselines[script]
+        result = evaluator.evaluate(history)
+        while (
+            added := next((one for one in _next_steps(result, history) if one in suspect), None)
+        ) is not None:
             plan = plan.plus(added)
-            result = evaluator.evaluate(worker.history(script, plan))
+            history = worker.history(script, plan)
+            result = evaluator.evaluate(history)
             if result.violations:
                 return plan
         return EMPTY

@@ -30,12 +30,13 @@ _TURN_SIZE: Final = 200
 class Job(NamedTuple):
     """A plan to run: the extension of `parent` at `position`.
 
-    `number` orders the plans of a campaign alike in all shards. `owned`: this shard counts the run.
+    `number` orders the plans of a campaign alike in all shards. `owned`: this shard counts the run. A plan
+    that adds one of the parent's choices instead of a fault has no position.
     """
 
     plan: Plan
     parent: RunResult
-    position: int
+    position: int | None
     number: int
     owned: bool
 
@@ -70,15 +71,29 @@ class Frontier:
         self._undos = undos
         self._groups: dict[int, dict[str, list[_Group]]] = {}
         self._priorities: dict[str, _Priority] = {}
+        self._choices: dict[str, list[Job]] = {}
         self._number = 0
         self.remaining: Counter[int] = Counter()
 
     def add(self, script: str, parent: RunResult) -> None:
         """Queue all extensions of a plan."""
-        k, size = len(parent.plan) + 1, len(parent.extensions)
+        k, size = len(parent.plan.faults) + 1, len(parent.extensions)
         self._groups.setdefault(k, {}).setdefault(script, []).append(_Group(parent, range(size)))
         if self._settings.owns(script, parent.plan):
             self.remaining[k] += size
+
+    def add_choices(self, script: str, parent: RunResult, number: int, *, owned: bool) -> None:
+        """Queue the plans that add a switch or a redelivery. They stay in the parent's level and shard."""
+        jobs = [Job(parent.plan.plus(choice), parent, None, number, owned) for choice in parent.choices]
+        self._choices.setdefault(script, []).extend(jobs)
+        self.remaining[len(parent.plan.faults)] += owned * len(jobs)
+
+    def choice_turns(self) -> Iterator[Turn]:
+        """Dequeue the plans from `add_choices`, including those that are added meanwhile."""
+        while self._choices:
+            script = next(iter(self._choices))
+            jobs = self._choices.pop(script)
+            yield Turn(script, iter(jobs), len(jobs))
 
     def lowest_level(self, default: int) -> int:
         """Return the smallest number of faults of any queued plan."""
@@ -101,7 +116,7 @@ class Frontier:
 
     def done(self, job: Job) -> None:
         """Mark a job as run."""
-        self.remaining[len(job.plan)] -= job.owned
+        self.remaining[len(job.plan.faults)] -= job.owned
 
     def reserve_numbers(self, plans: int) -> int:
         """Reserve sequence numbers and return the first."""

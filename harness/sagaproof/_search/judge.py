@@ -11,6 +11,7 @@ from sagaproof._checks.campaign_check import CampaignCheck, Check, Fold, JoinedF
 from sagaproof._checks.protocol import NOT_REACHED, Facts, RunCheck, RunName, State, Verdict, verdict_of
 from sagaproof._checks.surfaced import Caveat, Surfaced
 from sagaproof._model.history import History
+from sagaproof._model.interleaving import Saga, is_preempted, sagas_of
 from sagaproof._problems.diagnosis import Cause, diagnose
 from sagaproof._search.settings import Settings
 from sagaproof._search.sometimes import SometimesTracker
@@ -19,6 +20,14 @@ from sagaproof._sometimes.protocol import Sometimes
 __all__ = ["CampaignChecks", "CheckError", "Judge", "Verdicts"]
 
 _ERRORS_MAX: Final = 1000  # bounds the number of distinct errors recorded
+
+_OF_THE_WHOLE: Final = frozenset(
+    {"terminates", "books-balance", "same-as-serial", "user-invariant", "user-assertion"}
+)
+"""With several sagas, the checks that judge the whole run. The others judge each saga."""
+
+_REPLACED: Final = "same-as-twin"
+"""With several sagas, `same-as-serial` takes its place."""
 
 
 class CheckError(NamedTuple):
@@ -59,13 +68,32 @@ class Judge:
 
     def judge(self, history: History) -> Verdicts:
         """Apply the run checks to a history."""
+        if not history.is_interleaved:
+            return self._judge(history, self._checks, history)
+        whole = self._judge(history, [one for one in self._checks if one.slug in _OF_THE_WHOLE], history)
+        violations, passed, caveats = whole.violations, whole.passed, whole.caveats
+        for saga, verdicts in self._judge_sagas(history):
+            for slug, verdict in verdicts.violations.items():
+                calls = tuple(saga.calls[call] for call in verdict.calls if call in range(len(saga.calls)))
+                claim = f"saga {saga.history.saga}: {verdict.claim}"
+                violations.setdefault(slug, verdict._replace(claim=claim, calls=calls))
+            passed, caveats = passed | verdicts.passed, (*caveats, *verdicts.caveats)
+        passed = passed.difference(violations)
+        return Verdicts(violations, self._interned.setdefault(passed, passed), () if violations else caveats)
+
+    def _judge_sagas(self, history: History) -> Iterator[tuple[Saga, Verdicts]]:
+        checks = [one for one in self._checks if one.slug not in _OF_THE_WHOLE and one.slug != _REPLACED]
+        for saga in () if history.ending.how == "hung" else sagas_of(history):
+            yield saga, self._judge(saga.history, checks, history)
+
+    def _judge(self, history: History, checks: Iterable[RunCheck], whole: History) -> Verdicts:
         violations: dict[str, Verdict] = {}
         passed: list[str] = []
         view, surfaced = self.best_effort.view(history), None
         if self._level.is_lenient:
             surfaced = Surfaced(view, requires_names=self._level.requires_names)
             history.accepted = view.accepted = frozenset(surfaced.accepted)
-        for check in self._checks:
+        for check in checks:
             try:
                 verdict = (
                     check.judge(history) if view is history else self.best_effort.judge(check, history, view)
@@ -74,8 +102,8 @@ class Judge:
                     continue
                 state = verdict_of(verdict).state
             except Exception as error:  # noqa: BLE001  # a broken check must not lose the findings
-                run = (history.script.name, history.plan)
-                self.check_raised(check, f"under plan '{history.plan}'", error, run=run)
+                run = (whole.script.name, whole.plan)
+                self.check_raised(check, f"under plan '{whole.plan}'", error, run=run)
                 continue
             if state is State.HELD or (
                 state is State.VIOLATED and surfaced is not None and surfaced.excuses(check.slug, verdict)
@@ -89,7 +117,17 @@ class Judge:
 
     def diagnose(self, history: History, violations: Mapping[str, Verdict]) -> tuple[Cause, ...]:
         """Return the cause of each violation of a history that has been judged."""
-        return diagnose(self.best_effort.view(history), violations) if violations else ()
+        if not violations:
+            return ()
+        causes: dict[str, Cause] = {}
+        # After a preemption, whatever a serial run does not show too is due to the race.
+        is_serial = history.is_interleaved and not is_preempted(history)
+        for saga, verdicts in self._judge_sagas(history) if is_serial else ():
+            own = zip(verdicts.violations, self.diagnose(saga.history, verdicts.violations), strict=True)
+            causes = dict(own) | causes
+        rest = {slug: verdict for slug, verdict in violations.items() if slug not in causes}
+        causes.update(zip(rest, diagnose(self.best_effort.view(history), rest), strict=True))
+        return tuple(causes[slug] for slug in violations)
 
     def applies(self, check: Check, facts: Facts) -> bool:
         """Return whether a check applies. One that raises does not."""

@@ -37,9 +37,9 @@ class Profile(NamedTuple):
         return tuple(check for check in checks if not self.is_lenient or check.slug not in _STRICT_ONLY)
 
 
-_BASIC_FAULTS: Final = frozenset({"503", "422", "timeout", "lost"})
+_BASIC_FAULTS: Final = frozenset({"503", "422", "timeout", "lost", "commit-fails"})
 _STANDARD_FAULTS: Final = _BASIC_FAULTS | {
-    *("outage", "429", "500-applied"),
+    *("outage", "429", "500-applied", "commit-lost"),
     *("late", "late-undo", "late-end", "duplicate", "again"),
     *("crash-before", "crash-after", "crash-late"),
 }
@@ -53,6 +53,7 @@ _LENIENT_CHECKS: Final = frozenset(
         *("no-unwind-past-pivot", "ambiguous-pivot-is-pivot", "rejected-pivot-unwinds"),
         *("completed-is-complete", "compensated-is-clean", "same-as-twin"),
         *("truthful-claim", "truthful-to-agent"),
+        *("rows-match-outcome", "commit-before-pivot", "same-as-serial"),
         *("terminates", "user-invariant", "user-assertion"),
     }
 )

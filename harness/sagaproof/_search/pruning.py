@@ -129,7 +129,7 @@ class Pruner:
         self, store: ResultStore, results: list[RunResult]
     ) -> tuple[list[RunResult], list[_Pruned]]:
         """Divide one script's results into those to extend and those to prune."""
-        if not self._enabled or not results or not results[0].plan:
+        if not self._enabled or not results or not results[0].plan.faults:
             return list(results), []
         rules = _Rules(self._subject, store)
         classes: dict[Hashable, list[RunResult]] = {}
@@ -242,7 +242,7 @@ class _Rules:
     """The two rules, given the behavior that the saga has shown in any stored run of a script."""
 
     def __init__(self, subject: Subject, store: ResultStore) -> None:
-        results = store.by_plan.values()
+        results = [one for one in store.by_plan.values() if one.fingerprint and not one.plan.has_choices]
         fingerprints = [_fingerprint(result) for result in results]
         self._restarts = subject.driver.restarts  # a new process may repeat abandoned calls
         self._cancels = subject.driver.asynchronous  # a deadline may cancel it without a clock being read

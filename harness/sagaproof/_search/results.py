@@ -43,6 +43,7 @@ class RunResult(NamedTuple):
         fingerprint: The input of the pruning rules. None at the last level, or if pruning is off.
         caveats: The warnings of a run that violates no check.
         causes: The cause of each violation, in the same order.
+        choices: The switches and redeliveries that can be added to the plan.
     """
 
     plan: Plan
@@ -57,6 +58,7 @@ class RunResult(NamedTuple):
     fingerprint: Fingerprint | None = None
     caveats: tuple[Caveat, ...] = ()
     causes: tuple[Cause, ...] = ()
+    choices: tuple[Injection, ...] = ()
 
 
 class _Summary(NamedTuple):
@@ -97,6 +99,8 @@ class ResultStore:
         self._new: dict[int, list[RunResult]] = {}
         self._children: dict[Plan, _Children] = {}
         self._interned: dict[Hashable, Any] = {}
+        self._without_choices: set[tuple[str, str, str]] = set()
+        """The operation, fault and check of each violation by one fault alone."""
         self.inherit()
 
     def inherit(self) -> None:
@@ -121,7 +125,12 @@ class ResultStore:
             trace, full_trace = self._intern(fingerprint.trace), self._intern(fingerprint.full_trace)
             fingerprint = fingerprint._replace(trace=trace, full_trace=full_trace)
         result = self.by_plan[result.plan] = result._replace(extensions=extensions, fingerprint=fingerprint)
-        self._new.setdefault(len(result.plan), []).append(result)
+        self._new.setdefault(len(result.plan.faults), []).append(result)
+        if len(result.plan) == len(result.plan.faults) == 1:
+            [only] = result.plan
+            self._without_choices.update(
+                (only.point.operation, only.fault, slug) for slug in result.violations
+            )
         if parent is not None:
             self.parents[result.plan] = parent
 
@@ -133,7 +142,7 @@ class ResultStore:
         """Store the outcome of the extension of `parent` at `position`."""
         if parent.plan not in self._children:
             self._children[parent.plan] = _Children(parent, [None] * len(parent.extensions))
-        where, _ = result.cells[result.plan.index(parent.extensions[position])]
+        where, _ = result.cells[result.plan.faults.index(parent.extensions[position])]
         summary = _Summary(result.claim, frozenset(result.violations), result.passed, where)
         self._children[parent.plan].summaries[position] = self._intern(summary)
 
@@ -157,12 +166,21 @@ class ResultStore:
                 continue
             parent, found = known.parent, known.summaries[known.parent.extensions.index(added)]
             if found is not None:
-                cells = (*parent.cells[:at], (found.where, added.fault), *parent.cells[at:])
+                place = plan.faults.index(added)
+                cells = (*parent.cells[:place], (found.where, added.fault), *parent.cells[place:])
                 return StoredRun(found.claim, found.violated, cells, parent.plan)
         raise KeyError(plan)
 
     def subset_violates(self, plan: Plan, slug: str) -> bool:
-        """Return whether a subset of the plan already violates the same check."""
+        """Return whether a subset of the plan already violates the same check.
+
+        A choice renumbers the calls after it, so the fault of such a plan may be at any call of its
+        operation.
+        """
+        if plan.has_choices and any(
+            (one.point.operation, one.fault, slug) in self._without_choices for one in plan
+        ):
+            return True
         results = (self.by_plan.get(part) for part in plan.proper_subsets())
         return any(result is not None and slug in result.violations for result in results)
 

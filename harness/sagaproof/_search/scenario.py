@@ -25,7 +25,7 @@ class Scenario:
     Attributes:
         name: The name used on the command line and in reports.
         story: A description for the reader.
-        systems: The names of the systems in the world.
+        systems: The systems in the world: registered names, or `module:name`.
         body: A function that runs the saga against the world.
         agent: A function that builds a saga, which is then fed the calls of `scripts`.
         recover: Runs in the new process after a crash. With `body` it returns the reported outcome; with
@@ -41,6 +41,7 @@ class Scenario:
         expected: A JSON file of the exact findings that the scenario must have.
         needs: A sagaproof extra that has the same name as the package it installs. If that is missing,
             `sagaproof run` skips the scenario unless it is named.
+        redeliver: With `body`, a function that handles the same request again, after the end or a crash.
     """
 
     name: str
@@ -59,6 +60,7 @@ class Scenario:
     settings: Settings = field(default_factory=Settings)
     expected: Path | None = None
     needs: str = ""
+    redeliver: Callable[[WorldHandle], Any] | None = None
 
     @property
     def missing(self) -> bool:

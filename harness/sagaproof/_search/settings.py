@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import re
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
 from typing import Final, NamedTuple
 from urllib.parse import urlsplit
@@ -248,6 +248,13 @@ class Settings(CampaignOptions):
             or bool(self.exclude or self.when or self.best_effort)
         )
 
+    def with_families(self, *names: str) -> Settings:
+        """Return the settings with these families added, unless `families` says to use only certain ones."""
+        added = [f"+{name}" for name in names if f"+{name}" not in self.families]
+        if not added or any(not name.startswith("+") for name in self.families):
+            return self
+        return replace(self, families=(*self.families, *added))
+
     def owns(self, script: str, parent: Plan) -> bool:
         """Return whether this campaign counts the extensions of `parent`. Only a shard may not."""
         return self.shard is None or self.shard.owns(script, parent)
@@ -257,7 +264,9 @@ class Settings(CampaignOptions):
         return tuple(
             fault
             for fault in FAULTS.values()
-            if (self.statuses == "all" or fault.representative is None) and self._selects(fault)
+            if (self.statuses == "all" or fault.representative is None)
+            and not fault.is_choice
+            and self._selects(fault)
         )
 
     def _selects(self, fault: Fault) -> bool:

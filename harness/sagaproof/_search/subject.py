@@ -42,6 +42,13 @@ class Subject:
         for script in self.scripts:
             yield from script.endings()
 
+    def implied_families(self) -> Iterator[str]:
+        """The fault families that a test asks for by declaring a database or redelivery."""
+        if any(one.is_commit for system in self.systems.values() for one in system.operations().values()):
+            yield "early event"
+        if getattr(self.driver, "redeliver", None) is not None:
+            yield "crash"
+
 
 @contextmanager
 def runner_of(

@@ -16,7 +16,7 @@ from typing import Any, Final, TypeAlias
 from sagaproof._model.stable_values import steady
 from sagaproof.saga.redaction import REDACTED, is_secret
 
-__all__ = ["Normalizer", "is_masked", "leaves", "plain", "prints_itself"]
+__all__ = ["Normalizer", "is_masked", "leaves", "masked_times", "plain", "prints_itself"]
 
 Path: TypeAlias = tuple[str, ...]
 
@@ -91,7 +91,7 @@ class Normalizer:
         if isinstance(value, list):
             return [self._normal(inner, (*path, "*"), shortest) for inner in value]
         if isinstance(value, str):
-            return _TIMESTAMP.sub(_TIME, self._aliased(value, shortest))
+            return masked_times(self._aliased(value, shortest))
         if isinstance(value, int | float) and value >= _EPOCH_MIN and _TIME_FIELD.search(path[-1]):
             return _TIME
         return self._aliases.get(str(value), value) if shortest == 1 else value
@@ -102,6 +102,11 @@ class Normalizer:
             return text
         any_of = "|".join(map(re.escape, sorted(found, key=len, reverse=True)))
         return re.sub(rf"(?<![^\W_])({any_of})(?![^\W_])", lambda match: self._aliases[match[0]], text)
+
+
+def masked_times(text: str) -> str:
+    """Replace the timestamps in a text."""
+    return _TIMESTAMP.sub(_TIME, text)
 
 
 def _differences(one: Any, other: Any, path: Path) -> Iterator[Path]:

@@ -15,7 +15,8 @@ class Delivery(NamedTuple):
     """One call as it arrives at a system.
 
     With `target_key` it undoes or fences the call with that key, and `args` is empty. `request` is the
-    original request, for a system that forwards it.
+    original request, for a system that forwards it. `reverts` is the earlier commit, by its logical call,
+    whose rows a commit restores.
     """
 
     operation: str
@@ -25,6 +26,7 @@ class Delivery(NamedTuple):
     target_key: str | None = None
     request: Any = None
     over_http: bool = False
+    reverts: int | None = None
 
 
 class Emission(NamedTuple):

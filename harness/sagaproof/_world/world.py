@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sysconfig
 import traceback
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from types import MappingProxyType
 from typing import Any, Final, NamedTuple
@@ -68,6 +68,9 @@ class World:
         self.tables: dict[tuple[str, str], TableInfo] = {}
         for system in self.systems.values():
             self._join(system)
+        self.has_database = any(operation.is_commit for operation in self.operations.values())
+        self.uncommitted: Callable[[int | None], tuple[str, ...]] = lambda _saga: ()
+        """Returns the tables in which one saga, or with None any, has uncommitted writes."""
 
     def _join(self, system: System) -> None:
         system.clock, system.ids = self.clock, self.ids
@@ -232,7 +235,7 @@ class World:
             key=delivery.key,
             args=delivery.args,
             changes=handled.changes,
-            undoes=self._target(undoes),
+            undoes=None if operation.is_commit else self._target(undoes),
             environment=again and not operation.keyed and not operation.undoes,
         )
         self.standing.add(effect, operation)

@@ -7,7 +7,7 @@ from typing import Final
 
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
-from sagaproof._model.event import Answered, Asked, Died, Noted, Restarted
+from sagaproof._model.event import Answered, Asked, Died, Restarted
 from sagaproof._model.fault import Learnt
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Call, History
@@ -51,11 +51,7 @@ def steps_forward(history: History) -> Iterator[Call]:
 
 def last_note(history: History, before: int) -> int:
     """Return the position of the last stored durable write before this position, or -1."""
-    for at in range(before - 1, -1, -1):
-        event = history.events[at]
-        if isinstance(event, Noted) and event.kept:
-            return at
-    return -1
+    return next((at for at, _ in reversed(history.records) if at < before), -1)
 
 
 def came_back(history: History, call: Call, death: int, *, by_agent: bool) -> bool:

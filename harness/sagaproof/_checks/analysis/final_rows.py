@@ -37,12 +37,13 @@ class FinalRow(NamedTuple):
 def final_rows(history: History) -> list[FinalRow]:
     """Return the changed rows, in the order of their first writes.
 
-    Escalations, settled rows and concurrent writes are omitted.
+    Escalations, commits, settled rows and concurrent writes are omitted.
     """
     first: dict[_At, Record | None] = {}
     last: dict[_At, tuple[Record | None, int]] = {}
     for effect in history.effects:
-        if not history.operations[effect.full].escalates:
+        operation = history.operations[effect.full]
+        if not operation.escalates and not operation.is_commit:
             for change in effect.changes:
                 at = (effect.system, change.table, change.key)
                 first.setdefault(at, change.before)

@@ -6,9 +6,9 @@ from functools import lru_cache
 from pathlib import PurePath
 from typing import Final
 
-from sagaproof._model.claim import Claim
+from sagaproof._model.claim import Claim, Ending
 from sagaproof._model.effect import Effect
-from sagaproof._model.event import Called
+from sagaproof._model.event import Called, Finished
 from sagaproof._model.history import Call, History
 
 __all__ = [
@@ -109,12 +109,18 @@ def _short(site: str) -> str:
 
 def reported(history: History) -> str:
     """Describe the reported outcome, as the start of a sentence."""
-    if history.claim is None:
+    if history.is_interleaved and history.ending.how == "returned":
+        finished = sorted(history.of(Finished), key=lambda event: event.saga)
+        return " and ".join(f"saga {event.saga} {_outcome_text(event.ending)}" for event in finished)
+    return _outcome_text(history.ending)
+
+
+def _outcome_text(ending: Ending) -> str:
+    if ending.claim is None:
         return "the saga did not finish"
-    if history.claim is Claim.RAISED:
-        errors = history.ending.errors
-        return f"raised {errors[0].type}" if errors else "reported a failure"
-    return f"reported '{history.claim}'"
+    if ending.claim is Claim.RAISED:
+        return f"raised {ending.errors[0].type}" if ending.errors else "reported a failure"
+    return f"reported '{ending.claim}'"
 
 
 def _amount_text(effect: Effect, before: str = "") -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Hashable
 
+from sagaproof._checks.analysis.committed_rows import has_pending_outbox
 from sagaproof._checks.analysis.human_decisions import left_unasked
 from sagaproof._checks.analysis.responses import told_text
 from sagaproof._checks.analysis.wording import call_at, effect_text, intent_text
@@ -24,7 +25,7 @@ class CompletedIsComplete:
     run, ignoring ids, and none was partly compensated. The fault-free run itself must not compensate. Extra
     effects are left to `applied-once`. If a person resolved an escalation, steps that the agent never
     requested are not required. Neither is the work of a background task that escalated: the saga had already
-    returned, so it could not report *escalated*.
+    returned, so it could not report *escalated*. Nothing is missing while an outbox row is still pending.
     """
 
     slug = "completed-is-complete"
@@ -44,7 +45,7 @@ class CompletedIsComplete:
             verdict = _judge_undone(history, of_its_own=twin is history)
             if verdict is not None:
                 return verdict
-        if twin is history or history.is_like_twin:
+        if twin is history or history.is_like_twin or has_pending_outbox(history):
             return HELD
         missing = twin.net - history.net - left_unasked(history, twin) - _escalated_later(history, twin)
         if missing:

@@ -16,7 +16,7 @@ from sagaproof._checks.analysis.crash import (
 )
 from sagaproof._checks.analysis.wording import call_at, call_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
-from sagaproof._model.event import Asked, Died, Noted
+from sagaproof._model.event import Asked, Died
 from sagaproof._model.history import Call, History
 from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.operation import EffectClass
@@ -64,7 +64,7 @@ class WrittenAhead:
 
 def _writes_durably(history: History) -> bool:
     """Whether the fault-free run writes to a durable store."""
-    return any(event.__class__ is Noted for event in (history.twin or history).events)
+    return bool((history.twin or history).records)
 
 
 def _open_at(history: History, death: int) -> Iterator[Call]:
@@ -93,7 +93,7 @@ def _tools_around(history: History, call: Call) -> Iterator[Call]:
 
 
 def _is_written(history: History, call: Call) -> bool:
-    records = [words_of(e.record) for e in history.events[: call.started] if isinstance(e, Noted) and e.kept]
+    records = [words_of(record) for at, record in history.records if at < call.started]
     key = call.first.key
     if key is not None and any(mentions(words, key) for words in records):
         return True

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from itertools import zip_longest
 from typing import Final, NamedTuple
 
+from sagaproof._checks.analysis.committed_rows import rows_left
 from sagaproof._checks.analysis.wording import effect_text
 from sagaproof._model.effect import Change, Effect, Record
 from sagaproof._model.event import Applied, Called, Wrote
@@ -154,7 +155,7 @@ def world_rows(history: History) -> tuple[WorldRow, ...]:
     """
     here = _touched(history)
     free = here if history.twin is None else _touched(history.twin)
-    owed = {(d.system, d.table, d.key, d.field) for d in history.differences}
+    owed = {(d.system, d.table, d.key, d.field) for d in (*history.differences, *rows_left(history))}
     found: list[WorldRow] = []
     for place in dict.fromkeys((*here, *free)):
         start = (here[place] if place in here else free[place]).before

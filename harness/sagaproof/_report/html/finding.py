@@ -82,7 +82,7 @@ class Lanes(NamedTuple):
 
 
 def lanes(finding: FindingPart) -> Lanes:
-    """Lay out the timeline with one lane per system or store."""
+    """Lay out the timeline with one lane per system or store, or one per saga if there are several."""
     steps = finding.timeline
     systems = tuple(dict.fromkeys(filter(None, map(_system, steps))))
     differing = finding.twin.step if finding.twin else ""
@@ -96,19 +96,26 @@ def lanes(finding: FindingPart) -> Lanes:
 
 
 def short_timeline(finding: FindingPart) -> Lanes:
-    """Lay out the rows that the console shows, and all changes of time, in a single lane."""
+    """Lay out the rows that the console shows, and all changes of time, in one lane or one per saga."""
     shown = {id(step) for block in excerpt(finding) for step in block.steps}
     rows, omitted = [], 0
-    for row in lanes(finding).rows:
+    whole, has_sagas = lanes(finding), any(step.saga for step in finding.timeline)
+    for row in whole.rows:
         if id(row.step) in shown or row.step.kind in _NEVER_OMITTED:
-            rows.append(row._replace(lane=None if row.lane is None else 0, diverges=False, omitted=omitted))
+            rows.append(
+                row._replace(
+                    lane=row.lane if has_sagas or row.lane is None else 0, diverges=False, omitted=omitted
+                )
+            )
             omitted = 0
         elif row.step.kind != "noted":
             omitted += 1
-    return Lanes(("effect",), tuple(rows))
+    return Lanes(whole.systems if has_sagas else ("effect",), tuple(rows))
 
 
 def _system(step: Step) -> str:
+    if step.saga:
+        return f"saga {step.saga}"
     return step.operation.partition(".")[0] if step.kind in _SYSTEM_KINDS else ""
 
 

@@ -126,6 +126,8 @@ def _wrapped(head: str, text: str, width: int) -> list[str]:
 
 
 def _lines(blocks: Sequence[Block], words: dict[int, str], width: int) -> list[str]:
+    sagas = max((step.saga for block in blocks for step in block.steps), default=0)
+    width -= len(_gutter(0, sagas))
     made = [step for block in blocks for step in block.steps if step.kind == "call"]
     told = min(max((len(step.told) for step in made), default=0), _RESPONSE_MAX)
     remark = min(max((len(step.remark) for step in made), default=0), _REMARK_MAX)
@@ -136,8 +138,17 @@ def _lines(blocks: Sequence[Block], words: dict[int, str], width: int) -> list[s
         if block.hidden:
             lines.append(f"     ... {block.hidden} more rows ...")
         for step in block.steps:
-            lines.extend(_call(step, words, columns) if step.kind == "call" else _event(step, words, width))
+            rows = _call(step, words, columns) if step.kind == "call" else _event(step, words, width)
+            rows += (shorten(f"       {row}", width) for row in step.rows)
+            lines += (_gutter(step.saga if row is rows[0] else 0, sagas) + row for row in rows)
     return lines
+
+
+def _gutter(saga: int, sagas: int) -> str:
+    """Return a lane for each of several sagas, with the number of the one that a row belongs to."""
+    return (
+        f"   {' '.join(str(saga) if lane == saga else '|' for lane in range(1, sagas + 1))}" if sagas else ""
+    )
 
 
 def _call(step: Step, words: dict[int, str], columns: _Columns) -> list[str]:
@@ -175,7 +186,7 @@ class Block(NamedTuple):
 def excerpt(finding: FindingPart) -> list[Block]:
     """Select the rows to show: all of a short timeline, or the ends and notable rows of a long one."""
     steps = _without_routine_writes(finding.timeline)
-    if steps and steps[-1].kind == "ended" and finding.claim in _OUTCOMES:
+    if steps and steps[-1].kind == "ended" and not steps[-1].saga and finding.claim in _OUTCOMES:
         steps = steps[:-1]  # the title of the card already states it
     if len(steps) <= _ROWS_MAX:
         return [Block(0, steps)]

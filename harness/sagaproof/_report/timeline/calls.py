@@ -156,6 +156,7 @@ class CallRows:
             happened=_outcome(attempts, self._history.tables),
             applied=len(attempts.effects),
             remark=_remark(attempts, self._history.tables),
+            rows=_committed_rows(attempts, self._history.tables),
             undoes=None if undoes is None else undoes + 1,
             undoes_certain=call.undoes is None or call.undoes.certain,
             faults=tuple(dict.fromkeys(number for number in faults if number is not None)),
@@ -189,6 +190,9 @@ class CallRows:
 
 def _responses(attempts: _Attempts) -> str:
     """Summarize the responses to the attempts: `503 x3, then ok`."""
+    told = attempts.arrivals[-1].told
+    if attempts.call.operation.is_commit and told is not None and not told.ok:
+        return "error"
     words = (_response(arrival.told) for arrival in attempts.arrivals)
     return ", then ".join(_times(word, len(list(same))) for word, same in groupby(words))
 
@@ -217,6 +221,8 @@ def _outcome(attempts: _Attempts, tables: Tables) -> str:
         return f"rejected: {last.status} {last.code}".rstrip()
     if attempts.ok:
         return "no change"
+    if attempts.call.operation.is_commit:
+        return "rolled back"
     return "not applied" if attempts.lands is None else f"delayed, arrives {attempts.lands.value}"
 
 
@@ -226,6 +232,8 @@ def _remark(attempts: _Attempts, tables: Tables) -> str:
     undoes = attempts.call.undoes
     if undoes is not None and undoes.call is not None:
         words.append(f"{'' if undoes.certain else 'probably '}undoes call {undoes.call + 1}")
+    elif attempts.call.operation.is_commit:
+        words.extend([] if attempts.effects else ["rolled back"])
     else:
         words.extend(
             dict.fromkeys(filter(None, (_effect_summary(effect, tables) for effect in attempts.effects)))
@@ -235,6 +243,13 @@ def _remark(attempts: _Attempts, tables: Tables) -> str:
     if attempts.first.point.attempt > 1:
         words.append(f"attempt {attempts.first.point.attempt}")
     return ", ".join(words)
+
+
+def _committed_rows(attempts: _Attempts, tables: Tables) -> tuple[str, ...]:
+    effects = attempts.effects if attempts.call.operation.is_commit else []
+    changes = [(effect.system, change) for effect in effects for change in effect.changes]
+    rows = [changes_text(system, [change], tables) for system, change in changes[:_CHANGES_MAX]]
+    return (*rows, f"{len(changes) - len(rows)} more") if len(changes) > len(rows) else tuple(rows)
 
 
 def _effect_text(effect: Effect, tables: Tables) -> str:

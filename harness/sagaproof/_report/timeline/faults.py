@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from sagaproof._model.event import Called, Noted, Sent
+from sagaproof._model.event import Called, Choice, Noted, Sent
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.plan import ALL, Injection, Plan
@@ -26,7 +26,7 @@ class FaultIndex:
     def __init__(self, plan: Plan, history: History | None) -> None:
         self.order: list[Injection] = _in_order(plan, history)
 
-    def number_at(self, called: Called | Noted | Sent) -> int | None:
+    def number_at(self, called: Called | Noted | Sent | Choice) -> int | None:
         """Return the 1-based number of the fault injected here, if any."""
         if called.fault is None:
             return None
@@ -66,7 +66,7 @@ def fault_parts(plan: Plan, history: History | None) -> tuple[FaultPart, ...]:
 def _in_order(plan: Plan, history: History | None) -> list[Injection]:
     met: dict[object, int] = {}
     for position, event in enumerate(() if history is None else history.events):
-        if isinstance(event, Called | Noted | Sent):
+        if isinstance(event, Called | Noted | Sent | Choice):
             met.setdefault(event.point, position)
     return sorted(plan, key=lambda injection: (met.get(injection.point, len(met)), injection))
 
@@ -78,7 +78,7 @@ def _describe(injection: Injection, *, at_write: bool | None) -> str:
         words += ", on every attempt"
     elif injection.times > 1:
         words += f", {injection.times} times"
-    if injection.point.attempt > 1:
+    if injection.point.attempt > 1 and not fault.is_choice:
         words += f", at attempt {injection.point.attempt}"
     if injection.point.restart:
         words += f", after restart {injection.point.restart}"

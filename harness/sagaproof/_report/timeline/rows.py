@@ -9,17 +9,21 @@ from typing import Any, Final
 from sagaproof._model.claim import Ending
 from sagaproof._model.event import (
     Asked,
+    Blocked,
     Broke,
     Called,
+    Choice,
     Died,
     Ended,
     Event,
+    Finished,
     Heard,
     Landed,
     Logged,
     Noted,
     Notified,
     Paused,
+    Redelivered,
     Restarted,
     Sent,
     Slept,
@@ -30,6 +34,7 @@ from sagaproof._model.event import (
 )
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
+from sagaproof._model.interleaving import owners
 from sagaproof._report.formatting import PathShortener, one_line, round_time
 from sagaproof._report.schema import Step
 from sagaproof._report.timeline.calls import CallRows, changes_text
@@ -58,6 +63,8 @@ class _Timeline:
         self._sites = sites
         self._fold = fold
         self._faults = FaultIndex(history.plan, history)
+        self._owners = owners(history) if history.is_interleaved else []
+        self._saga = 0
         self._began = False
         self._shown_until = -1.0
         self._slow = {e.point for e in history.of(Called) if e.fault is not None and FAULTS[e.fault].slow}
@@ -72,7 +79,12 @@ class _Timeline:
             Sent: events.sent,
             Notified: events.notified,
             Heard: events.heard,
-            **dict.fromkeys((Died, Spoiled, Restarted, Paused, Woke), process_row),
+            **dict.fromkeys((Died, Spoiled, Paused, Woke), process_row),
+            Restarted: self._restarted,
+            Redelivered: self._redelivered,
+            Choice: self._switched,
+            Blocked: self._blocked,
+            Finished: self._ended,
             Wrote: self._wrote,
             Broke: self._broke,
             Ended: self._ended,
@@ -82,8 +94,12 @@ class _Timeline:
         found: list[Step] = []
         logs = deque(self._history.logs)
         for position, event in enumerate(self._history.events):
+            done = len(found)
             while logs and logs[0].position <= position:
                 found.extend((*self._folded(), _logged(logs.popleft())))
+            if self._owners and self._owners[position] != self._saga:
+                found[done:] = self._in_lane([*found[done:], *self._folded()])
+                done, self._saga = len(found), self._owners[position]
             gap = self._gap_before(event)
             found.extend(() if gap is None else (*self._folded(), gap))
             self._began = self._began or event.__class__ is Called
@@ -95,7 +111,40 @@ class _Timeline:
                 found.extend(() if step is None else (*self._folded(), step))
             if isinstance(event, Called):
                 found.extend(_clock_jump(event))
+            found[done:] = self._in_lane(found[done:])
         return (*found, *self._folded())
+
+    def _in_lane(self, steps: list[Step]) -> list[Step]:
+        return [step.model_copy(update={"saga": self._saga}) for step in steps] if self._saga else steps
+
+    def _switched(self, _: int, event: Choice) -> Step | None:
+        if event.fault is None or not event.preempts:
+            return None
+        number = self._faults.number_at(event)
+        return Step(
+            kind="slept", at=round_time(event.at), what="preempted", faults=(number,) if number else ()
+        )
+
+    def _blocked(self, _: int, event: Blocked) -> Step:
+        what = f"{'' if event.saga else 'the handler '}waits for {event.what} at {event.site}"
+        return Step(kind="slept", at=round_time(event.at), what=self._sites.short(what))
+
+    def _redelivered(self, _: int, event: Redelivered) -> Step | None:
+        return None if event.ending is None else self._ended(0, Ended(event.at, event.ending))
+
+    def _restarted(self, position: int, event: Restarted) -> Step:
+        events = self._history.events
+        if not isinstance(events[position - 1], Redelivered):
+            return process_row(position, event)
+        chosen = events[position - 2]
+        number = self._faults.number_at(chosen) if isinstance(chosen, Choice) else None
+        return Step(
+            kind="restarted",
+            at=round_time(event.at),
+            what="redelivery",
+            n=event.restart,
+            faults=(number,) if number else (),
+        )
 
     def _gap_before(self, event: Event) -> Step | None:
         """Return a row for a slow response, or for a long time that passed without a sleep."""
@@ -122,8 +171,12 @@ class _Timeline:
             kind="broke", at=round_time(event.at), what=one_line(f"invariant {name} violated: {event.detail}")
         )
 
-    def _ended(self, _: int, event: Ended) -> Step:
-        return Step(kind="ended", at=round_time(event.at), what=self._sites.short(_ending(event.ending)))
+    def _ended(self, position: int, event: Ended | Finished) -> Step | None:
+        if isinstance(event, Ended) and self._owners and event.ending.how == "returned":
+            return None  # each saga has its own row
+        is_overall = position and any(one.ending for one in self._history.of(Redelivered))
+        what = f"{'outcome of both deliveries: ' if is_overall else ''}{_ending(event.ending)}"
+        return Step(kind="ended", at=round_time(event.at), what=self._sites.short(what))
 
     def _joins(self, event: Slept | Noted) -> bool:
         last = self._row[-1] if self._row else None

@@ -1,0 +1,184 @@
+"""Compare the rows that a run committed to the user's database with its start, and with another run."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Hashable, Iterator
+from typing import Any, Final, NamedTuple
+
+from sagaproof._model.diff import Difference, changed_fields, is_gone
+from sagaproof._model.effect import Change, Record
+from sagaproof._model.event import Applied, Wrote
+from sagaproof._model.history import Call, History, mask
+from sagaproof._model.matching import without_numbers
+from sagaproof._model.operation import EffectClass, TableInfo
+from sagaproof._model.timestamps import without_timestamps
+
+__all__ = ["first_mismatch", "has_pending_outbox", "is_only_notifying", "rows_left"]
+
+_ID_COLUMN: Final = re.compile(r"(^|_)(?i:id|uuid|key|ref|reference|number|token)$|[a-z]Id$")
+_DIGITS: Final = 9
+
+
+class _Row(NamedTuple):
+    """What a run did to a row in all. None is a row that is absent or cancelled."""
+
+    info: TableInfo
+    key: str
+    before: Record | None
+    after: Record | None
+    writers: dict[str, int]
+    """The last commit that changed each field, by its effect id. "" stands for the whole row."""
+
+    @property
+    def name(self) -> str:
+        return f"{self.info.system}.{self.info.name}[{self.key}]"
+
+    @property
+    def fields(self) -> list[str]:
+        """The fields that differ, or "" if the row came or went."""
+        if self.before is None or self.after is None:
+            return [] if self.before is self.after else [""]
+        return sorted(changed_fields(self.info, Change(self.info.name, self.key, self.before, self.after)))
+
+
+def rows_left(history: History) -> list[Difference]:
+    """Return the business state that differs from the start because of the saga."""
+    return [
+        Difference(
+            row.info.system,
+            row.info.name,
+            row.key,
+            field,
+            (row.before or {}).get(field) if field else row.before,
+            (row.after or {}).get(field) if field else row.after,
+            row.writers.get(field, row.writers[""]),
+        )
+        for row in _rows(history, "business")
+        for field in row.fields
+    ]
+
+
+def _rows(history: History, role: str) -> list[_Row]:
+    """Fold the commits. Changes by another saga in between are taken out; numbers by subtraction."""
+    rows: dict[tuple[str, str, str], _Row] = {}
+    for system, change, effect in _changes(history) if history.commits else ():
+        info, at = history.tables[system, change.table], (system, change.table, change.key)
+        if info.role != role or (effect is None and at not in rows):
+            continue
+        before, after = (None if is_gone(info, one) else one for one in (change.before, change.after))
+        row = rows.get(at) or _Row(info, change.key, before, before, {})
+        if effect is None:
+            row = row._replace(before=_rebased(row.before, before, after))
+        else:
+            row.writers.update(dict.fromkeys(changed_fields(info, change), effect))
+            row.writers.setdefault("", effect)
+        rows[at] = row._replace(after=after)
+    return [row for row in rows.values() if row.fields]
+
+
+def _changes(history: History) -> Iterator[tuple[str, Change, int | None]]:
+    for event in history.events:
+        if isinstance(event, Applied):
+            yield from ((event.effect.system, change, event.effect.id) for change in event.effect.changes)
+        elif isinstance(event, Wrote):
+            yield event.system, event.change, None
+
+
+def _rebased(start: Record | None, before: Record | None, after: Record | None) -> Record | None:
+    if start is None or before is None or after is None:
+        return after  # the other saga has taken the row over
+    rebased = dict(start)
+    for field, new in after.items():
+        old = before.get(field)
+        if old != new:
+            are_numbers = all(isinstance(one, int | float) for one in (start.get(field), old, new))
+            rebased[field] = round(start[field] + new - old, _DIGITS) if are_numbers else new
+    return rebased
+
+
+# Comparing two runs
+
+
+def _comparable(field: str, value: Any) -> Hashable:
+    """Blank out what a retry changes although the state is the same: ids, numbers in texts, and times."""
+    if value is not None and _ID_COLUMN.search(field):
+        return "*"
+    return without_numbers(value) if isinstance(value, str) else mask(without_timestamps(value), frozenset())
+
+
+def _shape(row: _Row) -> dict[str, Hashable]:
+    if row.after is None:
+        return {}
+    fields = row.fields if row.before is not None else row.after.keys() - row.info.volatile
+    return {field: _comparable(field, row.after.get(field)) for field in fields}
+
+
+def _place(row: _Row) -> tuple[str, str, str | None]:
+    return (row.info.system, row.info.name, None if row.before is None else row.key)
+
+
+def _meaning(row: _Row) -> Hashable:
+    return (_place(row), frozenset(_shape(row).items()))
+
+
+def _beyond(rows: list[_Row], others: list[_Row]) -> list[_Row]:
+    """Return the rows that have no equal among the others, each of which counts once."""
+    known = Counter(map(_meaning, others))
+    extra = []
+    for row in rows:
+        known[_meaning(row)] -= 1
+        extra += [row] if known[_meaning(row)] < 0 else []
+    return extra
+
+
+def first_mismatch(history: History, other: History, name: str) -> tuple[str, Call | None] | None:
+    """Describe the first business row that differs from the run `name`, with the commit to blame."""
+    ours, theirs = _rows(history, "business"), _rows(other, "business")
+    more, fewer = _beyond(ours, theirs), _beyond(theirs, ours)
+    for row in more:
+        wanted = next((one for one in fewer if _place(one) == _place(row)), None)
+        field, text = _contrast(row, wanted, name)
+        return f"{row.name}{text}", history.calls[
+            history.effects[row.writers.get(field, row.writers[""])].call
+        ]
+    for row in fewer:
+        field, text = _contrast(row._replace(after=row.before), row, name)
+        return f"{row.name}{text}", None
+    return None
+
+
+def _contrast(row: _Row, wanted: _Row | None, name: str) -> tuple[str, str]:
+    """Return the field in which a row differs from the wanted one, and a text to follow its name."""
+    expected = row.before if wanted is None else wanted.after
+    if row.after is None:
+        return "", f" is missing or cancelled, unlike in {name}"
+    if expected is None:
+        return "", f" exists, unlike in {name}"
+    fields = sorted((row.after.keys() | expected.keys()) - row.info.volatile)
+    differing = [
+        one for one in fields if _comparable(one, row.after.get(one)) != _comparable(one, expected.get(one))
+    ]
+    field = next(iter(differing or [one for one in fields if row.after.get(one) != expected.get(one)]), "")
+    return field, f".{field} is {row.after.get(field)!r}, not {expected.get(field)!r} as in {name}"
+
+
+def has_pending_outbox(history: History, other: History | None = None) -> bool:
+    """Whether an outbox row is left in another state than in the other run, by default the twin."""
+    other = other or history.twin
+    if other is None or not history.commits:
+        return False
+    ours = [row for row in _rows(history, "outbox") if row.after is not None]
+    return bool(_beyond(ours, _rows(other, "outbox")))
+
+
+def is_only_notifying(history: History, failed: Call) -> bool:
+    """Whether the rows are as after a success, and the failed call is irreversible but has no amount."""
+    twin, operation = history.twin, failed.operation
+    if twin is None or twin is history or operation.cls is not EffectClass.IRREVERSIBLE or operation.amount:
+        return False
+    has_other_steps = any(
+        EffectClass.CONVERGENT < one.cls < EffectClass.IRREVERSIBLE for one in twin.standing
+    )
+    return not has_other_steps and first_mismatch(history, twin, "") is None

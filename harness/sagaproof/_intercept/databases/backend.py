@@ -1,0 +1,152 @@
+"""What a database engine has to provide: access for the harness, and a view of the saga's connections."""
+
+from __future__ import annotations
+
+import re
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from contextvars import ContextVar
+from functools import lru_cache
+from typing import Any, Final, NamedTuple, TypeVar
+
+from sagaproof._intercept.databases.declaration import DatabaseSpec, Row
+from sagaproof.errors import UsageError
+
+__all__ = [
+    "Backend",
+    "RowChange",
+    "Statement",
+    "TableSchema",
+    "caller",
+    "in_caller",
+    "never_committed",
+    "quoted",
+    "statement",
+]
+
+T = TypeVar("T")
+
+_COMMENTS: Final = re.compile(r"\A(?:\s|--[^\n]*|/\*.*?\*/|\()*", re.DOTALL)
+_WORD: Final = re.compile(r"[\w$]+")
+_TEXT: Final = re.compile(r"'(?:[^']|'')*'")
+_WRITES: Final = frozenset({"insert", "update", "delete", "replace", "merge", "truncate"})
+_LOCKING_READ: Final = re.compile(r"\bfor\s+(no\s+key\s+)?update\b")
+
+
+class TableSchema(NamedTuple):
+    """The columns of a table, and those that identify a row. `key` is empty without a primary key."""
+
+    columns: tuple[str, ...]
+    key: tuple[str, ...]
+
+
+class RowChange(NamedTuple):
+    """A row before and after a transaction, as the database has it. `key` identifies it in its table."""
+
+    table: str
+    key: tuple[Any, ...]
+    before: Row | None
+    after: Row | None
+
+
+class Statement(NamedTuple):
+    """The little that is parsed of a statement: its words in lower case, and whether it may write."""
+
+    words: tuple[str, ...]
+    writes: bool
+
+    @property
+    def verb(self) -> str:
+        """The first word."""
+        return self.words[0] if self.words else ""
+
+    def named(self, tables: Iterable[str]) -> list[str]:
+        """Return the tables that it mentions."""
+        words = set(self.words)
+        return [table for table in tables if words.issuperset(_words(table.rpartition(".")[2]))]
+
+    def written(self, tables: Iterable[str]) -> list[str]:
+        """Return the tables that it writes to directly."""
+        named = self.named(tables) if self.writes else []
+        first = min(
+            named, key=lambda table: self.words.index(_words(table.rpartition(".")[2])[0]), default=None
+        )
+        return named if first is None or self.verb == "with" else [first]
+
+
+@lru_cache(maxsize=2048)
+def statement(sql: str) -> Statement:
+    """Parse a statement."""
+    text = _TEXT.sub("''", _COMMENTS.sub("", sql)).lower()
+    words = tuple(_WORD.findall(text))
+    verbs = _WORD.findall(_LOCKING_READ.sub("", text)) if words[:1] == ("with",) else words[:1]
+    return Statement(words, not _WRITES.isdisjoint(verbs))
+
+
+@lru_cache(maxsize=2048)
+def _words(name: str) -> tuple[str, ...]:
+    return tuple(_WORD.findall(name.lower())) or (name,)
+
+
+def quoted(name: str) -> str:
+    """Quote an identifier."""
+    return '"' + name.replace('"', '""') + '"'
+
+
+class Backend(ABC):
+    """The harness's own connection to a declared database, for the duration of one run of a test."""
+
+    identity: Hashable
+    """Equal for two backends of the same database. None if a forked process gets a copy of it."""
+
+    def __init__(self, spec: DatabaseSpec) -> None:
+        self.spec = spec
+
+    @abstractmethod
+    def schema(self, connection: Any = None) -> Mapping[str, TableSchema]:
+        """Return the tables. If they have changed, they are read again, through `connection` if given."""
+
+    @abstractmethod
+    def execute(self, sql: str, parameters: Sequence[Any] | Mapping[str, Any]) -> list[dict[str, Any]]:
+        """Execute and commit a statement, and return its rows."""
+
+    @abstractmethod
+    def select(self, table: str) -> list[dict[str, Any]]:
+        """Return the committed rows of a table."""
+
+    @abstractmethod
+    def owns(self, connection: Any) -> bool:
+        """Return whether a connection of the user's leads to this database."""
+
+    @abstractmethod
+    def is_own(self, connection: object) -> bool:
+        """Return whether a connection is one that only the harness uses."""
+
+    @abstractmethod
+    def close(self) -> None:
+        """Restore the rows that the database had when this backend was created, and disconnect."""
+
+    def uninstall(self) -> None:  # noqa: B027  # optional
+        """Remove whatever stays in the database between runs."""
+
+
+def never_committed(spec: DatabaseSpec, what: str) -> UsageError:
+    """Return the error for a test whose commits do not reach the database."""
+    return spec.error(
+        what,
+        "A fixture that rolls the test back hides all commits. With Django, use transactional_db, "
+        "django_db(transaction=True) or TransactionTestCase. With SQLAlchemy, bind the session to the engine "
+        "instead of a connection, and commit the set-up. The database is reset after each run anyway. If the "
+        "saga's caller is what commits, name that function as saga=.",
+    )
+
+
+caller: ContextVar[Callable[[Callable[[], Any]], Any] | None] = ContextVar("sagaproof_caller", default=None)
+"""Set in the thread of a driver that works for an async task. It calls a function in that task."""
+
+
+def in_caller(function: Callable[[], T]) -> T:
+    """Call a function where the user's code waits, because it may pause that code or look at its stack."""
+    call_back = caller.get()
+    result: T = function() if call_back is None else call_back(function)
+    return result

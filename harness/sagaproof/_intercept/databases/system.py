@@ -1,0 +1,129 @@
+"""The system behind `database(...)`: it turns committed rows into the changes of an effect."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, Final
+
+from sagaproof._inject.gate import Gate
+from sagaproof._intercept.databases.backend import Backend, RowChange
+from sagaproof._intercept.databases.declaration import DatabaseSpec, Row
+from sagaproof._model.diff import changed_fields, is_gone
+from sagaproof._model.effect import Change, Record
+from sagaproof._model.operation import COMMIT, EffectClass, Operation, TableInfo
+from sagaproof._wire.normalize import Normalizer, masked_times
+from sagaproof._world.delivery import Delivery, Handled
+from sagaproof._world.operation import Declared
+from sagaproof._world.system import System
+from sagaproof.errors import suggest
+
+__all__ = ["Database"]
+
+_CANCELLED: Final = "(cancelled)"
+"""The field that marks a row which counts as absent."""
+
+
+class Database(System):
+    """The user's database, as `world.db`. Its methods are for set-up and invariants, and get no faults."""
+
+    def __init__(self, spec: DatabaseSpec) -> None:
+        self.name = spec.name  # type: ignore[misc]  # each instance is a system of its own
+        super().__init__()
+        self.spec = spec
+        self.backend: Backend | None = None
+        self.normalizer = Normalizer()
+        commit = Operation(spec.name, COMMIT, EffectClass.CONVERGENT, keyed=False, traits=frozenset({COMMIT}))
+        self._declared = {COMMIT: Declared(commit, dict, "", 200, {}, frozenset(), takes_if_match=False)}
+
+    def rows(self, table: str, /, **where: object) -> list[dict[str, Any]]:
+        """Return the committed rows of a table, as dicts, whose columns have the given values."""
+        backend = self._open()
+        schema = backend.schema()
+        if table not in schema:
+            raise self.spec.error(f"there is no table {table!r}", suggest(table, schema))
+        for column in where.keys() - {*schema[table].columns}:
+            raise self.spec.error(f"{table} has no column {column!r}", suggest(column, schema[table].columns))
+        return [
+            row for row in backend.select(table) if all(row[name] == value for name, value in where.items())
+        ]
+
+    def execute(self, sql: str, parameters: Sequence[Any] | Mapping[str, Any] = ()) -> list[dict[str, Any]]:
+        """Execute and commit one statement on a connection of its own, and return its rows as dicts."""
+        return self._open().execute(sql, parameters)
+
+    def _open(self) -> Backend:
+        if self.backend is None:
+            raise self.spec.error(
+                f"world.{self.name} is not available outside the body of an explored test",
+                "In a fixture, use your own connection.",
+            )
+        return self.backend
+
+    def reset(self) -> None:
+        """Forget the ids of the previous run. Its rows were restored when it ended."""
+        super().reset()
+        self.normalizer.reset()
+
+    def handle(self, delivery: Delivery) -> Handled:
+        """Record a commit that has been made. `delivery.request` has its changes, or None if it failed."""
+        if delivery.request is None:
+            return Handled(409, {"error": {"code": "rolled_back"}}, code="rolled back")
+        return Handled(200, None, delivery.request)
+
+    def delivery_of(self, rows: Sequence[RowChange], gate: Gate) -> Delivery:
+        """Describe a commit of these rows."""
+        tables = gate.world.tables
+        for row in rows:
+            columns = row.after or row.before or {}
+            volatile = self.spec.ignored_columns(row.table, columns) | {_CANCELLED}
+            tables[self.name, row.table] = TableInfo(
+                self.name, row.table, ((_CANCELLED, (True,)),), volatile, self.spec.role_of(row.table)
+            )
+        changes = tuple(map(self._change, rows))
+        args = dict.fromkeys(change.table for change in changes)
+        return Delivery(
+            COMMIT, {"tables": ", ".join(args)}, request=changes, reverts=self._reverted(changes, gate)
+        )
+
+    def _change(self, row: RowChange) -> Change:
+        source = f"{self.name}.{row.table}"
+        key = self.normalizer.identifier(source, "key", ",".join(map(str, row.key)))
+        before, after = (one and self._record(row.table, one) for one in (row.before, row.after))
+        return Change(row.table, key, before, after)
+
+    def _record(self, table: str, row: Row) -> Record:
+        # Times are masked first. A column that counts as varying would hide whether it is set.
+        values = {
+            name: masked_times(value) if isinstance(value, str) else value for name, value in row.items()
+        }
+        record = self.normalizer.arguments(f"{self.name}.{table}", values, forward=True)
+        return {**record, _CANCELLED: True} if self.spec.is_cancelled(table, row) else record
+
+    def _reverted(self, changes: Sequence[Change], gate: Gate) -> int | None:
+        """After a failure, return the saga's latest commit that these changes take back, even in part."""
+        saga, calls = gate.scheduler.saga(), gate.actor.calls.all
+        if not gate.actor.process.restarts and all(one.succeeded for one in calls if one.saga == saga):
+            return None
+        info: Callable[[Change], TableInfo] = lambda change: gate.world.tables[self.name, change.table]  # noqa: E731
+        now = {(one.table, one.key): one for one in changes if info(one).role == "business"}
+        for effect in reversed(gate.world.standing.effects):
+            if effect.system == self.name and calls[effect.call].saga == saga:
+                pairs = ((earlier, now.get((earlier.table, earlier.key))) for earlier in effect.changes)
+                if any(later and _takes_back(info(later), earlier, later) for earlier, later in pairs):
+                    return effect.call
+        return None
+
+
+def _takes_back(info: TableInfo, earlier: Change, later: Change) -> bool:
+    """Whether a row goes that had come, comes that had gone, or has a field moved back."""
+    fields = changed_fields(info, earlier) & changed_fields(info, later)
+    if "" in fields:
+        return is_gone(info, earlier.before) == is_gone(info, later.after)
+    for field in fields:
+        first, second, third, fourth = ((row or {}).get(field) for row in (*earlier[2:], *later[2:]))
+        if first == fourth:
+            return True
+        numbers = [one for one in (first, second, third, fourth) if isinstance(one, int | float)]
+        if len(numbers) == 4 and (numbers[1] - numbers[0]) * (numbers[3] - numbers[2]) < 0:
+            return True
+    return False

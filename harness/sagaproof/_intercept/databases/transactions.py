@@ -1,0 +1,132 @@
+"""Take the statements and commits of one of the saga's connections through the gate."""
+
+from __future__ import annotations
+
+import threading
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+from typing import Any, Final, Protocol, TypeVar
+
+from sagaproof._inject.gate import Gate
+from sagaproof._intercept.databases.backend import Backend, RowChange, Statement, in_caller
+from sagaproof._intercept.databases.system import Database
+from sagaproof._intercept.interceptors import tagged
+from sagaproof._model.fault import Applied
+from sagaproof._sandbox.interrupts import SagaStopped
+from sagaproof.errors import SagaproofError
+
+__all__ = ["LOCK", "Connections", "Watched"]
+
+T = TypeVar("T")
+
+LOCK: Final = "a database lock"
+
+
+class Watched(ABC):
+    """A connection to a declared database, during one process of a saga.
+
+    `written` has the tables that its open transaction has written to, and `saga` the number of the saga that
+    did so. `thread` used it first.
+    """
+
+    is_of_one_thread = False
+    """Whether no other thread can use the connection."""
+
+    def __init__(self, connection: Any, database: Database, backend: Backend, gate: Gate) -> None:
+        self.connection = connection
+        self.database = database
+        self.backend = backend
+        self.gate = gate
+        self.written: dict[str, None] = {}
+        self.saga = 0
+        self.thread = threading.get_ident()
+
+    @property
+    @abstractmethod
+    def in_transaction(self) -> bool:
+        """Whether a transaction is open. It is false once the connection is closed."""
+
+    @abstractmethod
+    def changes(self) -> list[RowChange]:
+        """Return the rows that the open transaction has changed."""
+
+    @abstractmethod
+    def roll_back(self) -> None:
+        """Roll the open transaction back."""
+
+    @abstractmethod
+    def release(self) -> None:
+        """Roll back uncommitted writes, and undo what was done to the connection in order to watch it."""
+
+    @abstractmethod
+    def error(self, *, is_committed: bool) -> Exception:
+        """Return what the driver raises for a commit that failed, or whose outcome it does not know."""
+
+    def before(self, parsed: Statement, *, takes_lock: bool = False) -> bool:
+        """Let another saga run before a statement that others can notice. Return whether it is one."""
+        gate = self.gate
+        gate.actor.process.raise_if_dead()
+        if gate.closed:
+            raise SagaStopped(gate.closed)
+        tables = self.backend.schema(self.connection)
+        if not takes_lock and not parsed.named(tables):
+            return False  # such as what a driver sends once per connection
+        if gate.scheduler.is_active:
+            in_caller(gate.step)
+        return True
+
+    def wrote(self, parsed: Statement) -> None:
+        """Note a statement that has succeeded."""
+        if parsed.writes:
+            self.written |= dict.fromkeys(parsed.written(self.backend.schema(self.connection)))
+            self.saga = self.gate.scheduler.saga()
+
+    def commit(self, apply: Callable[[], T], discard: Callable[[], object], *, is_step: bool = True) -> T:
+        """Commit with `apply`, or roll back with `discard` and raise, as the plan says."""
+        gate = self.gate
+        try:
+            gate.actor.process.raise_if_dead()
+            changes = self.changes()
+            if changes and is_step and gate.scheduler.is_active:
+                in_caller(gate.step)
+            delivery = self.database.delivery_of(changes, gate) if changes else None
+            admission = delivery and in_caller(lambda: gate.admit_commit(self.database, delivery))
+        except BaseException as error:
+            if isinstance(error, SagaproofError):  # the saga might catch it
+                gate.world.error = gate.world.error or error
+            discard()
+            self.written = {}
+            raise
+        if not admission:
+            result = apply()
+            self.written = {}
+            return result
+        is_applied = admission.fault is None or admission.fault.applied is Applied.YES
+        try:
+            if is_applied:
+                result = apply()
+            else:
+                discard()
+        except Exception as error:
+            failed = admission._replace(fault=None, delivery=admission.delivery._replace(request=None))
+            in_caller(lambda: gate.reply(failed, gate.resolve(failed), blocks=True))
+            tagged(error, admission.logical.index)
+            raise
+        self.written = {}
+        reply = in_caller(lambda: gate.reply(admission, gate.resolve(admission), blocks=True))
+        if not reply.ok:
+            raise tagged(self.error(is_committed=is_applied), reply.call)
+        return result
+
+
+class Connections(Protocol):
+    """Finds out which connections lead to a declared database."""
+
+    def watched(self, connection: Any, make: Callable[[Any, Database, Any, Gate], Watched]) -> Any:
+        """Return the `Watched` of a connection, or None if it is to be left alone."""
+
+    def is_watching(self) -> bool:
+        """Whether the calling code is part of a saga."""
+
+    def note(self, text: str, gap: str) -> None:
+        """Report something that is not checked."""

@@ -1,0 +1,184 @@
+"""Histories of `world.together`: the plans of its serial orders, and the history of each single saga."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from itertools import permutations
+from typing import Final, NamedTuple
+
+from sagaproof._model.claim import Claim, Ending
+from sagaproof._model.effect import Binding
+from sagaproof._model.event import (
+    Applied,
+    Blocked,
+    Broke,
+    Called,
+    Choice,
+    Ended,
+    Event,
+    Finished,
+    Landed,
+    Meddled,
+    Rejected,
+    Rested,
+    Switched,
+    Together,
+    Told,
+    Wrote,
+)
+from sagaproof._model.fault_table import SWITCH
+from sagaproof._model.history import History
+from sagaproof._model.plan import EMPTY, Injection, Plan
+from sagaproof._model.point import Point
+
+__all__ = [
+    "DEADLOCK",
+    "Saga",
+    "completed_sagas",
+    "is_preempted",
+    "owners",
+    "sagas_of",
+    "serial_plans",
+    "step_point",
+]
+
+DEADLOCK: Final = "is in a deadlock"
+"""The start of the reason for which such a run was stopped."""
+
+_OF_A_CALL: Final = (Told, Rejected, Landed, Meddled)
+
+
+def step_point(saga: int, step: int, attempt: int) -> Point:
+    """Return the point before a step of a saga."""
+    return Point(f"saga-{saga}.step", step, attempt)
+
+
+def serial_plans(sagas: int) -> Iterator[Plan]:
+    """Yield a plan for each order of the sagas, the empty one first."""
+    for order in permutations(range(1, sagas + 1)):
+        passed = Counter(later for at, saga in enumerate(order) for later in order[at + 1 :] if later < saga)
+        points = (step_point(saga, 1, n) for saga, times in passed.items() for n in range(1, times + 1))
+        yield Plan.of(*(Injection(point, SWITCH) for point in points))
+
+
+def owners(history: History) -> list[int]:
+    """Return the number of the saga that each event belongs to, or 0."""
+    found, running = [], 0
+    of_call: dict[int, int] = {}
+    for event in history.events:
+        if isinstance(event, Switched):
+            running = event.saga
+        if isinstance(event, Called):
+            found.append(of_call.setdefault(event.call, running))
+        elif isinstance(event, (*_OF_A_CALL, Applied)):
+            found.append(of_call[event.effect.call if isinstance(event, Applied) else event.call])
+        elif isinstance(event, Finished | Blocked):
+            found.append(event.saga)
+        else:
+            found.append(0 if isinstance(event, Broke | Ended | Rested | Wrote) else running)
+    return found
+
+
+def is_preempted(history: History) -> bool:
+    """Return whether a saga was interrupted although it could have gone on."""
+    return any(one.preempts and one.fault for one in history.of(Choice))
+
+
+def completed_sagas(history: History) -> frozenset[int]:
+    """Return the numbers of the sagas that reported success."""
+    return frozenset(one.saga for one in history.of(Finished) if one.ending.claim is Claim.COMPLETED)
+
+
+class Saga(NamedTuple):
+    """The history of one saga. `calls` has the number in the whole run of each of its logical calls."""
+
+    history: History
+    calls: list[int]
+
+
+def sagas_of(history: History) -> list[Saga]:
+    """Split a history by saga. In each part, the effects of the others are changes by another writer.
+
+    A saga that met no fault is its own twin. Otherwise its twin is the serial run that asks the least of it,
+    because another saga may have done its work.
+    """
+    sagas = _split(history)
+    for number, saga in enumerate(sagas):
+        own = saga.history
+        serial = [_split(one)[number].history for one in history.serial] if own.plan else []
+        own.twin = min(
+            serial, key=lambda one: (one.claim is not Claim.COMPLETED, len(one.standing)), default=own
+        )
+        own.twin.twin = own.twin
+    return sagas
+
+
+def _split(history: History) -> list[Saga]:
+    owned = owners(history)
+    return [_part(history, owned, number) for number in range(1, next(history.of(Together)).sagas + 1)]
+
+
+def _part(history: History, owned: list[int], number: int) -> Saga:
+    numbering = _Numbering()
+    events: list[Event] = []
+    positions: list[int] = []
+    for event, owner in zip(history.events, owned, strict=True):
+        positions.append(len(events))
+        if isinstance(event, Wrote | Rested):
+            events.append(event)
+        elif owner == number and not isinstance(event, Choice | Switched | Together):
+            events.append(numbering.apply(event))
+        elif isinstance(event, Applied):
+            events += (Wrote(event.at, event.effect.system, change) for change in event.effect.changes)
+    positions.append(len(events))
+    has_fault = any(getattr(event, "fault", None) for event in events)
+    logs = (
+        one
+        for one in history.logs
+        if 0 < one.position <= len(owned) and owned[one.position - 1] in {0, number}
+    )
+    part = History(
+        history.script,
+        history.plan.faults if has_fault else EMPTY,
+        events,
+        operations=history.operations,
+        tables=history.tables,
+        injected={one: history.injected[one] for one in history.plan.faults} if has_fault else {},
+        dated=history.dated,
+        timed=history.timed,
+        logs=tuple(one._replace(position=positions[one.position]) for one in logs),
+        saga=number,
+    )
+    return Saga(part, [call for call in numbering.calls if call is not None])
+
+
+class _Numbering:
+    """Numbers the calls and effects of one saga from 0, as a history requires."""
+
+    def __init__(self) -> None:
+        self.calls: dict[int | None, int] = {}
+        self._effects: dict[int | None, int] = {}
+
+    def apply(self, event: Event) -> Event:
+        if isinstance(event, Called):
+            call = self.calls.setdefault(event.call, len(self.calls))
+            return event._replace(call=call, undoes=self._binding(event.undoes))
+        if isinstance(event, Applied):
+            effect = event.effect
+            new = self._effects[effect.id] = len(self._effects)
+            call, undoes = self.calls[effect.call], self._effects.get(effect.undoes)
+            return event._replace(effect=effect._replace(id=new, call=call, undoes=undoes))
+        if isinstance(event, _OF_A_CALL):
+            return event._replace(call=self.calls[event.call])
+        return Ended(event.at, self._ending(event.ending)) if isinstance(event, Finished) else event
+
+    def _binding(self, undoes: Binding | None) -> Binding | None:
+        return undoes and undoes._replace(
+            call=self.calls.get(undoes.call), effect=self._effects.get(undoes.effect)
+        )
+
+    def _ending(self, ending: Ending) -> Ending:
+        return ending._replace(
+            errors=tuple(link._replace(call=self.calls.get(link.call)) for link in ending.errors)
+        )

@@ -1,0 +1,160 @@
+"""A database that is remote, not handed over, hidden by a fixture or wrongly declared is reported."""
+
+import sqlite3
+from contextlib import closing
+
+import pytest
+import sqlalchemy as sa
+from sqlalchemy.orm import Session, scoped_session, sessionmaker
+from tests.campaigns import attempt, error_of, explored
+
+from sagaproof import database, explore
+from sagaproof.errors import UsageError
+
+TAKE = "UPDATE products SET stock = stock - 1"
+
+
+def take(path):
+    with closing(sqlite3.connect(path)) as connection, connection:
+        connection.execute(TAKE)
+
+
+def stock(path):
+    with closing(sqlite3.connect(path)) as connection:
+        return connection.execute("SELECT min(stock) FROM products").fetchone()[0]
+
+
+def declaring(declared, saga=lambda: None, **options):
+    @explore(systems=[declared], **{"level": "basic", **options})
+    def test():
+        saga()
+
+    return test
+
+
+@pytest.fixture
+def engine(sqlite_file):
+    engine = sa.create_engine(f"sqlite:///{sqlite_file}")
+    yield engine
+    engine.dispose()
+
+
+@pytest.mark.parametrize(
+    "target",
+    [
+        lambda _, engine: engine,
+        lambda _, engine: Session(engine),
+        lambda _, engine: sessionmaker(engine),
+        lambda _, engine: scoped_session(sessionmaker(engine)),
+        lambda path, _: path,
+        lambda path, _: str(path),
+        lambda path, _: f"sqlite:///{path}",
+        lambda path, _: lambda _world: path,
+        lambda *_: "$SHOP_DATABASE",
+    ],
+)
+def test_each_kind_of_target_leads_to_the_database(sqlite_file, engine, target, monkeypatch):
+    monkeypatch.setenv("SHOP_DATABASE", f"sqlite:///{sqlite_file}")
+    campaign = explored(declaring(database(target(sqlite_file, engine)), lambda: take(sqlite_file)))
+    assert (len(campaign.baseline.commits), stock(sqlite_file)) == (1, 5)
+
+
+def test_a_database_that_was_not_handed_over_is_left_alone_and_reported(sqlite_file, tmp_path):
+    campaign = attempt(declaring(database(tmp_path / "other.db"), lambda: take(sqlite_file)))
+    assert stock(sqlite_file) < 5
+    assert campaign.unchecked == ["database writes", "unused databases"]
+    assert any("Add database(...) to systems=" in note for note in campaign.notes)
+
+
+@pytest.mark.parametrize(
+    ("target", "variables"),
+    [
+        ("postgresql://app@db.example.invalid/shop", {}),
+        ("postgresql://localhost,db.example.invalid/shop", {}),
+        ("dbname=shop host=db.example.invalid", {}),
+        ("postgresql:///shop", {"PGHOST": "db.example.invalid"}),
+        ("postgresql:///shop?service=production", {}),
+        (sa.create_engine("postgresql+psycopg://app:made-up@db.example.invalid/shop"), {}),
+    ],
+)
+def test_a_remote_database_is_refused_without_connecting(target, variables, monkeypatch):
+    monkeypatch.setattr("psycopg.connect", pytest.fail)
+    for name, value in variables.items():
+        monkeypatch.setenv(name, value)
+    error = error_of(declaring(database(target)))
+    assert " local" in error
+    assert "made-up" not in error
+
+
+def test_a_session_inside_an_outer_transaction_is_an_error_with_the_remedy(sqlite_file, engine):
+    with engine.connect() as connection, connection.begin(), Session(connection) as session:
+
+        def saga():
+            session.execute(sa.text(TAKE))
+            session.commit()
+
+        errors = [error_of(declaring(database(target), saga)) for target in (session, engine)]
+    assert "begins inside a transaction" in errors[0]
+    assert "writes to products were never committed" in errors[1]
+    assert all("bind the session to the engine" in error for error in errors)
+    assert stock(sqlite_file) == 5
+
+
+@pytest.mark.parametrize(
+    ("options", "text"),
+    [
+        ({"journal": ["outbx"]}, "journal= names 'outbx', which is not in the database"),
+        ({"cancelled": {"order": {"status": "x"}}}, "'orders'"),
+        ({"cancelled": {"orders": {"state": "x"}}}, "'orders.status'"),
+        ({"cancelled": {"products": lambda row: row["count"]}}, "these columns: sku, stock"),
+        ({"ignore": ["attempts"]}, "ignore= names 'attempts'"),
+    ],
+)
+def test_a_name_that_matches_nothing_is_an_error(sqlite_file, options, text):
+    assert text in error_of(declaring(database(sqlite_file, **options), lambda: take(sqlite_file)))
+
+
+@pytest.mark.parametrize(
+    ("target", "text"),
+    [
+        (":memory:", "Put it in a file"),
+        ("mysql://localhost/shop", "mysql is not supported"),
+        ("$UNSET_DATABASE", "UNSET_DATABASE is not set"),
+        (7, "is not a database"),
+        ("/no/such/folder/shop.db", "cannot be opened"),
+    ],
+)
+def test_an_unusable_target_is_an_error(target, text):
+    assert text in error_of(declaring(database(target)))
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [{"fixture": "db"}, {"journal": "outbox"}, {"cancelled": {"orders": "failed"}}, {"name": "my db"}],
+)
+def test_bad_arguments_are_refused_at_once(arguments):
+    with pytest.raises(UsageError, match=next(iter(arguments))):
+        database("shop.db", **arguments)
+
+
+def test_real_crashes_are_refused(sqlite_file):
+    assert "does not work with database()" in error_of(declaring(database(sqlite_file), crash="real"))
+
+
+def test_workers_do_not_share_a_database(sqlite_file):
+    campaign = explored(declaring(database(sqlite_file), lambda: take(sqlite_file), workers=2))
+    assert any("without workers" in note for note in campaign.notes)
+    assert (campaign.runs, stock(sqlite_file)) == (2, 5)
+
+
+@pytest.mark.slow
+def test_workers_run_in_parallel_if_each_run_has_its_own_database():
+    @explore(systems=[database(lambda world: world.path / "shop.db")], workers=2, level="standard")
+    def test(world):
+        world.db.execute("CREATE TABLE products (stock)")
+        world.db.execute("INSERT INTO products VALUES (5)")
+        take(world.path / "shop.db")
+
+    campaign = explored(test)
+    assert not any("without workers" in note for note in campaign.notes)
+    assert [str(one.plan) for one in campaign.findings] == ["db.commit.1=commit-lost"]
