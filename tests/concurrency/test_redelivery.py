@@ -35,10 +35,9 @@ def test_it_is_opt_in():
 
 def test_a_handler_without_a_key_charges_twice_after_a_success_or_a_crash():
     campaign = explored(redelivering(charge))
-    assert {
-        ("applied-once", "request.end.1=redelivered"),
-        ("applied-once", "billing.charge.1=crash-after"),
-    } <= found(campaign)
+    assert ("applied-once", "request.end.1=redelivered") in found(campaign)
+    crashed = explored(redelivering(charge), "billing.charge.1=crash-after")
+    assert ("applied-once", "billing.charge.1=crash-after") in found(crashed)
     assert problems(campaign) == {"duplicate-write"}
     assert "@ redelivery" in text_of(campaign)
 
@@ -69,8 +68,20 @@ def test_a_request_that_is_marked_as_seen_too_early_is_lost():
             charge("order-1")
 
     campaign = explored(redelivering(handler, seen.clear, exclude={"*=crash*": "a failure is enough"}))
-    assert found(campaign) == {("completed-is-complete", "billing.charge.1=503,request.end.1=redelivered")}
+    assert found(campaign) == {("completed-is-complete", "billing.charge.1=503")}
     assert problems(campaign) == {"mishandled-redelivery"}
+
+
+def test_a_passing_failure_is_always_redelivered_but_a_rejection_needs_a_compensation():
+    def handler():
+        charge("deposit", reference="deposit")
+        charge("rest", reference="rest")
+
+    test = redelivering(handler)
+    assert found(explored(test)) == {("no-silent-residue", "billing.charge.2=422")}
+    assert explored(test, "billing.charge.2=503").replayed.claim == "completed"
+    lasting = explored(test, "billing.charge.2=503/all").replayed
+    assert (lasting.claim, len([*lasting.of(Redelivered)])) == ("raised", 3)
 
 
 def test_rejecting_the_second_delivery_of_a_completed_request_is_correct():

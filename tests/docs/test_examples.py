@@ -56,6 +56,8 @@ def last_version(page, name):
         pytest.param("guides/services", marks=integration),
         pytest.param("guides/events", marks=slow),
         pytest.param("guides/crashes", marks=integration),
+        pytest.param("guides/databases", marks=slow),
+        pytest.param("guides/concurrency", marks=slow),
         "guides/agents",
         pytest.param("guides/engines", marks=integration),
         pytest.param("runtime/guide", marks=integration),

@@ -234,8 +234,8 @@ class Gate:
     def choose(self, point: Point, option: str, preempts: bool = False) -> bool:  # noqa: FBT001, FBT002
         """Log a choice, and return whether the plan takes its option."""
         is_taken = self._has_faults and self._injector.takes(point, option)
-        at = self.world.clock.elapsed
-        self.world.log.append(Choice(at, point, option, option if is_taken else None, preempts))
+        at, site = self.world.clock.elapsed, caller_site() if is_taken and preempts and self._sites else ""
+        self.world.log.append(Choice(at, point, option, option if is_taken else None, preempts, site))
         return is_taken
 
     # Durable writes

@@ -255,7 +255,8 @@ class Answered(NamedTuple):
 class Choice(NamedTuple):
     """The run could take the `option` here: switch to another saga, or redeliver the request.
 
-    `fault` is the option if the plan takes it. A switch `preempts` if the saga was running and could go on.
+    `fault` is the option if the plan takes it. A switch `preempts` if the saga was running and could go on;
+    `site` is the user's line at which it did.
     """
 
     at: float
@@ -263,6 +264,7 @@ class Choice(NamedTuple):
     option: str
     fault: str | None
     preempts: bool = False
+    site: str = ""
 
 
 class Together(NamedTuple):

@@ -13,8 +13,9 @@ from typing import Any, Final
 from sagaproof._drivers.protocol import Driver
 from sagaproof._drivers.reported_outcome import read_claim
 from sagaproof._inject.gate import Gate, Hooks
+from sagaproof._model.certainty import is_definite
 from sagaproof._model.claim import Claim, Ending
-from sagaproof._model.event import Called, Ended, Noted, Redelivered, Slept
+from sagaproof._model.event import Called, Ended, Event, Noted, Redelivered, Slept, Told
 from sagaproof._model.fault_table import REDELIVERED
 from sagaproof._model.plan import Plan
 from sagaproof._model.point import Point
@@ -33,8 +34,10 @@ __all__ = ["Supervisor"]
 
 Steps = Coroutine[Any, Any, Ending]
 
+_DELIVERIES_MAX: Final = 4
+
 _PRECEDENCE: Final = {None: 3, Claim.COMPLETED: 2, Claim.ESCALATED: 1}
-"""Of the outcomes of two deliveries the higher one counts, and otherwise the first. None is a hang."""
+"""Of the outcomes of several deliveries the highest counts, and otherwise the first. None is a hang."""
 
 
 @dataclass(slots=True)
@@ -134,11 +137,14 @@ class Supervisor:
         self._deliver_late()
 
     def _is_redelivered(self, ending: Ending) -> bool:
-        """Return whether the plan delivers a request again that has been delivered only once."""
+        """Return whether a request is delivered again: after a passing failure, or once if the plan says so."""
         if not self._redelivers or ending.how in {"hung", "failed-assertion"}:
             return False
-        is_first = Redelivered not in map(type, self._world.state.log)
-        return is_first and self.gate.choose(Point("request.end", 1), REDELIVERED)
+        log = self._world.state.log
+        earlier = [at for at, event in enumerate(log) if isinstance(event, Redelivered)]
+        if ending.claim is Claim.RAISED and _may_succeed_later(log[max(earlier, default=0) :]):
+            return len(earlier) + 1 < _DELIVERIES_MAX
+        return not earlier and self.gate.choose(Point("request.end", 1), REDELIVERED)
 
     def _of_all_deliveries(self, last: Ending) -> Ending:
         if not self._redelivers:
@@ -299,3 +305,9 @@ class Supervisor:
             return True
         is_waiting = self._driver.asynchronous and self._actor.is_root_loop(loop) and not self.gate.closed
         return is_waiting and self._actor.events.deliver_while_waiting()
+
+
+def _may_succeed_later(delivery: Sequence[Event]) -> bool:
+    """Whether a call of a delivery failed, and none was rejected for good."""
+    failures = [event for event in delivery if isinstance(event, Told) and not event.ok]
+    return bool(failures) and not any(is_definite(one) and one.status not in {None, 429} for one in failures)

@@ -14,6 +14,7 @@ from typing import Any, Final, NamedTuple, Self
 from sagaproof._sandbox import real_time
 from sagaproof._sandbox.call_sites import frames_of, is_of_user, site_of_frame, stacks
 from sagaproof._sandbox.cpu_time import CpuTimes, cpu_times
+from sagaproof._sandbox.idle_threads import parked
 from sagaproof._sandbox.interrupts import Insistence, SagaStopped, raise_in, stop_because
 
 __all__ = ["RealWait", "SignalAlarm", "ThreadAlarm", "WaitSampler", "Watchdog"]
@@ -126,7 +127,7 @@ class WaitSampler:
         look = _Look(run, id(frame), frame.f_lasti, at, sum(share) + sum(map(sum, others)))
         last, self._last = self._last, look
         is_asleep = look[:3] == last[:3] and 0 <= look.used - last.used < _ASLEEP * (look.at - last.at)
-        if is_asleep and not _is_for_engine(frame, until):
+        if is_asleep and thread not in parked and not _is_for_engine(frame, until):
             self.found.setdefault(RealWait(site_of_frame(frame, until), _called_by_user(frame, until)))
         return share
 

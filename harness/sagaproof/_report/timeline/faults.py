@@ -19,6 +19,11 @@ _CRASH_TEXTS: Final = {
 }
 """Descriptions by (fault, whether the point is a store write)."""
 
+_COMMIT_TEXTS: Final = {
+    "crash-before": "the process crashes before the commit",
+    "crash-after": "the process crashes right after the commit",
+}
+
 
 class FaultIndex:
     """Maps calls, store writes and events to the number of the fault they met."""
@@ -52,12 +57,17 @@ def meaning_of(name: str) -> str:
 def fault_parts(plan: Plan, history: History | None) -> tuple[FaultPart, ...]:
     """Return the numbered and described faults of a plan."""
     writes = None if history is None else {event.point for event in history.of(Noted)}
+    commits = () if history is None else {one.first.point for one in history.calls if one.operation.is_commit}
     return tuple(
         FaultPart(
             number=number,
             point=str(injection.point),
             fault=injection.fault,
-            text=_describe(injection, at_write=None if writes is None else injection.point in writes),
+            text=_describe(
+                injection,
+                at_write=None if writes is None else injection.point in writes,
+                at_commit=injection.point in commits,
+            ),
         )
         for number, injection in enumerate(FaultIndex(plan, history).order, start=1)
     )
@@ -71,9 +81,11 @@ def _in_order(plan: Plan, history: History | None) -> list[Injection]:
     return sorted(plan, key=lambda injection: (met.get(injection.point, len(met)), injection))
 
 
-def _describe(injection: Injection, *, at_write: bool | None) -> str:
+def _describe(injection: Injection, *, at_write: bool | None, at_commit: bool) -> str:
     fault = FAULTS[injection.fault]
     words = fault.meaning if at_write is None else _CRASH_TEXTS.get((fault.name, at_write), fault.meaning)
+    if at_commit:
+        words = _COMMIT_TEXTS.get(fault.name, words)
     if injection.times == ALL and fault.spans:
         words += ", on every attempt"
     elif injection.times > 1:

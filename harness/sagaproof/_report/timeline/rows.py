@@ -122,11 +122,16 @@ class _Timeline:
             return None
         number = self._faults.number_at(event)
         return Step(
-            kind="slept", at=round_time(event.at), what="preempted", faults=(number,) if number else ()
+            kind="slept",
+            at=round_time(event.at),
+            what=self._sites.short(
+                f"preempted at {event.site.partition(' < ')[0]}" if event.site else "preempted"
+            ),
+            faults=(number,) if number else (),
         )
 
     def _blocked(self, _: int, event: Blocked) -> Step:
-        what = f"{'' if event.saga else 'the handler '}waits for {event.what} at {event.site}"
+        what = f"{'' if event.saga else 'the handler '}waits for {event.what} at {event.site.partition(' < ')[0]}"
         return Step(kind="slept", at=round_time(event.at), what=self._sites.short(what))
 
     def _redelivered(self, _: int, event: Redelivered) -> Step | None:
@@ -175,7 +180,7 @@ class _Timeline:
         if isinstance(event, Ended) and self._owners and event.ending.how == "returned":
             return None  # each saga has its own row
         is_overall = position and any(one.ending for one in self._history.of(Redelivered))
-        what = f"{'outcome of both deliveries: ' if is_overall else ''}{_ending(event.ending)}"
+        what = f"{'outcome of all deliveries: ' if is_overall else ''}{_ending(event.ending)}"
         return Step(kind="ended", at=round_time(event.at), what=self._sites.short(what))
 
     def _joins(self, event: Slept | Noted) -> bool:
