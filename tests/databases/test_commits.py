@@ -243,5 +243,27 @@ def test_level_standard_wants_a_log_record_for_rows_that_remain(shop, logs):
     assert found(explored(test)) == (set() if logs else {("rows-match-outcome", "db.commit.1=commit-lost")})
 
 
+@pytest.mark.parametrize(
+    ("level", "logs_id", "passes"),
+    [("basic", False, True), ("standard", False, False), ("standard", True, True)],
+)
+def test_a_charge_whose_commit_fails_is_a_warning_at_basic_and_needs_its_id_at_standard(
+    shop, level, logs_id, passes
+):
+    @explore(systems=["billing", database(shop.target)], level=level)
+    def test(world):
+        world.billing.add_customer("cus_7")
+        commit(shop, *RESERVE)
+        payment = world.direct.billing.charge(customer="cus_7", amount=900)
+        try:
+            commit(shop, PAY)
+        except Exception:
+            logging.getLogger(__name__).exception("not stored: %s", payment["id"] if logs_id else "")
+            raise
+
+    campaign = explored(test, "db.commit.2=commit-fails")
+    assert (found(campaign) == set(), ("unrecorded", "db.commit") in campaign.warnings) == (passes, passes)
+
+
 def test_a_fault_of_a_service_is_refused_at_a_commit(shop):
     assert "commit-fails, commit-lost, crash-before" in error_of(checkout_test(shop, []), "db.commit.1=503")

@@ -26,7 +26,7 @@ from sagaproof._wire.normalize import is_masked
 
 __all__ = ["Caveat", "Kind", "Leftover", "Surfaced", "leftover_of"]
 
-Kind: TypeAlias = Literal["unknown-outcome", "failed-compensation", "unfinished"]
+Kind: TypeAlias = Literal["unknown-outcome", "failed-compensation", "unfinished", "unrecorded"]
 
 _ID_FIELD: Final = re.compile(
     r"(^|[_.-])(?i:id|ref|reference|number|order|key|name|sku|user|customer|account)$|[a-z]I[dD]$"
@@ -38,6 +38,7 @@ _TEXTS: Final[Mapping[Kind, str]] = {
     "unknown-outcome": "{} may have taken effect although it failed",
     "failed-compensation": "the compensation {} can fail and leave its effect in place",
     "unfinished": "{} can fail after a step that cannot be compensated",
+    "unrecorded": "{} can fail and leave earlier steps without their rows",
 }
 
 
@@ -150,7 +151,7 @@ class Surfaced:
         call = self._history.calls[effect.call]
         if _has_id(notice.words, effect):
             return True
-        if leftover.kind == "failed-compensation" and effect.ref is not None and call.ok:
+        if leftover.kind in {"failed-compensation", "unrecorded"} and effect.ref is not None and call.ok:
             return False
         return _describes(notice, call) or _describes(notice, leftover.cause)
 
@@ -187,7 +188,16 @@ def _reason_not_to_compensate(history: History, effect: Effect) -> Leftover | No
             return Leftover("unfinished", cause, _failed_at(cause))
     if (undo := next((one for one in history.undo_calls if not one.ok), None)) is not None:
         return _failed_compensation(undo)
-    return None if death is None else Leftover("unknown-outcome", call, death)
+    return _unrecorded(history, failed, call) if death is None else Leftover("unknown-outcome", call, death)
+
+
+def _unrecorded(history: History, failed: list[Call], step: Call) -> Leftover | None:
+    """Return the failure of a commit that ended the saga after a step, if nothing was compensated."""
+    if not failed or not failed[-1].operation.is_commit or history.undo_calls:
+        return None
+    commit = failed[-1]
+    is_forward = commit.phase is Phase.FORWARD and step.started < commit.started
+    return Leftover("unrecorded", commit, _failed_at(commit)) if is_forward else None
 
 
 def _reason_to_keep_rows(history: History, commit: Effect) -> Leftover | None:
@@ -205,7 +215,10 @@ def _reason_to_keep_rows(history: History, commit: Effect) -> Leftover | None:
     if failed and (passed is not None or is_only_notifying(history, failed[-1])):
         return Leftover("unfinished", failed[-1], _failed_at(failed[-1]))
     death = next((at for at, event in enumerate(history.events) if isinstance(event, Died)), None)
-    return None if death is None else Leftover("unknown-outcome", history.calls[commit.call], death)
+    if death is not None:
+        return Leftover("unknown-outcome", history.calls[commit.call], death)
+    # While a step remains, so may the rows that announced it.
+    return _unrecorded(history, failed, history.calls[history.residue[0].call]) if history.residue else None
 
 
 def _failed_compensation(undo: Call) -> Leftover:

@@ -414,7 +414,7 @@ class _Diagnosis:
         return Surfaced(self._history, requires_names=False).accepted
 
     def _only_raised(self, effect: Effect) -> Cause | None:
-        if effect.id not in self._surfaced:
+        if effect.id not in self._surfaced or self._surfaced[effect.id].kind == "unrecorded":
             return None
         return self._cause(Mistake.MISSING_ESCALATION, self._history.calls[effect.call], *_NOTHING_REPORTED)
 

@@ -473,7 +473,7 @@ class WarningPart(Part):
     generated.
     """
 
-    kind: Literal["unknown-outcome", "failed-compensation", "unfinished"]
+    kind: Literal["unknown-outcome", "failed-compensation", "unfinished", "unrecorded"]
     operation: str
     text: str
     plan: str

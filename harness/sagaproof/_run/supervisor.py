@@ -137,7 +137,7 @@ class Supervisor:
         self._deliver_late()
 
     def _is_redelivered(self, ending: Ending) -> bool:
-        """Return whether a request is delivered again: after a passing failure, or once if the plan says so."""
+        """Return whether a request is delivered again: after a transient failure, or once by the plan."""
         if not self._redelivers or ending.how in {"hung", "failed-assertion"}:
             return False
         log = self._world.state.log

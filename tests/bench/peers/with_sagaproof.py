@@ -63,14 +63,16 @@ def explored(saga: type[Saga], settings: Settings) -> Campaign:
         notes.clear()
         world.billing.add_customer("cus_7")
         world.crm.add_ticket("9104")
-        return drive(saga(Outside(world, notes)).handle())
+        return redeliver(world)
 
     def recover(world: WorldHandle) -> str:
         return drive(saga(Outside(world, notes)).recover())
 
-    return explore(
-        Subject(saga.__name__, CallableDriver(body, recover), systems(_SYSTEMS), checks()), settings
-    )
+    def redeliver(world: WorldHandle) -> str:
+        return drive(saga(Outside(world, notes)).handle())
+
+    driver = CallableDriver(body, recover, redeliver)
+    return explore(Subject(saga.__name__, driver, systems(_SYSTEMS), checks()), settings)
 
 
 def _found(bug: str) -> Found:

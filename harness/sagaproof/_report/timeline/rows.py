@@ -131,7 +131,8 @@ class _Timeline:
         )
 
     def _blocked(self, _: int, event: Blocked) -> Step:
-        what = f"{'' if event.saga else 'the handler '}waits for {event.what} at {event.site.partition(' < ')[0]}"
+        site = event.site.partition(" < ")[0]
+        what = f"{'' if event.saga else 'the handler '}waits for {event.what} at {site}"
         return Step(kind="slept", at=round_time(event.at), what=self._sites.short(what))
 
     def _redelivered(self, _: int, event: Redelivered) -> Step | None:
