@@ -39,11 +39,11 @@ def samples(selection, **settings):
         return json.loads(file.read_text(encoding="utf-8"))
 
 
-def costs(rounds):
+def costs(rounds, stacks=STACKS):
     """Return the median CPU milliseconds of a plain and of an explored run, for each stack."""
     intervals = defaultdict(list)
     for (name, round_, began), (*following, ended) in pairwise(
-        samples("not memory", BENCH_ROUNDS=str(rounds))
+        samples(" or ".join(f"test_{stack}_" for stack in stacks), BENCH_ROUNDS=str(rounds))
     ):
         if following == [name, round_]:
             intervals[name, round_].append((ended - began) * 1000)
@@ -51,7 +51,7 @@ def costs(rounds):
     def cost(name):
         return median(one for round_ in range(rounds) for one in intervals[name, round_][SET_UP_RUNS:])
 
-    return {stack: (cost(f"test_{stack}_plain"), cost(f"test_{stack}_explored")) for stack in STACKS}
+    return {stack: (cost(f"test_{stack}_plain"), cost(f"test_{stack}_explored")) for stack in stacks}
 
 
 def memory(runs):

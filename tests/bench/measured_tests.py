@@ -7,7 +7,7 @@ import resource
 import sqlite3
 import ssl
 import time
-from contextlib import closing
+from contextlib import closing, contextmanager
 from functools import wraps
 from pathlib import Path
 
@@ -17,9 +17,11 @@ import httpx
 import pytest
 import requests
 import responses
+import sqlalchemy
+from tests.bench.databases import CONFIRM, RESERVE, create_store
 from tests.intercept.support import Shop, serving
 
-from sagaproof import explore, observed, write
+from sagaproof import database, explore, observed, write
 
 URL = "https://shop.test"
 ROUNDS = int(os.environ.get("BENCH_ROUNDS", "1"))
@@ -99,7 +101,57 @@ def on_object(round_):  # noqa: ARG001
     assert order(Stock().post)["id"] == "/parcels"
 
 
-def define(name, body, saga, service):
+@pytest.fixture
+def db_file(tmp_path):
+    create_store(tmp_path / "db", products=10)
+    return tmp_path / "db"
+
+
+@pytest.fixture
+def engine(db_file):
+    engine = sqlalchemy.create_engine(f"sqlite:///{db_file}")
+    yield engine
+    engine.dispose()
+
+
+def stored_order(transaction, post):
+    """Two commits around the three calls. `transaction()` yields a function that executes SQL."""
+    with transaction() as execute:
+        for sql in RESERVE:
+            execute(sql)
+    order(post)
+    with transaction() as execute:
+        execute(CONFIRM)
+
+
+def on_mocks(respx_mock, transaction):
+    respx_mock.post(f"{URL}/holds").respond(201, json=HOLD)
+    respx_mock.post(f"{URL}/parcels").respond(201, json={"id": 1})
+    with httpx.Client(verify=SSL_CONTEXT, trust_env=False) as http:
+        stored_order(transaction, by(http))
+    with transaction() as execute:
+        assert execute("SELECT status FROM orders").fetchone()[0] == "paid"
+
+
+def on_sqlite3(respx_mock, db_file, round_):  # noqa: ARG001
+    @contextmanager
+    def transaction():
+        with closing(sqlite3.connect(db_file)) as connection, connection:
+            yield connection.execute
+
+    on_mocks(respx_mock, transaction)
+
+
+def on_sqlalchemy(respx_mock, engine, round_):  # noqa: ARG001
+    @contextmanager
+    def transaction():
+        with engine.begin() as connection:
+            yield connection.exec_driver_sql
+
+    on_mocks(respx_mock, transaction)
+
+
+def define(name, body, saga, *systems):
     """Define the plain and the explored test; `round_` makes them take turns."""
 
     def copy():
@@ -108,7 +160,7 @@ def define(name, body, saga, service):
     rounds = pytest.mark.parametrize("round_", range(ROUNDS), scope="module")
     repeated = pytest.mark.usefixtures("_repeated")
     globals()[f"test_{name}_plain"] = rounds(repeated(copy()))
-    globals()[f"test_{name}_explored"] = rounds(explore(saga=saga, systems=[service], **WHOLE_RUNS)(copy()))
+    globals()[f"test_{name}_explored"] = rounds(explore(saga=saga, systems=systems, **WHOLE_RUNS)(copy()))
 
 
 @pytest.fixture(params=range(PLAIN_RUNS))
@@ -120,6 +172,8 @@ define("respx", on_respx, order, observed(URL, writes=WRITES))
 define("responses", on_responses, order, observed(URL, writes=WRITES))
 define("fastapi", on_fastapi, checkout, observed("$SHOP_URL", writes=WRITES))
 define("object", on_object, order, observed(Stock, writes=[write("post")]))
+define("sqlite3", on_sqlite3, stored_order, observed(URL, writes=WRITES), database(fixture="db_file"))
+define("sqlalchemy", on_sqlalchemy, stored_order, observed(URL, writes=WRITES), database(fixture="engine"))
 
 
 def persistent(post):

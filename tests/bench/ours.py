@@ -25,7 +25,7 @@ from sagaproof._search.subject import Subject
 @contextmanager
 def over_httpx() -> Iterator[Once]:
     """The runs of a saga with an httpx client, as in production; the places of its calls are noted."""
-    with httpx.Client() as client, _runs(partial(_with_client, client)) as once:
+    with httpx.Client() as client, runs(partial(_with_client, client)) as once:
         yield once
 
 
@@ -44,11 +44,12 @@ def _with_client(client: httpx.Client, world: WorldHandle) -> None:
 
 def direct() -> AbstractContextManager[Once]:
     """The runs of a saga whose calls are Python calls."""
-    return _runs(in_world)
+    return runs(in_world)
 
 
 @contextmanager
-def _runs(body: Callable[[WorldHandle], None]) -> Iterator[Once]:
+def runs(body: Callable[[WorldHandle], object]) -> Iterator[Once]:
+    """The judged runs of a body that makes eight calls."""
     judge = _judge()
     with Runner(WorldHandle(systems()), CallableDriver(body)) as runner:
         twin = runner.run(OPAQUE, EMPTY)

@@ -19,7 +19,14 @@ from tests.bench.peers.with_sagaproof import explored
 from sagaproof._search.settings import Settings
 
 KEPT = json.loads(RESULTS.read_text(encoding="utf-8"))
-SHOWN_BY_ONE = {"new-key-each-try", "only-answered", "mail-in-doubt", "believes-all", "new-key-each-process"}
+SHOWN_BY_ONE = {
+    "new-key-each-try",
+    "only-answered",
+    "mail-in-doubt",
+    "believes-all",
+    "new-key-each-process",
+    "starts-anew",
+}
 
 
 def test_the_page_has_what_was_measured_last() -> None:
@@ -51,7 +58,7 @@ def _plain(bug: str) -> tuple[str, ...]:
 
 def test_what_is_measured_of_sagaproof_is_still_so() -> None:
     found = {bug for bug, told in KEPT["sagaproof"]["bugs"].items() if told["found"]}
-    assert found == {*BUGS} - {"right", "starts-anew"}
+    assert found == {*BUGS} - {"right"}
 
 
 class _Struck(services.Outside):
