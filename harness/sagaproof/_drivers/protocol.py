@@ -10,13 +10,17 @@ from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.script import Script, ToolCall
 from sagaproof.errors import UsageError
 
-__all__ = ["Driver", "no_recovery", "recovered"]
+__all__ = ["Driver", "MessageLost", "no_recovery", "recovered"]
 
 
 _LOOP_IN_LOOP: Final = re.compile(
     "from a running event loop|another loop is running|running asyncio in this thread"
 )
 """The messages of asyncio and anyio for starting a loop inside another."""
+
+
+class MessageLost(Exception):
+    """Raised by `restart` if the crashed process had acknowledged its message, so that nothing resumes it."""
 
 
 def no_recovery() -> UsageError:
@@ -50,7 +54,8 @@ class Driver(Protocol):
 
     A driver may also have `process()`, an asynchronous context manager that encloses each process. If its
     `redeliver` is not None, that is a function of the world which delivers the request again; `restart` does
-    the same unless the driver `recovers`.
+    the same unless the driver `recovers`. Then it is also called once more after the end of a restarted saga,
+    unless `recovers_at_rest` is false.
     """
 
     @property

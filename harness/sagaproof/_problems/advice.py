@@ -86,6 +86,10 @@ _GENERAL: Final[dict[str, str]] = {
         Store the id of the request under a unique constraint, in the same transaction as its first write.
         When it comes again, return the stored result if it has one, and otherwise finish the remaining steps
         with the same idempotency keys.""",
+    _M.LOST_MESSAGE: """
+        Set acks_late=True and reject_on_worker_lost=True on the task, so that the broker delivers it again
+        after a crash. Then make each step safe to repeat, for example with the task id as its idempotency
+        key.""",
     _M.EXPIRED_KEY: """
         Stop retrying {operations} before the service forgets the key. After that, look the object up
         instead. {report}""",

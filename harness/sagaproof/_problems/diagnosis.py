@@ -17,7 +17,7 @@ from sagaproof._checks.analysis.uncertainty import in_doubt, is_found, pivot_cal
 from sagaproof._checks.catalogue import ALL
 from sagaproof._checks.protocol import Verdict
 from sagaproof._checks.surfaced import Leftover, Surfaced, leftover_of
-from sagaproof._model.claim import Claim
+from sagaproof._model.claim import LOST_MESSAGE, Claim
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Answered, Died, Heard, Notified, Redelivered, Sent, Woke
 from sagaproof._model.fault import Learnt
@@ -267,6 +267,8 @@ class _Diagnosis:
         history = self._history
         if cause := self._bad_timing() or self._proven(_DISRUPTIONS):
             return cause
+        if history.ending.where == LOST_MESSAGE:
+            return self._cause(Mistake.LOST_MESSAGE, None)
         if Woke in history.kinds:
             return self._cause(Mistake.STALE_PROCESS, history.calls[-1] if history.calls else None)
         if any(link.type == "CancelledError" for link in history.ending.errors) and not history.cases:

@@ -56,6 +56,7 @@ class Mistake(StrEnum):
     ROWS_LEFT = "rows-left-behind"
     PIVOT_BEFORE_COMMIT = "pivot-before-commit"
     REDELIVERY = "mishandled-redelivery"
+    LOST_MESSAGE = "lost-message"
     EARLY_EVENT = "early-event"
     RACE = "race"
     DEADLOCK = "deadlock"
@@ -104,6 +105,7 @@ _ENTRIES: Final[dict[str, _Entry]] = {
         (_M.PIVOT_BEFORE_COMMIT, _EFFECT, "{} is irreversible, but its transaction can still roll back"),
         (_M.ROWS_LEFT, _EFFECT, "the rows of {} stay changed when the saga fails"),
         (_M.REDELIVERY, _EFFECT, "a request that is delivered again takes effect twice or not at all"),
+        (_M.LOST_MESSAGE, _EFFECT, "a crash loses the task, because its message is acknowledged too early"),
         (_M.EARLY_EVENT, _EFFECT, "an event that overtakes the saga is lost or overwritten"),
         (_M.DEADLOCK, _SILENCE, "a saga can wait for a lock forever"),
         (_M.MISSING_ESCALATION, _SILENCE, "{} can be left behind without a record that names it"),

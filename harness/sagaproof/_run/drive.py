@@ -10,10 +10,10 @@ from functools import partial
 from typing import Any
 
 from sagaproof._drivers.frameworks.driver import ModelDriver
-from sagaproof._drivers.protocol import Driver
+from sagaproof._drivers.protocol import Driver, MessageLost
 from sagaproof._drivers.reported_outcome import error_links, read_claim
 from sagaproof._intercept.world_handle import WorldHandle
-from sagaproof._model.claim import Claim, Ending
+from sagaproof._model.claim import LOST_MESSAGE, Claim, Ending
 from sagaproof._model.event import Together
 from sagaproof._model.script import Script
 from sagaproof._run.agent import Agent
@@ -102,6 +102,8 @@ async def _ending(driver: Driver, world: WorldHandle, steps: Awaitable[Any], cla
         if Together in map(type, world.state.log):  # each saga has reported its own outcome
             return Ending("returned", Claim.COMPLETED)
         return Ending("returned", read_claim(result, claim))
+    except MessageLost:
+        return Ending("returned", Claim.COMPLETED, where=LOST_MESSAGE)
     except BaseException as error:  # noqa: BLE001  # any exception is a way for a saga to end
         # After the saga has returned, only an assertion in the test's claim= can raise.
         return ending_of_error(error, is_assertion=has_returned or _is_assertion_of(driver, error))

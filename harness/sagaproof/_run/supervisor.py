@@ -170,6 +170,8 @@ class Supervisor:
         return True
 
     def _needs_final_recovery(self) -> bool:
+        if not getattr(self._driver, "recovers_at_rest", True):
+            return False
         actor = self._actor
         has_store_failed = actor.storage.was_damaged or actor.storage.error_at is not None
         return self._recovers and bool(actor.process.restarts or actor.escalation_failed or has_store_failed)

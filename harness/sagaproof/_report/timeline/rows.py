@@ -6,7 +6,7 @@ from collections import deque
 from collections.abc import Callable, Iterable
 from typing import Any, Final
 
-from sagaproof._model.claim import Ending
+from sagaproof._model.claim import LOST_MESSAGE, Ending
 from sagaproof._model.event import (
     Asked,
     Blocked,
@@ -180,6 +180,8 @@ class _Timeline:
     def _ended(self, position: int, event: Ended | Finished) -> Step | None:
         if isinstance(event, Ended) and self._owners and event.ending.how == "returned":
             return None  # each saga has its own row
+        if event.ending.where == LOST_MESSAGE:
+            return Step(kind="slept", at=round_time(event.at), what=LOST_MESSAGE)
         is_overall = position and any(one.ending for one in self._history.of(Redelivered))
         what = f"{'outcome of all deliveries: ' if is_overall else ''}{_ending(event.ending)}"
         return Step(kind="ended", at=round_time(event.at), what=self._sites.short(what))
