@@ -4,16 +4,18 @@ from __future__ import annotations
 
 import copy
 import inspect
+import io
 import sys
 from collections.abc import Awaitable, Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from types import FrameType, FunctionType
 from typing import Any, Final, Protocol
 from unittest import mock
 
 from sagaproof._sandbox.call_sites import is_foreign
-from sagaproof._sandbox.patching import Patches, hooked
+from sagaproof._sandbox.interrupts import SagaStopped
+from sagaproof._sandbox.patching import Patches, hooked, require
 from sagaproof._wire.declarations import Route
 from sagaproof.errors import UsageError
 
@@ -35,7 +37,7 @@ _TEST_CLIENTS: Final = (
     ("django.test.client", "Client", "request"),
     ("django.test.client", "AsyncClient", "request"),
 )
-_BODY_STREAMS: Final = ("wsgi.input", "_body_file")
+_DJANGO_BODIES: Final = ("wsgi.input", "_body_file")
 _FRAMEWORKS: Final = frozenset(
     {"anyio", "asgiref", "django", "fastapi", "flask", "rest_framework", "starlette"}
 )
@@ -89,7 +91,7 @@ class EntryPoint:
     therefore the whole request of the test client. `discovering` finds out which request that is.
     """
 
-    def __init__(self, saga: FunctionType | Route) -> None:
+    def __init__(self, saga: FunctionType | Route, *, may_be_handler: bool = True) -> None:
         self.name = str(saga) if isinstance(saga, Route) else saga.__qualname__
         self.is_async = inspect.iscoroutinefunction(saga)
         self.calls = 0
@@ -97,6 +99,7 @@ class EntryPoint:
         self.status: int | None = None
         self.seen_requests: list[str] = []
         self._saga = saga
+        self._may_be_handler = may_be_handler
         self._request: int | None = None
 
     @property
@@ -111,7 +114,7 @@ class EntryPoint:
 
         def found(*, as_request: bool) -> None:
             self.calls += 1
-            if self.calls == 1 and as_request:
+            if self.calls == 1 and as_request and self._may_be_handler:
                 self._request, self.is_async, self.address = (
                     requests.index,
                     requests.is_async,
@@ -149,7 +152,7 @@ class EntryPoint:
                 return (runs.enter_async if self.is_async else runs.enter)(partial(original, *args, **kwargs))
             return original(*args, **kwargs)
 
-        def on_request(index: int, client: Any, send: Callable[[], Any]) -> Any:
+        def on_request(index: int, client: Any, send: partial[Any]) -> Any:
             if index != self._request:
                 return send()
             self.address, self.status = requests.address, None
@@ -163,19 +166,26 @@ class EntryPoint:
                 stack.enter_context(hooked(self._saga, on_call))
             yield
 
-    def _request_sync(self, runs: _Runs, client: Any, send: Callable[[], Any]) -> Any:
+    def _request_sync(self, runs: _Runs, client: Any, send: partial[Any]) -> Any:
+        repeat, portal = _repeatable(send), getattr(client, "portal", None)
+
         def saga() -> Any:
+            if portal is None:
+                return repeat()
             # Starlette's client runs the application in a thread that a fixture may have started.
-            if getattr(client, "portal", None) is not None:
-                client.portal.call(runs.adopt_thread)
-            return send()
+            portal.call(runs.adopt_thread)
+            with _sparing_portal(client):
+                return repeat()
 
         with self._noting_status(client):
             return runs.enter(saga)
 
-    async def _request_async(self, runs: _Runs, client: Any, send: Callable[[], Any]) -> Any:
+    async def _request_async(self, runs: _Runs, client: Any, send: partial[Any]) -> Any:
+        request = send.args[1] if len(send.args) > 1 else send.keywords.get("request")
+        if request is not None:
+            await request.aread()  # httpx then keeps the body; its synchronous transports do so themselves
         with self._noting_status(client):
-            return await runs.enter_async(send)
+            return await runs.enter_async(_repeatable(send))
 
     @contextmanager
     def _noting_status(self, client: Any) -> Iterator[None]:
@@ -201,7 +211,7 @@ class EntryPoint:
 class _Requests:
     """Numbers the requests that a test body makes, without those made while one is being handled."""
 
-    def __init__(self, on_request: Callable[[int, Any, Callable[[], Any]], Any] | None = None) -> None:
+    def __init__(self, on_request: Callable[[int, Any, partial[Any]], Any] | None = None) -> None:
         self.index = -1
         self.is_open = self.is_async = False
         self.address: tuple[str, int] | None = None
@@ -209,7 +219,7 @@ class _Requests:
         self._on_request = on_request or (lambda _index, _client, send: send())
 
     def send(self, original: Callable[..., Any], client: Any, /, *args: Any, **kwargs: Any) -> Any:
-        send = partial(_send, original, client, args, kwargs)
+        send = partial(original, client, *args, **kwargs)
         if self.is_open:
             return send()
         with self._open(args, is_async=False):
@@ -220,7 +230,7 @@ class _Requests:
     async def send_async(
         self, original: Callable[..., Any], client: Any, /, *args: Any, **kwargs: Any
     ) -> Any:
-        send = partial(_send, original, client, args, kwargs)
+        send = partial(original, client, *args, **kwargs)
         if self.is_open:
             return await send()
         with self._open(args, is_async=True):
@@ -238,10 +248,67 @@ class _Requests:
             self.is_open = False
 
 
-def _send(original: Callable[..., Any], client: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
-    """Send a request so that it can be sent again. Django passes the body as a stream."""
-    unread = {name: copy.deepcopy(kwargs[name]) for name in _BODY_STREAMS if name in kwargs}
-    return original(client, *args, **(kwargs | unread))
+@contextmanager
+def _sparing_portal(client: Any) -> Iterator[None]:
+    """Raise a crash in the caller only. In the thread of Starlette's client it would close the client."""
+    transport, stops = require(client, "_transport"), list[BaseException]()
+    app = transport.app
+
+    async def sparing(*args: Any) -> None:
+        try:
+            await app(*args)
+        except BaseException as error:
+            if BaseExceptionGroup("", [error]).subgroup(SagaStopped) is None:
+                raise
+            stops.append(error)
+            raise RuntimeError("the application was stopped") from None
+
+    try:
+        with mock.patch.object(transport, "app", sparing):
+            yield
+    finally:
+        if stops:
+            raise stops[0]
+
+
+def _repeatable(send: partial[Any]) -> Callable[[], Any]:
+    """Return a function that sends a request any number of times, although its body may be a stream."""
+    werkzeug = sys.modules.get("werkzeug.test")
+    if werkzeug is not None and isinstance(send.args[0], werkzeug.Client):
+        return _repeatable_wsgi(send, werkzeug)
+
+    def send_copy() -> Any:
+        streams = (name for name in _DJANGO_BODIES if name in send.keywords)
+        return send(**{name: copy.deepcopy(send.keywords[name]) for name in streams})
+
+    return send_copy
+
+
+def _repeatable_wsgi(send: partial[Any], werkzeug: Any) -> Callable[[], Any]:
+    """Build the request of a Werkzeug or Flask client once, and send copies of it."""
+    (client, *args), fields = send.args, dict(send.keywords)
+    options = {name: fields.pop(name) for name in ("buffered", "follow_redirects") if name in fields}
+    given = args[0] if len(args) == 1 and not fields else None
+    if isinstance(given, werkzeug.Request):
+        request = given
+    elif isinstance(given, werkzeug.EnvironBuilder):
+        request = given.get_request()
+    elif isinstance(given, dict):
+        request = werkzeug.EnvironBuilder.from_environ(given).get_request()
+    else:
+        with closing(werkzeug.EnvironBuilder(*args, **fields)) as builder:
+            request = builder.get_request()
+    stream = request.environ["wsgi.input"]
+    body = stream.read()
+    if not isinstance(stream, io.BytesIO) and "multipart" in request.environ.get("CONTENT_TYPE", ""):
+        stream.close()  # the temporary file of a large upload
+
+    def send_copy() -> Any:
+        return send.func(
+            client, type(request)({**request.environ, "wsgi.input": io.BytesIO(body)}), **options
+        )
+
+    return send_copy
 
 
 @contextmanager
