@@ -13,6 +13,7 @@ from sagaproof._api.options import validate
 from sagaproof._api.pytest_compat import current_call
 from sagaproof._api.registry import SystemSpec
 from sagaproof._checks.campaign_check import Check
+from sagaproof._drivers.celery_task import task_of
 from sagaproof._drivers.saga_call import saga_of
 from sagaproof._drivers.tool_dispatcher import FedSaga
 from sagaproof._intercept.world_handle import WorldHandle
@@ -88,7 +89,7 @@ def explore(
         body: The test function, when the decorator is used without parentheses.
         saga: The function or method in which faults are injected. Returning means success and raising means
             failure. For a web handler, or a route such as "POST /checkout", the saga is the request of the
-            test client and its status decides.
+            test client and its status decides. For a Celery task, it is one message with its retries.
         claim: Translates the result of the saga into a reported outcome, or into True for success and False
             for failure.
         invariants: Functions of the world that must hold at the end of each run. Each returns a bool or a
@@ -118,7 +119,8 @@ def explore(
         scripts: The tool calls of the agent. Each script is also explored cut short after each of its calls.
         redeliver: Whether the request may be delivered again: after a success, a failure or a crash. True
             repeats the call of `saga`. Otherwise pass the function that handles the request again; it may
-            take the world. This enables crashes at every level.
+            take the world. This enables crashes at every level. After a crash, a Celery task is delivered
+            again only with `acks_late`.
         **options: The options of the campaign, below. pytest's command line overrides them, and they override
             `[tool.sagaproof]`.
 
@@ -161,7 +163,7 @@ def explore(
     )
     given = {name: value for name, value in options.items() if value is not None}
     arguments: dict[str, Any] = {
-        "saga": None if saga is None else saga_of(saga),
+        "saga": None if saga is None else task_of(saga) or saga_of(saga),
         "options": validate(given, "the arguments of @explore"),
         "claim": claim,
         "invariants": tuple(invariants),

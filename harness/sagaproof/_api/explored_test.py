@@ -13,6 +13,7 @@ from sagaproof._api.registry import SystemSpec
 from sagaproof._checks.builtin.retry_budgets import RetryBudgets
 from sagaproof._checks.campaign_check import CampaignCheck, Check
 from sagaproof._checks.protocol import RunCheck
+from sagaproof._drivers.celery_task import CeleryTask
 from sagaproof._drivers.tool_dispatcher import FedSaga
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Called
@@ -33,7 +34,7 @@ class Exploration:
     """A test body and the arguments of `explore`, which documents them."""
 
     body: Callable[..., Any]
-    saga: FunctionType | Route | None = None
+    saga: FunctionType | Route | CeleryTask | None = None
     options: Options = field(default_factory=Options)
     claim: Callable[[Any], object] | None = None
     invariants: tuple[Callable[[WorldHandle], object], ...] = ()

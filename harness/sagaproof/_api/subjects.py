@@ -16,6 +16,7 @@ from sagaproof._checks import catalogue
 from sagaproof._checks.campaign_check import CampaignCheck, Check
 from sagaproof._checks.protocol import Facts, RunCheck
 from sagaproof._drivers.callable import CallableDriver
+from sagaproof._drivers.celery_task import CeleryTask, HostedTask
 from sagaproof._drivers.existing_test import HostedBody, HostedSaga, HostedTest, TestRuns
 from sagaproof._drivers.frameworks.driver import ModelDriver
 from sagaproof._drivers.frameworks.factory import Factory, load
@@ -72,7 +73,8 @@ def subject_of_test(
         driver = _driver(exploration, functools.wraps(body)(lambda _: hosted.call_body()))
     else:
         redeliver = _redelivery(exploration) or exploration.redeliver
-        host = HostedSaga(body, runs, saga, claim, _recovery(exploration), redeliver=redeliver)
+        hosting = HostedTask if isinstance(saga, CeleryTask) else HostedSaga
+        host = hosting(body, runs, saga, claim, _recovery(exploration), redeliver=redeliver)
         driver, claim = host.driver, host.claim
     known = world.state.systems
     _check_hosts(exploration, known)
