@@ -444,3 +444,9 @@ def test_an_existing_test_with_fixtures_and_a_mock_runs_under_pytest(pytester):
 def test_celery_is_not_imported_for_another_saga():
     code = "import sys, sagaproof; sagaproof.explore(saga=lambda: 0); print('celery' in sys.modules)"
     assert subprocess.check_output([sys.executable, "-c", code], text=True) == "False\n"
+
+
+def test_a_task_that_fails_for_good_is_acknowledged_and_not_repeated(app):
+    seen = []
+    replayed(paying(app, seen=seen, autoretry_for=()), "billing.charge.1=503", seen)
+    assert len(seen) == 1

@@ -29,7 +29,7 @@ class CallableDriver:
         self.body = body
         self.asynchronous = inspect.iscoroutinefunction(inspect.unwrap(body))
         self.recovers = recover is not None
-        self.recovers_at_rest = True
+        self.recovers_at_rest = self.repeats_failures = True
         self.restarts = self.recovers or redeliver is not None
         self.redeliver = redeliver
         self._recover = recover or redeliver

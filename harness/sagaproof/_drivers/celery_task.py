@@ -375,6 +375,7 @@ class HostedTask(HostedSaga):
         self._world: WorldHandle | None = None
         self._follows_acks = redeliver is True and recover is None
         self.driver.recovers_at_rest = not self._follows_acks
+        self.driver.repeats_failures = callable(redeliver)  # Celery acknowledges a task that has failed
 
     def prepare(self, adopt_thread: Callable[[], None]) -> None:
         """Also find out whether a crash is followed by a redelivery."""

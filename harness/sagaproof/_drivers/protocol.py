@@ -55,7 +55,8 @@ class Driver(Protocol):
     A driver may also have `process()`, an asynchronous context manager that encloses each process. If its
     `redeliver` is not None, that is a function of the world which delivers the request again; `restart` does
     the same unless the driver `recovers`. Then it is also called once more after the end of a restarted saga,
-    unless `recovers_at_rest` is false.
+    unless `recovers_at_rest` is false. A transient failure is always redelivered, unless `repeats_failures`
+    is false.
     """
 
     @property

@@ -142,7 +142,8 @@ class Supervisor:
             return False
         log = self._world.state.log
         earlier = [at for at, event in enumerate(log) if isinstance(event, Redelivered)]
-        if ending.claim is Claim.RAISED and _may_succeed_later(log[max(earlier, default=0) :]):
+        is_repeated = ending.claim is Claim.RAISED and getattr(self._driver, "repeats_failures", True)
+        if is_repeated and _may_succeed_later(log[max(earlier, default=0) :]):
             return len(earlier) + 1 < _DELIVERIES_MAX
         return not earlier and self.gate.choose(Point("request.end", 1), REDELIVERED)
 
