@@ -21,7 +21,7 @@ class CommitBeforePivot:
     slug = "commit-before-pivot"
 
     def applies(self, _facts: Facts) -> bool:
-        """Applies only to sagas with a declared database."""
+        """Applies only if the test declares a database."""
         return False
 
     def judge(self, history: History) -> Verdict:

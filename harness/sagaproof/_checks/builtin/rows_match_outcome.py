@@ -23,7 +23,7 @@ class RowsMatchOutcome:
     slug = "rows-match-outcome"
 
     def applies(self, _facts: Facts) -> bool:
-        """Applies only to sagas with a declared database."""
+        """Applies only if the test declares a database."""
         return False
 
     def judge(self, history: History) -> Verdict:

@@ -28,7 +28,7 @@ class SameAsSerial:
     slug = "same-as-serial"
 
     def applies(self, _facts: Facts) -> bool:
-        """Applies only to `world.together`."""
+        """Applies only if the test calls `world.together`."""
         return False
 
     def judge(self, history: History) -> Verdict:
