@@ -11,7 +11,7 @@ import pytest
 
 import sagaproof
 
-NAMES_MAX = 27
+NAMES_MAX = 28
 
 
 def test_there_are_few() -> None:

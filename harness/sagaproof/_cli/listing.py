@@ -16,9 +16,16 @@ from rich.text import Text
 from sagaproof._api.registry import scenarios, systems
 from sagaproof._checks import catalogue
 from sagaproof._cli.common import JsonFlag, Output
-from sagaproof._model.fault import Fault, applicable
+from sagaproof._model.fault import Fault, Lands, applicable
 from sagaproof._model.fault_table import FAULTS
-from sagaproof._model.operation import STORE_HOOKS, EffectClass, Operation, durable_write, event_source
+from sagaproof._model.operation import (
+    STORE_HOOKS,
+    EffectClass,
+    Operation,
+    database_commit,
+    durable_write,
+    event_source,
+)
 from sagaproof._model.point import Phase
 from sagaproof._search.scenario import Scenario
 from sagaproof._sometimes import catalogue as states
@@ -35,6 +42,13 @@ _CLASSES = {
     EffectClass.REVERSIBLE: "reversible",
     EffectClass.COMPENSABLE: "compensable",
     EffectClass.IRREVERSIBLE: "irreversible",
+}
+
+_ENABLED_BY = {
+    "commit": "with database()",
+    "early event": 'with database() or families=["+early event"]',
+    "redelivery": "with redeliver=",
+    "schedule": "with world.together()",
 }
 
 
@@ -68,6 +82,13 @@ def _inventory(*, faults: bool) -> dict[str, Any]:
         write = durable_write("journal", "append", STORE_HOOKS)
         data["writes"] = [
             {"operation": write.full, "faults": {"journal": _applicable_faults(write, Phase.JOURNAL)}}
+        ]
+        commit = database_commit("db")
+        data["commits"] = [
+            {
+                "operation": commit.full,
+                "faults": {one.value: _applicable_faults(commit, one) for one in (Phase.FORWARD, Phase.UNDO)},
+            }
         ]
         sources = [event_source(system.name) for system in found.values() if system.sends]
         data["events"] = [
@@ -147,7 +168,7 @@ def _print_inventory(data: Mapping[str, Any], console: Console) -> None:
     _print_table(console, "sometimes (states that a campaign should reach)", reached)
     if "faults" in data:
         called = [one for system in data["systems"] for one in system["operations"]]
-        _print_faults(data["faults"], [*called, *data["writes"], *data["events"]], console)
+        _print_faults(data["faults"], [*called, *data["commits"], *data["writes"], *data["events"]], console)
 
 
 def _operation_row(operation: Mapping[str, Any]) -> tuple[str, str]:
@@ -196,10 +217,14 @@ def _applicable_faults(operation: Operation, phase: Phase) -> list[str]:
 
 def _when_tried(fault: Fault) -> str:
     """Describe when a campaign injects a fault."""
+    if fault.lands is Lands.BEFORE_COMMIT:
+        return _ENABLED_BY["commit"]
+    if fault.family in _ENABLED_BY:
+        return _ENABLED_BY[fault.family]
     if fault.opt_in:
         return f'only with families=["{fault.family}"]'
     if fault.may_kill and fault.representative is None:
-        return "with recover="
+        return "with recover= or redeliver="
     if fault.family == "cancel":
         return "if the saga is asynchronous"
     return "always" if fault.representative is None else "with statuses=all"

@@ -18,6 +18,7 @@ __all__ = [
     "EffectName",
     "Operation",
     "TableInfo",
+    "database_commit",
     "durable_write",
     "effect_class",
     "event_source",
@@ -128,3 +129,8 @@ class TableInfo:
     gone: tuple[tuple[str, tuple[object, ...]], ...] = ()
     volatile: frozenset[str] = frozenset()
     role: Literal["", "business", "journal", "outbox"] = ""
+
+
+def database_commit(system: str) -> Operation:
+    """Return the operation that stands for the commits of a declared database."""
+    return Operation(system, COMMIT, EffectClass.CONVERGENT, keyed=False, traits=frozenset({COMMIT}))

@@ -85,6 +85,14 @@ def test_every_fault_has_a_page_that_says_when_it_is_tried() -> None:
         assert "- Injected: " in page, name
 
 
+@pytest.mark.parametrize("plan", ["saga-1.step.2=switch", "request.end.1=redelivered"])
+def test_the_page_of_a_choice_names_no_call_and_no_exclusion(plan: str) -> None:
+    page = explanation_page(plan)
+    assert "does not count against `faults=`" in page
+    assert "It affects" not in page
+    assert "exclude" not in page
+
+
 @pytest.mark.parametrize("written", ["lots", "mail.send.1=", "mail.send.1=lost,mail.send.2=lots"])
 def test_what_is_no_fault_is_not_explained(written: str) -> None:
     with pytest.raises(UsageError, match="problem, error or fault named"):

@@ -43,6 +43,10 @@ def test_list_of_faults_is_data_too(register: Register, capsys: pytest.CaptureFi
     assert journal["operation"] == "journal.append"
     assert {"crash-before", "crash-after", "disk-full", "lost-record"} < set(journal["faults"]["journal"])
     assert not {"lost", "crash-late"} & set(journal["faults"]["journal"])
+    at_commits = ["commit-fails", "commit-lost", "crash-before", "crash-after", "pause"]
+    assert found["commits"] == [
+        {"operation": "db.commit", "faults": {"forward": at_commits, "undo": at_commits}}
+    ]
     assert found["systems"][0]["sends"] == found["events"] == []
 
 
@@ -55,7 +59,8 @@ def test_list_of_faults_says_when_each_is_tried(
     found = {one["fault"]: one for one in json.loads(capsys.readouterr().out)["faults"]}
     assert found.keys() == FAULTS.keys()
     assert {name: one["tried"] for name, one in found.items() if name in TRIED} == TRIED
-    assert {one["family"] for one in found.values() if one["opt_in"]} == {"lie", "pause", "redirect"}
+    opt_in = {one["family"] for one in found.values() if one["opt_in"]}
+    assert opt_in == {"early event", "lie", "pause", "redelivery", "redirect", "schedule"}
     assert (found["auth-expired"]["reaches"], found["removed"]["reaches"]) == ("system", "operation")
     assert found["500"]["stands_for_it"] == "503"
 
@@ -64,8 +69,14 @@ TRIED = {
     "503": "always",
     "500": "with statuses=all",
     "rounded": 'only with families=["lie"]',
-    "crash-late": "with recover=",
-    "disk-full": "with recover=",
+    "crash-late": "with recover= or redeliver=",
+    "disk-full": "with recover= or redeliver=",
+    "commit-fails": "with database()",
+    "commit-lost": "with database()",
+    "event-early": 'with database() or families=["+early event"]',
+    "event-before-commit": "with database()",
+    "switch": "with world.together()",
+    "redelivered": "with redeliver=",
     "read-only": "with statuses=all",
     "cancel-next": "if the saga is asynchronous",
 }

@@ -52,13 +52,16 @@ def test_numbers_are_those_of_the_public_table() -> None:
         "other-ref": 29, "other-amount": 29, "rounded": 31, "redirect": 59, "redirect-403": 59,
         "cancel-before": 38, "cancel": 38, "cancel-next": 38, "cancel-twice": 38,
         "crash-before": 32, "crash-after": 33, "crash-late": 33, "pause": 39,
+        "commit-fails": 60, "commit-lost": 60,
     }  # fmt: skip
 
 
-def test_a_fault_has_a_moment_to_land_just_if_something_of_it_comes_later() -> None:
+def test_a_fault_has_a_moment_to_land_just_if_something_of_it_comes_later_or_earlier() -> None:
+    early = {"event-early", "event-before-commit"}
+    assert {name for name, fault in FAULTS.items() if fault.is_early} == early
     for fault in FAULTS.values():
         later = fault.applied is Half.LATE or fault.meanwhile is not None
-        assert (fault.lands is not None) is later, fault
+        assert (fault.lands is not None) is (later or fault.name in early), fault
 
 
 def test_a_representative_is_a_fault_of_the_same_family_that_stands_for_itself() -> None:

@@ -10,7 +10,7 @@ from sagaproof._intercept.databases.backend import Backend, RowChange
 from sagaproof._intercept.databases.declaration import DatabaseSpec, Row
 from sagaproof._model.diff import changed_fields, is_gone
 from sagaproof._model.effect import Change, Record
-from sagaproof._model.operation import COMMIT, EffectClass, Operation, TableInfo
+from sagaproof._model.operation import COMMIT, TableInfo, database_commit
 from sagaproof._wire.normalize import Normalizer, masked_times
 from sagaproof._world.delivery import Delivery, Handled
 from sagaproof._world.operation import Declared
@@ -32,7 +32,7 @@ class Database(System):
         self.spec = spec
         self.backend: Backend | None = None
         self.normalizer = Normalizer()
-        commit = Operation(spec.name, COMMIT, EffectClass.CONVERGENT, keyed=False, traits=frozenset({COMMIT}))
+        commit = database_commit(spec.name)
         self._declared = {COMMIT: Declared(commit, dict, "", 200, {}, frozenset(), takes_if_match=False)}
 
     def rows(self, table: str, /, **where: object) -> list[dict[str, Any]]:
