@@ -23,7 +23,7 @@ from sagaproof._api.registry import planted, systems
 from sagaproof._checks.analysis.responses import RESULTS
 from sagaproof._cli.explain import explanation_page
 from sagaproof._cli.main import app
-from sagaproof._model.fault import Applied, Fault, Harm, Learnt
+from sagaproof._model.fault import Applied, Fault, Harm, Lands, Learnt
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import STORE_HOOKS
 from sagaproof._model.point import Phase
@@ -77,6 +77,10 @@ def _problems(_argument: str) -> str:
 
 def _faults(family: str) -> str:
     kinds = [fault for fault in FAULTS.values() if fault.family == family]
+    if all(fault.is_choice for fault in kinds):
+        return table(
+            ["in plans", "effect", "tried"], ([f"`{f.name}`", f.meaning, _stands_for(f)] for f in kinds)
+        )
     rows = [[f"`{f.name}`", _applied(f), _learnt(f), _where(f), _stands_for(f)] for f in kinds]
     return table(["in plans", "effect", "the caller sees", "where", "tried"], rows)
 
@@ -90,7 +94,7 @@ def _wake(fault: Fault) -> Iterator[str]:
     """Yield the later consequences of a fault."""
     if fault.meanwhile is not None:
         yield f"{fault.lands}, {_OTHERS[fault.meanwhile]}"
-    if fault.jump_s:
+    if fault.jump_s or fault.is_early:
         yield fault.meaning
     if fault.stored:
         yield "the service replays the error for this key"
@@ -118,6 +122,8 @@ def _seen(fault: Fault) -> str:
         return "nothing: it crashes"
     if Phase.EVENT in fault.phases:
         return "nothing: it made no call"
+    if fault.family == "commit":
+        return "the driver's `OperationalError`"
     if fault.slow:
         return "a success response, just before its timeout"
     if fault.family == "rate limit":
@@ -140,7 +146,7 @@ def _where(fault: Fault) -> str:
     if fault.family == "store":
         return f"durable writes{_HOOKS.get(fault.trait or '', '')}"
     if Phase.JOURNAL in fault.phases:
-        words = [f"{words[0]}, and durable writes"]
+        words = [f"{words[0]}, commits and durable writes"]
     if fault.phases == {Phase.UNDO}:
         words.append("undos only")
     elif fault.phases == {Phase.FORWARD}:
@@ -165,8 +171,12 @@ def _calls(fault: Fault) -> str:
 
 
 def _stands_for(fault: Fault) -> str:
+    if fault.lands is Lands.BEFORE_COMMIT:
+        return _ENABLED_BY["commit"]
+    if fault.family in _ENABLED_BY:
+        return _ENABLED_BY[fault.family]
     if fault.learnt is Learnt.DEATH or (fault.family == "store" and fault.representative is None):
-        return "with `recover=`"
+        return "with `recover=` or `redeliver=`"
     if fault.family == "cancel":
         return "if the saga is asynchronous"
     if fault.opt_in:
@@ -174,16 +184,23 @@ def _stands_for(fault: Fault) -> str:
     return "always" if fault.representative is None else f"for all statuses; else `{fault.representative}`"
 
 
+_ENABLED_BY: Final = {
+    "commit": "with `database()`",
+    "early event": 'with `database()` or `families=["+early event"]`',
+    "redelivery": "with `redeliver=`",
+    "schedule": "with `world.together()`",
+}
 _OTHERS: Final = {
     "meddled": "another writer changes it",
     "consumed": "another writer consumes it",
     "bounced": "it bounces",
 }
-_HOOKS: Final = {hook: f" that has a hook `{hook}=`" for hook in STORE_HOOKS}
+_HOOKS: Final = {hook: f" with a hook `{hook}=`" for hook in STORE_HOOKS}
 _TRAITS: Final = {
     "amount": "writes with an `amount=`",
     "bounced": "writes with `meanwhile=` for it",
     "bulk": "writes with a list of items (`bulk=`)",
+    "commit": "commits",
     "consumed": "writes with `meanwhile=` for it",
     "event": "events with a handler",
     "mail": "calls that send mail",
