@@ -265,5 +265,23 @@ def test_a_charge_whose_commit_fails_is_a_warning_at_basic_and_needs_its_id_at_s
     assert (found(campaign) == set(), ("unrecorded", "db.commit") in campaign.warnings) == (passes, passes)
 
 
+@pytest.mark.parametrize("step", ["refund", "charge"])
+def test_a_claim_may_remain_after_a_step_that_has_no_compensation(shop, step):
+    @explore(systems=["billing", database(shop.target)], level="basic", families=["commit"])
+    def test(world):
+        world.billing.add_customer("cus_7")
+        world.billing.add_payment("pay_7", customer="cus_7")
+        commit(shop, RESERVE[1])
+        if step == "refund":
+            world.direct.billing.refund_payment(payment_id="pay_7", amount=900)
+        else:
+            world.direct.billing.charge(customer="cus_7", amount=900)
+        commit(shop, PAY)
+
+    campaign = explored(test)
+    assert ("rows-left-behind" in problems(campaign)) == (step == "charge")
+    assert (("unfinished", "db.commit") in campaign.warnings) == (step == "refund")
+
+
 def test_a_fault_of_a_service_is_refused_at_a_commit(shop):
     assert "commit-fails, commit-lost, crash-before" in error_of(checkout_test(shop, []), "db.commit.1=503")

@@ -212,13 +212,27 @@ def _reason_to_keep_rows(history: History, commit: Effect) -> Leftover | None:
         if _may_have_passed(history, call) and (call.effects or not call.operation.is_commit):
             return Leftover("unknown-outcome", call, max(call.started, call.arrivals[0].told_position))
     passed = next((pivot for pivot in pivot_calls(history) if pivot.ok), None)
-    if failed and (passed is not None or is_only_notifying(history, failed[-1])):
+    if failed and (
+        passed is not None or _has_lasting_step(history, failed[-1]) or is_only_notifying(history, failed[-1])
+    ):
         return Leftover("unfinished", failed[-1], _failed_at(failed[-1]))
     death = next((at for at, event in enumerate(history.events) if isinstance(event, Died)), None)
     if death is not None:
         return Leftover("unknown-outcome", history.calls[commit.call], death)
     # While a step remains, so may the rows that announced it.
     return _unrecorded(history, failed, history.calls[history.residue[0].call]) if history.residue else None
+
+
+def _has_lasting_step(history: History, failed: Call) -> bool:
+    """Return whether a compensable step without a compensation succeeded before a call failed."""
+    return any(
+        effect.cls is EffectClass.COMPENSABLE
+        and effect.call < failed.index
+        and history.calls[effect.call].ok
+        and not _has_compensation(history, effect)
+        for effect in history.standing
+        if not effect.environment
+    )
 
 
 def _failed_compensation(undo: Call) -> Leftover:
