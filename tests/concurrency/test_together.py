@@ -105,6 +105,28 @@ def test_a_race_is_found_and_replays_from_its_plan():
     assert [line[3:6] for line in lines if "billing.charge cus_7" in line] == ["| 2", "1 |"]
 
 
+def test_a_race_is_a_problem_of_its_own_and_a_refund_is_a_step_of_its_own():
+    @explore(systems=["billing", "crm"], level="basic")
+    def test(world):
+        world.billing.add_customer("cus_7")
+        world.billing.add_payment("pay_7", customer="cus_7")
+        world.crm.add_ticket("9104")
+        done = []
+
+        def refund(key):
+            world.direct.crm.get_ticket(ticket_id="9104")
+            if done:
+                return "refused"
+            done.append(world.direct.billing.refund_payment(payment_id="pay_7", amount=900, key=key))
+            return "completed"
+
+        world.together(lambda: refund("a"), lambda: refund("b"))
+
+    campaign = explored(test)
+    assert problems(campaign) == {"race", "duplicate-write"}
+    assert "billing.refund_payment can be applied twice" in text_of(campaign)
+
+
 @pytest.mark.parametrize(
     "lock", [threading.Lock, threading.RLock, threading.Semaphore, threading.BoundedSemaphore]
 )

@@ -247,12 +247,14 @@ class _Diagnosis:
         step = operation.full
         if target is not None:
             step = self._history.calls[target].operation.full
-        elif operation.undoes:
+        elif operation.undoes and call.phase is Phase.UNDO:
             step = f"{operation.system}.{operation.undoes[0]}"
-        if step in self._rekeyed and mistake != Mistake.DUPLICATE_WRITE:
+        if step in self._rekeyed and mistake not in {Mistake.DUPLICATE_WRITE, Mistake.RACE}:
             unless = (Mistake.DUPLICATE_WRITE, *unless)
         if mistake in _NEEDS_MEMORY and self._crashed_after(call):
             unless = (*unless, Mistake.FORGOTTEN_AFTER_CRASH)
+        if mistake == Mistake.MISSING_ESCALATION and "commit-before-pivot" in self._violations:
+            unless = (*unless, Mistake.PIVOT_BEFORE_COMMIT)
         return Cause(str(mistake), operation.full, call.first.site, step, tuple(map(str, unless)))
 
     # Detectors ------------------------------------------------------------------------------------------
