@@ -73,7 +73,7 @@ def require_expected_of_single_faults(name: str) -> None:
     assert known.expected is not None
     campaign = explore(subject_of_scenario(known), replace(known.settings, faults=1))
     rows = json.loads(known.expected.read_text(encoding="utf-8"))["findings"]
-    expected = [(row["check"], row["plan"]) for row in rows if len(Plan.parse(row["plan"])) <= 1]
+    expected = [(row["check"], row["plan"]) for row in rows if len(Plan.parse(row["plan"]).faults) <= 1]
     assert sorted((finding.check, str(finding.plan)) for finding in campaign.findings) == sorted(expected)
     assert compare(campaign.findings, known.expected).surplus == ()
     assert (campaign.errors, campaign.incomplete) == ([], [])

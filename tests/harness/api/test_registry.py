@@ -43,7 +43,8 @@ def test_the_bundled_scenarios_have_names_stories_and_systems_that_exist() -> No
     for name, one in found.items():
         assert one.name == name
         assert one.story.strip()
-        assert set(one.systems) <= known
+        assert {system for system in one.systems if ":" not in system} <= known
+        assert len(systems(one.systems)) == len(one.systems)
 
 
 def test_an_unknown_scenario_is_named_with_the_nearest() -> None:
