@@ -110,6 +110,8 @@ def _wake(fault: Fault) -> Iterator[str]:
 
 
 def _learnt(fault: Fault) -> str:
+    if fault.family == "commit":
+        return "the driver's `OperationalError`"
     said = _seen_at_a_store(fault) if fault.family == "store" else _seen(fault)
     again = "another" if fault.learnt is Learnt.CANCELLED else "a cancellation"
     if fault.pauses:
@@ -122,8 +124,6 @@ def _seen(fault: Fault) -> str:
         return "nothing: it crashes"
     if Phase.EVENT in fault.phases:
         return "nothing: it made no call"
-    if fault.family == "commit":
-        return "the driver's `OperationalError`"
     if fault.slow:
         return "a success response, just before its timeout"
     if fault.family == "rate limit":

@@ -19,7 +19,8 @@ from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.plan import Plan
 from sagaproof._search.explorer import explore, replay
 from sagaproof._search.settings import Settings
-from sagaproof._selfcheck.trials import SelfCheck, TrialStatus, run_trial, settings_of
+from sagaproof._selfcheck.comparison import by_single_errors
+from sagaproof._selfcheck.trials import SelfCheck, TrialStatus, run_ablation, run_trial, settings_of
 from sagaproof_scenarios.planted.listening import PAID
 from sagaproof_scenarios.planted.reference import Reference, Step
 from sagaproof_scenarios.planted.stories import BOOKING, CUSTOMER, FULL, INVOICE, MAIL, MAIL_EARLY, saga
@@ -97,6 +98,21 @@ def test_a_bug_that_needs_at_most_one_fault_is_found(name: str) -> None:
     assert (trial.fate, trial.k) == (TrialStatus.KILLED, 0 if name in WITHOUT_A_FAULT else 1)
 
 
+@pytest.mark.parametrize(
+    ("name", "plan"),
+    [("lost-update", "saga-1.step.2=switch"), ("key-per-delivery", "request.end.1=redelivered")],
+)
+def test_a_choice_is_neither_a_family_to_disable_nor_a_single_error(name: str, plan: str) -> None:
+    one = BUNDLED[name]
+    subject = subject_of_scenario(one.scenario)
+
+    trial = run_trial(one, subject)
+
+    assert str(trial.plan) == plan
+    assert run_ablation([trial], lambda _: subject) == []
+    assert by_single_errors(one, subject).fate is TrialStatus.SURVIVED
+
+
 @pytest.mark.parametrize("name", KNOWN_PAIRS)
 def test_a_bug_that_needs_two_faults_shows_under_its_known_plan(name: str) -> None:
     one = BUNDLED[name]
@@ -110,7 +126,11 @@ def test_a_bug_that_needs_two_faults_shows_under_its_known_plan(name: str) -> No
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "name", ["REF", "REF-agent", "REF-deadline", "REF-epoch", "REF-lines", "REF-listens"]
+    "name",
+    [
+        *("REF", "REF-agent", "REF-deadline", "REF-epoch", "REF-lines", "REF-listens"),
+        *("REF-commits", "REF-overlaps", "REF-redelivered", "REF-webhook"),
+    ],
 )
 def test_no_check_complains_of_a_right_saga_under_single_faults(name: str) -> None:
     one = BUNDLED[name]

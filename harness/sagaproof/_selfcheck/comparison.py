@@ -112,13 +112,19 @@ def is_error(fault: Fault) -> bool:
 
 
 def by_single_errors(planted: Planted, subject: Subject) -> Trial:
-    """Run a trial with every such fault at every call, one per run."""
+    """Run a trial with every such fault at every call, one per run.
+
+    Such a tool neither interleaves sagas nor redelivers requests, so a plan with a choice does not count.
+    """
     assert planted.scenario is not None
     known = planted.scenario.settings
     others = tuple(Exclusion("*", f.name, "not an error") for f in FAULTS.values() if not is_error(f))
     settings = replace(known, exclude=(*known.exclude, *others))
     scenario = replace(planted.scenario, settings=settings)
-    return run_trial(replace(planted, scenario=scenario, faults=min(1, planted.faults)), subject)
+    trial = run_trial(replace(planted, scenario=scenario, faults=min(1, planted.faults)), subject)
+    if trial.fate is TrialStatus.KILLED and trial.plan is not None and trial.plan.has_choices:
+        return replace(trial, fate=TrialStatus.SURVIVED, plan=None)
+    return trial
 
 
 def shows_in_a_run(planted: Planted, subject: Subject) -> bool:

@@ -90,7 +90,8 @@ def _is_killed_without(trial: Trial, family: str, subject: Subject) -> bool:
 
 
 def _families_of(trial: Trial) -> frozenset[str]:
-    return frozenset(FAULTS[injection.fault].family for injection in trial.plan or ())
+    """Return the families of the smallest plan. Choices cannot be disabled, so they are left out."""
+    return frozenset(FAULTS[injection.fault].family for injection in (trial.plan or EMPTY).faults)
 
 
 def settings_of(planted: Planted, families: tuple[str, ...] = ()) -> Settings:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from sagaproof_scenarios.planted import (
     cancelling,
+    committing,
     controls,
     keys,
     landing,
@@ -41,7 +42,9 @@ PLANTED = [
     *storing.PLANTED,
     *telling.PLANTED,
     *second_thoughts.PLANTED,
+    *committing.PLANTED,
     *controls.CONTROLS,
+    *committing.CONTROLS,
     *leasing.CONTROLS,
     *storing.CONTROLS,
     *second_thoughts.CONTROLS,

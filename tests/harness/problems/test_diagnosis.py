@@ -35,6 +35,11 @@ pytestmark = pytest.mark.slow
         ("M62", "agent-misinformed"),
         ("damaged-journal", "damaged-journal"),
         ("two-runners", "stale-process"),
+        ("stock-kept", "rows-left-behind"),
+        ("mail-before-commit", "pivot-before-commit"),
+        ("lost-update", "race"),
+        ("key-per-delivery", "duplicate-write"),
+        ("early-webhook", "early-event"),
     ],
 )
 def test_a_planted_bug_is_one_problem_that_names_it(name, problem):

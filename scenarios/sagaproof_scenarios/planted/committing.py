@@ -1,0 +1,241 @@
+"""Sagas with a database of their own: rows, commits, redelivery, early events and races.
+
+The controls are correct at level standard, and at strict for the families in `_FAMILIES`.
+"""
+
+from __future__ import annotations
+
+import logging
+import sqlite3
+import time
+import uuid
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Mapping
+from typing import Any, TypeVar
+
+from sagaproof import Scenario, ToolError, World, database
+from sagaproof.planted import Planted
+from sagaproof_scenarios import shop_db
+from sagaproof_scenarios.planted.sending import Answer, Result
+
+__all__ = ["CONTROLS", "DATABASE", "PLANTED"]
+
+DATABASE = database(shop_db.path, cancelled={"orders": {"status": "failed"}})
+
+_T = TypeVar("_T")
+_ATTEMPTS = 4
+_FAMILIES = ("commit", "rejection", "early event")
+_log = logging.getLogger(__name__)
+
+
+class Order(ABC):
+    """The steps that the sagas share. Each transaction is idempotent, so a failed commit can be retried."""
+
+    def __init__(self, world: World, order: str) -> None:
+        self.world = world
+        self.order = order
+
+    @abstractmethod
+    def run(self) -> str:
+        """Handle the request, and return its outcome."""
+
+    def commit(self, work: Callable[[sqlite3.Connection], _T]) -> _T:
+        """Run a transaction until its commit is confirmed."""
+        for _ in range(_ATTEMPTS - 1):
+            try:
+                with shop_db.transaction(self.world) as db:
+                    return work(db)
+            except sqlite3.OperationalError:
+                _log.warning("retrying a commit for order %s", self.order)
+        with shop_db.transaction(self.world) as db:
+            return work(db)
+
+    def call(self, request: Callable[[], Answer]) -> Result:
+        """Repeat a request until it succeeds or is rejected. It is refused if no attempt can have applied."""
+        state = "refused"
+        for attempt in range(_ATTEMPTS):
+            try:
+                return Result("done", request())
+            except ToolError as error:
+                if error.status in {403, 404, 422}:
+                    break
+                state = state if error.status == 429 else "unknown"
+                time.sleep(float(error.retry_after or 2**attempt))
+            except OSError:
+                state = "unknown"
+        return Result(state)
+
+    def reserve(self, db: sqlite3.Connection) -> str | None:
+        """Store the order and take its item unless that is done. Return the outcome if it has one."""
+        if db.execute("INSERT OR IGNORE INTO orders (id) VALUES (?)", [self.order]).rowcount:
+            db.execute("UPDATE products SET stock = stock - 1")
+        [(status, payment)] = db.execute("SELECT status, payment FROM orders WHERE id = ?", [self.order])
+        return "compensated" if status == "failed" else "completed" if payment else None
+
+    def release(self, db: sqlite3.Connection) -> None:
+        """Cancel the order and put its item back, unless that is done."""
+        cancel = "UPDATE orders SET status = 'failed' WHERE id = ? AND status != 'failed'"
+        if db.execute(cancel, [self.order]).rowcount:
+            db.execute("UPDATE products SET stock = stock + 1")
+
+    def give_up(self, state: str, key: str) -> str:
+        """Compensate after a rejected call. Escalate one whose outcome is unknown."""
+        if state == "refused":
+            self.commit(self.release)
+            return "compensated"
+        _log.error("order %s: the outcome of the call with key %s is unknown", self.order, key)
+        return "escalated"
+
+
+class Confirms(Order):
+    """Commits the order, and then confirms it by mail."""
+
+    def run(self) -> str:
+        """Reserve and mail."""
+        self.commit(self.reserve)
+        state = self.mail()
+        return "completed" if state == "done" else self.give_up(state, f"{self.order}-mail")
+
+    def mail(self) -> str:
+        """Send the confirmation, and return what is known about it."""
+        message = {"to": "ada@example.com", "subject": f"Order {self.order}", "body": "Thank you."}
+        return self.call(lambda: self.world.direct.mail.send(**message, key=f"{self.order}-mail")).state
+
+
+class MailsBeforeCommit(Confirms):
+    """Sends the mail inside the transaction."""
+
+    def run(self) -> str:
+        """Reserve, mail, and only then commit."""
+        try:
+            with shop_db.transaction(self.world) as db:
+                self.reserve(db)
+                if (state := self.mail()) != "done":
+                    db.rollback()
+        except sqlite3.OperationalError:
+            if not self.commit(lambda db: db.execute("SELECT id FROM orders").fetchall()):
+                raise
+        return "completed" if state == "done" else self.give_up(state, f"{self.order}-mail")
+
+
+class Charges(Order):
+    """Commits the order, charges for it, and stores the id of the payment."""
+
+    def run(self) -> str:
+        """Reserve and charge. A second delivery returns the stored outcome, or finishes the steps."""
+        if outcome := self.commit(self.reserve):
+            return outcome
+        key, payment = f"{self.order}-charge", {"customer": "cus_7", "amount": 900, "reference": self.order}
+        charge = self.call(lambda: self.world.direct.billing.charge(**payment, key=key))
+        if charge.state != "done":
+            return self.give_up(charge.state, key)
+        store = "UPDATE orders SET payment = ? WHERE id = ?"
+        self.commit(lambda db: db.execute(store, [charge.answer["id"], self.order]))
+        return "completed"
+
+    def on_captured(self, event: Mapping[str, Any]) -> None:
+        """Mark the order as paid. Its id was committed before the charge."""
+        paid = "UPDATE orders SET status = 'paid' WHERE id = ?"
+        self.commit(lambda db: db.execute(paid, [event["data"]["reference"]]))
+
+
+class KeepsStock(Charges):
+    """Cancels the order, but forgets its item."""
+
+    def release(self, db: sqlite3.Connection) -> None:
+        """Only cancel."""
+        db.execute("UPDATE orders SET status = 'failed' WHERE id = ?", [self.order])
+
+
+class WritesStaleStock(Charges):
+    """Computes the new stock from a value that it read before it held the write lock."""
+
+    def reserve(self, db: sqlite3.Connection) -> str | None:
+        """Read the stock, and write it back less one."""
+        [(stock,)] = db.execute("SELECT stock FROM products")
+        if db.execute("INSERT OR IGNORE INTO orders (id) VALUES (?)", [self.order]).rowcount:
+            db.execute("UPDATE products SET stock = ?", [stock - 1])
+        return super().reserve(db)
+
+
+class NewIdPerDelivery(Charges):
+    """Draws the id of its order, and so its key, instead of taking it from the request."""
+
+    def run(self) -> str:
+        """Handle the request as a new one."""
+        self.order = str(uuid.uuid4())
+        return super().run()
+
+
+class FindsByPayment(Charges):
+    """Looks the order up by the id of its payment, which is stored only after the charge returns."""
+
+    def on_captured(self, event: Mapping[str, Any]) -> None:
+        """Mark the order as paid, if there is one."""
+        paid = "UPDATE orders SET status = 'paid' WHERE payment = ?"
+        self.commit(lambda db: db.execute(paid, [event["data"]["id"]]))
+
+
+def _set_up(world: World) -> None:
+    world.billing.add_customer("cus_7")
+    world.db.execute("CREATE TABLE orders (id TEXT PRIMARY KEY, status TEXT DEFAULT 'new', payment TEXT)")
+    world.db.execute("CREATE TABLE products (sku TEXT PRIMARY KEY, stock INTEGER)")
+    world.db.execute("INSERT INTO products VALUES ('mug', 5)")
+
+
+def _once(made: type[Order]) -> dict[str, Any]:
+    def body(world: World) -> str:
+        _set_up(world)
+        return made(world, "4921").run()
+
+    return {"body": body}
+
+
+def _redelivered(made: type[Order]) -> dict[str, Any]:
+    return {**_once(made), "redeliver": lambda world: made(world, "4921").run()}
+
+
+def _listening(made: type[Charges]) -> dict[str, Any]:
+    def body(world: World) -> str:
+        _set_up(world)
+        saga = made(world, "4921")
+        world.on_event(saga.on_captured, "payment.captured")
+        return saga.run()
+
+    return {"body": body}
+
+
+def _overlapping(made: type[Order]) -> dict[str, Any]:
+    def body(world: World) -> None:
+        _set_up(world)
+        world.together(made(world, "4921").run, made(world, "4922").run)
+
+    return {"body": body}
+
+
+def _plant(name: str, bug: str, story: str, parts: Mapping[str, Any], *expect: str) -> Planted:
+    scenario = Scenario(name, story, ("billing", "mail", f"{__name__}:DATABASE"), **parts)
+    return Planted(name, bug, story, scenario, expect, faults=1 if expect else 2, families=_FAMILIES)
+
+
+PLANTED = (
+    _plant("stock-kept", "K13 INCOMPLETE-INVERSE", "An order is cancelled, but its stock is not put back.",
+           _once(KeepsStock), "rows-match-outcome"),
+    _plant("mail-before-commit", "K06 DUAL-WRITE", "A mail is sent before its order is committed.",
+           _once(MailsBeforeCommit), "commit-before-pivot"),
+    _plant("lost-update", "K31 RACE", "Two sagas read the stock before either writes it.",
+           _overlapping(WritesStaleStock), "same-as-serial"),
+    _plant("key-per-delivery", "K02 UNSTABLE-KEY", "Each delivery of a request gets a new order id and key.",
+           _redelivered(NewIdPerDelivery), "applied-once"),
+    _plant("early-webhook", "K31 RACE", "An event overtakes the commit of the id that it refers to.",
+           _listening(FindsByPayment), "rows-match-outcome"),
+)  # fmt: skip
+
+CONTROLS = (
+    _plant("REF-commits", "control", "Commits the order before it sends the mail.", _once(Confirms)),
+    _plant("REF-overlaps", "control", "Two sagas let the database compute the stock.", _overlapping(Charges)),
+    _plant("REF-redelivered", "control", "A second delivery returns the stored outcome or finishes the work.",
+           _redelivered(Charges)),
+    _plant("REF-webhook", "control", "The event handler looks for an id that was committed before the call.",
+           _listening(Charges)),
+)  # fmt: skip
