@@ -157,7 +157,9 @@ def filled(page, found):
         [what, f"{cost * 1000:.2f}", f"{base * 1000:.2f}", f"**{cost / base:.2f}**", target]
         for what, cost, base, target in compared
     ]
-    return with_part(page, "databases", table_of(["comparison", "ms", "against, ms", "ratio", "target"], rows))
+    return with_part(
+        page, "databases", table_of(["comparison", "ms", "against, ms", "ratio", "target"], rows)
+    )
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
 """`redeliver=`: the same request runs again after a success, a failure or a crash."""
 
 import itertools
+import uuid
 
 import httpx
 import pytest
@@ -133,3 +134,36 @@ def test_an_async_handler_is_redelivered():
 def test_bad_arguments_are_refused(redeliver, text):
     with pytest.raises(UsageError, match=text):
         explore(redeliver=redeliver)(lambda: None)
+
+
+def test_another_delivery_may_generate_another_id():
+    def handler():
+        charge("order-7", reference=str(uuid.uuid4()))
+
+    assert found(explored(redelivering(handler), "billing.charge.1=crash-before")) == set()
+
+
+def test_another_delivery_may_not_charge_another_amount():
+    amounts = []
+
+    def handler():
+        amounts.append(900 + len(amounts))
+        charge("order-7", amount=amounts[-1])
+
+    assert found(explored(redelivering(handler, amounts.clear), "billing.charge.1=crash-before")) != set()
+
+
+def test_level_strict_needs_no_recovery_to_be_complete():
+    def handler():
+        charge("order-7")
+
+    options = {"level": "strict", "families": ["crash"], "faults": 1}
+    assert found(explored(redelivering(handler, **options))) == set()
+
+
+def test_a_failure_that_the_last_delivery_ignores_is_not_blamed_on_the_redelivery():
+    def handler():
+        httpx.post(PAYMENTS, json=PAYMENT, headers={"Idempotency-Key": "order-7"}, timeout=5)
+
+    plan = "billing.charge.1=crash-before,billing.charge.1:2@1=503"
+    assert problems(explored(redelivering(handler), plan)) == {"ignored-failure"}

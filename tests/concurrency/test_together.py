@@ -115,10 +115,8 @@ def test_a_race_is_a_problem_of_its_own_and_a_refund_is_a_step_of_its_own():
 
         def refund(key):
             world.direct.crm.get_ticket(ticket_id="9104")
-            if done:
-                return "refused"
-            done.append(world.direct.billing.refund_payment(payment_id="pay_7", amount=900, key=key))
-            return "completed"
+            if not done:
+                done.append(world.direct.billing.refund_payment(payment_id="pay_7", amount=900, key=key))
 
         world.together(lambda: refund("a"), lambda: refund("b"))
 

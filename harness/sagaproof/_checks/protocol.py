@@ -89,8 +89,9 @@ class Facts:
 
     The flags say whether any call was `retried`; whether an undo was made by key (`undone_by_key`); whether
     two undone calls ran one after the other (`undone_in_order`); whether the fault-free run writes after an
-    irreversible call (`past_pivot`); whether an agent requests the calls (`steps`); and whether the saga
-    writes to a store that outlives its process (`durable`).
+    irreversible call (`past_pivot`); whether an agent requests the calls (`steps`); whether the saga writes
+    to a store that outlives its process (`durable`); and whether a crash is left to the delivery of the
+    request instead of a recovery (`redelivered`).
     """
 
     called: frozenset[str]
@@ -108,6 +109,7 @@ class Facts:
     past_pivot: bool = False
     steps: bool = False
     durable: bool = False
+    redelivered: bool = False
 
 
 @runtime_checkable

@@ -106,9 +106,9 @@ def sagas_of(history: History) -> list[Saga]:
     sagas = _split(history)
     for number, saga in enumerate(sagas):
         own = saga.history
-        serial = [_split(one)[number].history for one in history.serial] if own.plan else []
+        own.serial = tuple(_split(one)[number].history for one in history.serial) if own.plan else ()
         own.twin = min(
-            serial, key=lambda one: (one.claim is not Claim.COMPLETED, len(one.standing)), default=own
+            own.serial, key=lambda one: (one.claim is not Claim.COMPLETED, len(one.standing)), default=own
         )
         own.twin.twin = own.twin
     return sagas

@@ -8,9 +8,11 @@ from typing import Final, NamedTuple
 
 from sagaproof._model.timestamps import Drift, same_request, without_timestamps
 
-__all__ = ["Request", "like_usual", "match_requests", "without_numbers"]
+__all__ = ["ID_FIELD", "Request", "like_usual", "match_requests", "without_ids", "without_numbers"]
 
+ID_FIELD: Final = re.compile(r"(^|_)(?i:id|uuid|key|ref|reference|number|token)$|[a-z]Id$")
 _NUMBER: Final = re.compile(r"(?=[a-f-]*\d)[\da-f-]{8,}|\d+")
+_UUID: Final = re.compile(r"[\da-f]{8}(-?[\da-f]{4}){4}[\da-f]{8}")
 
 
 class Request(NamedTuple):
@@ -26,6 +28,13 @@ class Request(NamedTuple):
 def without_numbers(text: str) -> str:
     """Blank out the decimal and hexadecimal numbers in a text, which is how generated ids differ."""
     return _NUMBER.sub("#", text)
+
+
+def without_ids(field: str, value: object) -> object:
+    """Blank out the UUIDs in a text, and all of its numbers if the name of its field suggests an id."""
+    if not isinstance(value, str):
+        return value
+    return without_numbers(value) if ID_FIELD.search(field) else _UUID.sub("#", value)
 
 
 def like_usual(request: Request, usual: Sequence[Request]) -> Request:

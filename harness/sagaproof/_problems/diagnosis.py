@@ -197,6 +197,10 @@ class _Diagnosis:
         history = self._history
         if Redelivered not in history.kinds:
             return None
+        last = max(at for at, event in enumerate(history.events) if isinstance(event, Redelivered))
+        failed = (call for call in history.calls if call.operation.writes and not call.ok)
+        if any(call.arrivals[-1].told_position > last for call in failed):
+            return None  # the last delivery has tried
         return self._cause(Mistake.REDELIVERY, history.calls[0] if history.calls else None)
 
     def _ignored_failure(self) -> Cause | None:

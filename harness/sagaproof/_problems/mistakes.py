@@ -103,7 +103,7 @@ _ENTRIES: Final[dict[str, _Entry]] = {
         (_M.EXPIRED_KEY, _EFFECT, "{} is applied twice if it is retried after its idempotency key expired"),
         (_M.RACE, _EFFECT, "sagas that overlap end differently than they would one after the other"),
         (_M.PIVOT_BEFORE_COMMIT, _EFFECT, "{} is irreversible, but its transaction can still roll back"),
-        (_M.ROWS_LEFT, _EFFECT, "the rows of {} stay changed when the saga fails"),
+        (_M.ROWS_LEFT, _EFFECT, "committed rows stay changed when the saga fails"),
         (_M.REDELIVERY, _EFFECT, "a request that is delivered again takes effect twice or not at all"),
         (_M.LOST_MESSAGE, _EFFECT, "a crash loses the task, because its message is acknowledged too early"),
         (_M.EARLY_EVENT, _EFFECT, "an event that overtakes the saga is lost or overwritten"),

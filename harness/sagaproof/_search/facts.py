@@ -6,7 +6,8 @@ from collections.abc import Iterator
 from itertools import combinations
 
 from sagaproof._checks.protocol import Facts
-from sagaproof._model.event import Noted
+from sagaproof._model.claim import LOST_MESSAGE
+from sagaproof._model.event import Noted, Redelivered
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
@@ -26,7 +27,7 @@ class FactAccumulator:
         self._undone: set[str] = set()
         self._undone_by_key = False
         self._in_order: set[tuple[str, str]] = set()
-        self._past_pivot = self._steps = self._durable = False
+        self._past_pivot = self._steps = self._durable = self._redelivered = False
         self._escalates = self._amounts = self._keys = self._retried = False
 
     def add(self, history: History) -> None:
@@ -43,6 +44,7 @@ class FactAccumulator:
             self._keys = self._keys or call.first.key is not None
             self._retried = self._retried or len(call.arrivals) > 1
 
+        self._redelivered = self._redelivered or _is_left_to_delivery(history)
         if not history.plan:
             self._in_order.update(_in_order(history))
             self._past_pivot = self._past_pivot or _writes_past_pivot(history)
@@ -79,7 +81,15 @@ class FactAccumulator:
             past_pivot=self._past_pivot,
             steps=self._steps,
             durable=self._durable,
+            redelivered=self._redelivered,
         )
+
+
+def _is_left_to_delivery(history: History) -> bool:
+    """Return whether a crash was followed by a redelivery, or by the loss of the message."""
+    if not history.restarted:
+        return False
+    return history.ending.where == LOST_MESSAGE or any(one.ending is None for one in history.of(Redelivered))
 
 
 def _writes_past_pivot(history: History) -> bool:

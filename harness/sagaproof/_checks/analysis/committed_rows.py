@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 from collections.abc import Hashable, Iterator
 from typing import Any, Final, NamedTuple
@@ -11,13 +10,12 @@ from sagaproof._model.diff import Difference, changed_fields, is_gone
 from sagaproof._model.effect import Change, Record
 from sagaproof._model.event import Applied, Wrote
 from sagaproof._model.history import Call, History, mask
-from sagaproof._model.matching import without_numbers
+from sagaproof._model.matching import ID_FIELD, without_numbers
 from sagaproof._model.operation import EffectClass, TableInfo
 from sagaproof._model.timestamps import without_timestamps
 
 __all__ = ["first_mismatch", "has_pending_outbox", "is_only_notifying", "rows_left"]
 
-_ID_COLUMN: Final = re.compile(r"(^|_)(?i:id|uuid|key|ref|reference|number|token)$|[a-z]Id$")
 _DIGITS: Final = 9
 
 
@@ -103,7 +101,7 @@ def _rebased(start: Record | None, before: Record | None, after: Record | None) 
 
 def _comparable(field: str, value: Any) -> Hashable:
     """Blank out what a retry changes although the state is the same: ids, numbers in texts, and times."""
-    if value is not None and _ID_COLUMN.search(field):
+    if value is not None and ID_FIELD.search(field):
         return "*"
     return without_numbers(value) if isinstance(value, str) else mask(without_timestamps(value), frozenset())
 

@@ -9,6 +9,7 @@ from typing import Any, Final, NamedTuple
 from sagaproof._model.diff import is_gone
 from sagaproof._model.effect import Record
 from sagaproof._model.history import History, mask
+from sagaproof._model.matching import without_ids
 from sagaproof._model.operation import TableInfo
 from sagaproof._model.timestamps import without_timestamps
 
@@ -34,10 +35,11 @@ class FinalRow(NamedTuple):
     meaning: Hashable
 
 
-def final_rows(history: History) -> list[FinalRow]:
+def final_rows(history: History, *, any_ids: bool = False) -> list[FinalRow]:
     """Return the changed rows, in the order of their first writes.
 
-    Escalations, commits, settled rows and concurrent writes are omitted.
+    Escalations, commits, settled rows and concurrent writes are omitted. With `any_ids`, the ids that the
+    saga generates are not part of a row's meaning.
     """
     first: dict[_At, Record | None] = {}
     last: dict[_At, tuple[Record | None, int]] = {}
@@ -54,8 +56,13 @@ def final_rows(history: History) -> list[FinalRow]:
         info, (after, writer) = history.tables[at[:2]], last[at]
         was, now = _counted(info, before), _counted(info, after)
         if was != now and not history.is_settled(*at):
-            found.append(_row(at, was, now, writer, ids))
+            old, new = (_without_ids(was), _without_ids(now)) if any_ids else (was, now)
+            found.append(_row(at, old, new, writer, ids)._replace(fields=now))
     return found
+
+
+def _without_ids(row: dict[str, Any] | None) -> dict[str, Any] | None:
+    return row and {field: without_ids(field, value) for field, value in row.items()}
 
 
 def _row(

@@ -50,9 +50,9 @@ def _takes_back(history: History, effect: Effect) -> bool:
 
 
 def _usual(history: History) -> frozenset[str]:
-    """Return the undo operations that the fault-free run uses as forward steps."""
-    twin = history.twin or history
-    return frozenset(e.full for e in twin.effects if e.undoes is None and twin.operations[e.full].undoes)
+    """Return the undo operations that a fault-free run uses as forward steps."""
+    effects = (effect for run in (history.twin or history, *history.serial) for effect in run.effects)
+    return frozenset(e.full for e in effects if e.undoes is None and history.operations[e.full].undoes)
 
 
 def _taken_from_others(history: History, effect: Effect, own: set[_Row]) -> Iterator[Change]:

@@ -27,8 +27,9 @@ class RecoveryIdempotent:
     slug = "recovery-idempotent"
 
     def applies(self, facts: Facts) -> bool:
-        """Applies if the saga can be restarted, and has effects that need compensation."""
-        return bool(facts.faults & CRASHES) and any(c >= EffectClass.REVERSIBLE for c in facts.classes)
+        """Applies if the saga is recovered after a crash, and has effects that need compensation."""
+        is_recovered = bool(facts.faults & CRASHES) and not facts.redelivered
+        return is_recovered and any(c >= EffectClass.REVERSIBLE for c in facts.classes)
 
     def judge(self, history: History) -> Verdict:
         """Check the effects of the extra recovery after the end."""

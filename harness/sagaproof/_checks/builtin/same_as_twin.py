@@ -10,6 +10,7 @@ from sagaproof._checks.analysis.human_decisions import is_ordered
 from sagaproof._checks.analysis.wording import call_at
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
+from sagaproof._model.event import Redelivered
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
 
@@ -37,7 +38,8 @@ class SameAsTwin:
         twin = history.twin
         if twin is None or twin is history or not history.plan or not _is_comparable(history, twin):
             return NOT_REACHED
-        ours, theirs = final_rows(history), final_rows(twin)
+        any_ids = Redelivered in history.kinds  # another delivery generates other ids
+        ours, theirs = (final_rows(one, any_ids=any_ids) for one in (history, twin))
         more, fewer = _without(ours, theirs), _without(theirs, ours)
         if not more and not fewer:
             return HELD
