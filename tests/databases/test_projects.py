@@ -76,3 +76,13 @@ def test_a_django_test_inside_a_transaction_gets_the_remedy(pytester):
     fixture = "\n@pytest.fixture(autouse=True)\ndef db():\n    with transaction.atomic():\n        yield\n"
     reports = explore_both_forms(pytester, "mail_before_commit", lambda source: source + fixture)
     assert ["use transactional_db" in report["errors"][0] for report in reports] == [True, True]
+
+
+@pytest.mark.usefixtures("django")
+def test_the_commit_hooks_of_django_do_not_survive_a_crash(pytester):
+    def redelivered(source):
+        return source.replace("@explore(", "@explore(redeliver=True, ")
+
+    pytester.makepyfile(test_it=redelivered((PROJECTS / "mail_before_commit.py").read_text(encoding="utf-8")))
+    result = pytester.runpytest_subprocess("-k", "fixed", "--saga-plan=db.commit.1=crash-before", timeout=120)
+    result.assert_outcomes(passed=1)

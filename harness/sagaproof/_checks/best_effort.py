@@ -18,8 +18,10 @@ from sagaproof._model.operation import EffectClass
 
 __all__ = ["BestEffort"]
 
-_UNAFFECTED: Final = frozenset({"applied-once", "undone-once", "undo-twice-is-once", "one-key-per-intent"})
-"""The checks for duplicates, which a best-effort step must pass too."""
+_UNAFFECTED: Final = frozenset(
+    {"applied-once", "undone-once", "undo-twice-is-once", "one-key-per-intent", "commit-before-pivot"}
+)
+"""A best-effort step may be missing. It may not be made twice, or for a transaction that is rolled back."""
 
 _AFFECTED: Final = frozenset(check.slug for check in catalogue.ALL) - _UNAFFECTED
 

@@ -79,6 +79,8 @@ class ObservedSystem(System):
         }
         self._by_specificity = sorted(self._endpoints.values(), key=lambda one: len(one.route.parameters))
         self._references: dict[str, Write] = {}
+        self._recorded: set[str] = set()
+        """The writes that any run has applied. The fault-free run comes first."""
         self._last_responses: dict[tuple[str, str], Response] = {}
         self._undo_results: dict[tuple[str, object], str | None] = {}
         self._response = Response(200)
@@ -263,6 +265,7 @@ class ObservedSystem(System):
         value = None if write.alert else self._reference(write, delivery.request.fields)
         ref = None if value is None else self.normalizer.identifier(operation.full, "ref", value)
         row = {"operation": operation.name, REF: ref, "arguments": delivery.args}
+        self._recorded.add(operation.name)
         if ref is not None:
             self._references[ref] = write
         if write.upsert:
@@ -289,6 +292,7 @@ class ObservedSystem(System):
             self.effects.drop(rows[-1])
             self._undo_results[operation.name, ref] = self._new_id(ref)
             return True
+        is_entry = endpoint.route.method == "POST" and not endpoint.route.parameters
         if self._references.get(ref) not in endpoint.undoes:
             if endpoint.write is None and any(
                 self.effects.where(operation=name) for name in operation.undoes
@@ -296,11 +300,16 @@ class ObservedSystem(System):
                 self._note(
                     f"{endpoint.route} named an object that no declared write returned; check ref= and by="
                 )
+            elif endpoint.write is None and is_entry and not self._recorded.intersection(operation.undoes):
+                self._note(
+                    f"{endpoint.route} was called with nothing to compensate, and is not checked; "
+                    f'if it is a step of its own, also declare write("{endpoint.route}")'
+                )
             return False
         # A second refund pays twice. Deleting or cancelling an object that the path names does not.
         first, again = self._undo_results.get((operation.name, ref)), self._new_id(ref)
         is_new_entry = self.spec.is_object and None not in {first, again} and first != again
-        if is_new_entry or (endpoint.route.method == "POST" and not endpoint.route.parameters):
+        if is_new_entry or is_entry:
             row = {"operation": operation.name, REF: ref, "arguments": delivery.args}
             self.effects.put(self.ids.next(operation.name), row)
         return True

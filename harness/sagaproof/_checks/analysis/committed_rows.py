@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Hashable, Iterator
+from collections.abc import Hashable, Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
 from sagaproof._model.diff import Difference, changed_fields, is_gone
@@ -28,6 +28,8 @@ class _Row(NamedTuple):
     after: Record | None
     writers: dict[str, int]
     """The last commit that changed each field, by its effect id. "" stands for the whole row."""
+    references: frozenset[str] = frozenset()
+    """The id columns that refer to rows which existed before the run, and so are compared exactly."""
 
     @property
     def name(self) -> str:
@@ -99,9 +101,32 @@ def _rebased(start: Record | None, before: Record | None, after: Record | None) 
 # Comparing two runs
 
 
-def _comparable(field: str, value: Any) -> Hashable:
+def _with_references(histories: Sequence[History]) -> list[list[_Row]]:
+    """Return the business rows of each run. A number in `x_id` is an old one unless a run has drawn it."""
+    runs = [_rows(one, "business") for one in histories]
+    changes = (change for one in histories for _, change, _ in _changes(one))
+    added = {(change.table, change.key) for change in changes if change.before is None}
+    created = frozenset().union(*(one.created for one in histories))
+    is_old: dict[tuple[str, str], bool] = {}
+    for row in (row for rows in runs for row in rows):
+        for field, value in (row.after or {}).items():
+            if (stem := field.removesuffix("_id")) != field and value is not None:
+                is_drawn = str(value) in created or any(
+                    stem.lower() in table.lower() or (table != row.info.name and key == str(value))
+                    for table, key in added
+                )
+                column = (row.info.name, field)
+                is_old[column] = is_old.get(column, True) and isinstance(value, int) and not is_drawn
+    old = [column for column, found in is_old.items() if found]
+    return [
+        [row._replace(references=frozenset(f for table, f in old if table == row.info.name)) for row in rows]
+        for rows in runs
+    ]
+
+
+def _comparable(row: _Row, field: str, value: Any) -> Hashable:
     """Blank out what a retry changes although the state is the same: ids, numbers in texts, and times."""
-    if value is not None and ID_FIELD.search(field):
+    if value is not None and ID_FIELD.search(field) and field not in row.references:
         return "*"
     return without_numbers(value) if isinstance(value, str) else mask(without_timestamps(value), frozenset())
 
@@ -110,7 +135,7 @@ def _shape(row: _Row) -> dict[str, Hashable]:
     if row.after is None:
         return {}
     fields = row.fields if row.before is not None else row.after.keys() - row.info.volatile
-    return {field: _comparable(field, row.after.get(field)) for field in fields}
+    return {field: _comparable(row, field, row.after.get(field)) for field in fields}
 
 
 def _place(row: _Row) -> tuple[str, str, str | None]:
@@ -133,7 +158,7 @@ def _beyond(rows: list[_Row], others: list[_Row]) -> list[_Row]:
 
 def first_mismatch(history: History, other: History, name: str) -> tuple[str, Call | None] | None:
     """Describe the first business row that differs from the run `name`, with the commit to blame."""
-    ours, theirs = _rows(history, "business"), _rows(other, "business")
+    ours, theirs = _with_references([history, other])
     more, fewer = _beyond(ours, theirs), _beyond(theirs, ours)
     for row in more:
         wanted = next((one for one in fewer if _place(one) == _place(row)), None)
@@ -156,7 +181,9 @@ def _contrast(row: _Row, wanted: _Row | None, name: str) -> tuple[str, str]:
         return "", f" exists, unlike in {name}"
     fields = sorted((row.after.keys() | expected.keys()) - row.info.volatile)
     differing = [
-        one for one in fields if _comparable(one, row.after.get(one)) != _comparable(one, expected.get(one))
+        one
+        for one in fields
+        if _comparable(row, one, row.after.get(one)) != _comparable(row, one, expected.get(one))
     ]
     field = next(iter(differing or [one for one in fields if row.after.get(one) != expected.get(one)]), "")
     return field, f".{field} is {row.after.get(field)!r}, not {expected.get(field)!r} as in {name}"

@@ -51,14 +51,17 @@ class DatabaseSpec:
     def is_cancelled(self, table: str, row: Row) -> bool:
         """Return whether a row counts as absent."""
         rule = self.cancelled.get(table, {})
-        if not callable(rule):
-            return any(row.get(column) in _values(value) for column, value in rule.items())
         try:
-            return bool(rule(row))
+            if callable(rule):
+                return bool(rule(row))
+            return any(
+                value(row.get(column)) if callable(value) else row.get(column) in _values(value)
+                for column, value in rule.items()
+            )
         except Exception as error:
             raise self.error(
                 f"cancelled= for {table!r} raised {type(error).__name__}: {error}",
-                f"It receives a dict with these columns: {', '.join(row)}.",
+                f"A function for the table receives a dict with these columns: {', '.join(row)}.",
             ) from error
 
     def validate(self, columns: Mapping[str, Iterable[str]]) -> None:
@@ -115,8 +118,8 @@ def database(
             `journal` and `outbox`.
         journal: Globs of tables that record what was attempted. Their rows may remain after a failure.
         outbox: Globs of tables with work for later. A step is not missing while its row is pending.
-        cancelled: The rows that count as absent, by table: `{"orders": {"status": ["failed", "void"]}}`, or a
-            function of the row instead of the inner dict.
+        cancelled: The rows that count as absent, by table: `{"orders": {"status": ["failed", "void"]}}`. A
+            function of the value may replace the list, and a function of the row the inner dict.
         ignore: Globs of columns that are not compared, such as `orders.attempts`.
         name: The name of the system in plans, in reports and as `world.<name>`.
 

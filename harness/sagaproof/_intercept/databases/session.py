@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Iterator
 from contextlib import ExitStack, contextmanager
 from importlib import import_module
-from threading import get_ident
+from threading import current_thread
 from types import ModuleType
 from typing import Any, Final, Self
 
@@ -13,7 +13,7 @@ from sagaproof._inject.gate import Gate
 from sagaproof._intercept.databases.aiosqlite import ask_about
 from sagaproof._intercept.databases.backend import Backend, never_committed
 from sagaproof._intercept.databases.system import Database
-from sagaproof._intercept.databases.targets import backend_of, close_thread_connections
+from sagaproof._intercept.databases.targets import backend_of, close_thread_connections, forget_commit_hooks
 from sagaproof._intercept.databases.transactions import Watched
 from sagaproof._intercept.forwarding import is_forwarding
 from sagaproof._model.event import Applied
@@ -102,11 +102,13 @@ class Databases:
     def end_process(self) -> None:
         """Roll back what a process has left open, as the database does when a connection is lost."""
         self._release(lambda _: True)
+        if self.all:
+            forget_commit_hooks()
 
     def end_thread(self) -> None:
         """Do the same for a thread that is about to end. No other thread may use its SQLite connections."""
         if self.all:
-            self._release(lambda watched: watched.thread == get_ident() and watched.is_of_one_thread)
+            self._release(lambda watched: watched.thread is current_thread() and watched.is_of_one_thread)
             close_thread_connections()
 
     def _release(self, selects: Callable[[Watched], bool]) -> None:
@@ -134,7 +136,9 @@ class Databases:
             database = self._database_of(connection)
             made = None if database is None else make(connection, database, database.backend, self._gate())
             self._seen[id(connection)] = (connection, made)
-        return self._seen[id(connection)][1]
+        if (found := self._seen[id(connection)][1]) is not None:
+            found.thread = current_thread()
+        return found
 
     def is_declared(self, connection: object) -> bool:
         """Whether a connection is known to lead to a declared database."""

@@ -16,7 +16,7 @@ from sagaproof._intercept.databases.declaration import DatabaseSpec
 from sagaproof._intercept.databases.sqlite_backend import SqliteBackend
 from sagaproof.errors import SagaproofError
 
-__all__ = ["backend_of", "close_thread_connections"]
+__all__ = ["backend_of", "close_thread_connections", "forget_commit_hooks"]
 
 _SUPPORTED: Final = "Use SQLite (sqlite3 or aiosqlite) or PostgreSQL with psycopg 3."
 _USE_A_FILE: Final = "Put it in a file, for example below tmp_path."
@@ -46,8 +46,21 @@ def backend_of(spec: DatabaseSpec, world: object, fixture: Callable[[str], Any] 
 
 def close_thread_connections() -> None:
     """Close the connections that Django has opened for the calling thread."""
-    if "django.db" in sys.modules and sys.modules["django.conf"].settings.configured:
-        sys.modules["django.db"].connections.close_all()
+    for connection in _django_connections():
+        connection.close()
+
+
+def forget_commit_hooks() -> None:
+    """Drop the `on_commit` callbacks that Django keeps if a crash interrupts a commit."""
+    for connection in _django_connections():
+        if not connection.in_atomic_block:
+            connection.run_on_commit = []
+
+
+def _django_connections() -> list[Any]:
+    if "django.db" not in sys.modules or not sys.modules["django.conf"].settings.configured:
+        return []
+    return list(sys.modules["django.db"].connections.all(initialized_only=True))
 
 
 def _package(value: object) -> str:

@@ -26,7 +26,7 @@ class Watched(ABC):
     """A connection to a declared database, during one process of a saga.
 
     `written` has the tables that its open transaction has written to, and `saga` the number of the saga that
-    did so. `thread` used it first.
+    did so. `thread` used it last: a pool may pass it on.
     """
 
     is_of_one_thread = False
@@ -39,7 +39,7 @@ class Watched(ABC):
         self.gate = gate
         self.written: dict[str, None] = {}
         self.saga = 0
-        self.thread = threading.get_ident()
+        self.thread = threading.current_thread()
 
     @property
     @abstractmethod
