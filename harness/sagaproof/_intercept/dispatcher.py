@@ -132,7 +132,7 @@ class Dispatcher:
 
     # Routing --------------------------------------------------------------------------------------------
 
-    def wants(self, target: Target, endpoint: str = "") -> bool:
+    def wants(self, target: Target, endpoint: str = "", *, is_own_app: bool = False) -> bool:
         """Whether a request goes to a system, or is a write that should have been declared."""
         if (target.host, target.port) == self._entry or (endpoint and endpoint in self.faked):
             return False
@@ -147,7 +147,7 @@ class Dispatcher:
         if self._is_strict and not target.is_read and not is_allowed:
             return True
         site = self.passed[target.host] = caller_site()
-        if self._is_observing and not target.is_read:
+        if self._is_observing and not target.is_read and not is_own_app:
             self.on_passed_write(endpoint or target.host, site)
         return False
 

@@ -41,8 +41,11 @@ class Result(NamedTuple):
 class Handler(Protocol):
     """Decides what happens to intercepted requests."""
 
-    def wants(self, target: Target, endpoint: str = "") -> bool:
-        """Whether to handle a request. `endpoint` is the host that an AWS operation is sent to."""
+    def wants(self, target: Target, endpoint: str = "", *, is_own_app: bool = False) -> bool:
+        """Whether to handle a request. `endpoint` is the host that an AWS operation is sent to.
+
+        `is_own_app` says that a test client sends it to the application under test, in this process.
+        """
 
     def handle(self, request: Request) -> Result:
         """Handle the request of a synchronous client."""
@@ -87,9 +90,9 @@ def is_active() -> bool:
     return bool(_active)
 
 
-def handler_for(target: Target, endpoint: str = "") -> Handler | None:
+def handler_for(target: Target, endpoint: str = "", *, is_own_app: bool = False) -> Handler | None:
     """Return the handler of a request, or None if the client is to send it as usual."""
-    if _active and not is_forwarding() and _active[0].wants(target, endpoint):
+    if _active and not is_forwarding() and _active[0].wants(target, endpoint, is_own_app=is_own_app):
         return _active[0]
     return None
 

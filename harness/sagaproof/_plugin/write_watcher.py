@@ -115,7 +115,7 @@ class WriteWatcher:
             stack.enter_context(watching_test_clients(self._send, self._send_async))
             yield
 
-    def wants(self, target: Target, endpoint: str = "") -> bool:  # noqa: ARG002
+    def wants(self, target: Target, endpoint: str = "", *, is_own_app: bool = False) -> bool:  # noqa: ARG002
         """Note a write, and leave the request to its client."""
         request = self._request
         if looks_like_read(target) or (request and request.address == (target.host, target.port)):

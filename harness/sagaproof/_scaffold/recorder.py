@@ -203,7 +203,7 @@ class _SagaRun:
         if self._fault is not None:
             raise _SagaFinished
 
-    def wants(self, target: Target, endpoint: str = "") -> bool:  # noqa: ARG002
+    def wants(self, target: Target, endpoint: str = "", *, is_own_app: bool = False) -> bool:  # noqa: ARG002
         return self._in_saga and (target.host, target.port) != self._entry.address
 
     async def handle_async(self, request: Request) -> Result:

@@ -40,6 +40,8 @@ _ERRORS: Final = {
 }
 _BACKOFF_S: Final = 0.5
 _SERVE: Final = "sagaproof_serve"
+_TEST_HOSTS: Final = frozenset({"testserver", "test", "localhost", "127.0.0.1"})
+"""The usual names of the application under test. An application with another name may stand for a service."""
 
 _ssl_contexts: Final[dict[tuple[object, ...], ssl.SSLContext]] = {}
 
@@ -107,7 +109,7 @@ def _wrap_transports(client: Any, request: Any, method: str, around: Callable[..
 
 def _handle(original: Callable[..., Any], transport: Any, native: Any) -> Any:
     target = _target(native)
-    handler = handler_for(target)
+    handler = handler_for(target, is_own_app=_is_own_app(transport, target))
     if handler is None:
         return _deliver(original, transport, native) if is_forwarding() else original(transport, native)
     native.read()
@@ -121,7 +123,7 @@ def _handle(original: Callable[..., Any], transport: Any, native: Any) -> Any:
 
 async def _handle_async(original: Callable[..., Any], transport: Any, native: Any) -> Any:
     target = _target(native)
-    handler = handler_for(target)
+    handler = handler_for(target, is_own_app=_is_own_app(transport, target))
     if handler is None:
         deliver = partial(_deliver_async, original) if is_forwarding() else original
         return await deliver(transport, native)
@@ -134,6 +136,14 @@ async def _handle_async(original: Callable[..., Any], transport: Any, native: An
             return await _respond_async(handler, request, native)
         await asyncio.sleep(delay)
     return await _respond_async(handler, request, native)
+
+
+def _is_own_app(transport: Any, target: Target) -> bool:
+    """Whether a transport is that of a test client, which calls the application under test directly."""
+    if type(transport).__module__ == "starlette.testclient":
+        return True
+    names = {kind.__name__ for kind in type(transport).__mro__}
+    return target.host in _TEST_HOSTS and not names.isdisjoint({"ASGITransport", "WSGITransport"})
 
 
 def _connect_delays(transport: Any) -> list[float]:
