@@ -8,7 +8,7 @@ import httpx
 import pytest
 from tests.campaigns import explored, found, problems
 
-from sagaproof import explore
+from sagaproof import explore, observed, write
 
 PAYMENT = {"customer": "cus_7", "amount": 900}
 
@@ -66,3 +66,18 @@ def test_it_is_opt_in_and_finds_a_handler_that_does_not_know_the_id_yet(is_async
 def test_a_lock_that_the_saga_holds_makes_the_handler_wait(lock, is_async):
     campaign = explored(subscribing(lock, is_async, families=["early event"]))
     assert (campaign.runs, found(campaign), campaign.unchecked) == (2, set(), [])
+
+
+@pytest.mark.parametrize(("fakes", "gaps"), [([], ["event handlers"]), (["billing"], [])])
+def test_a_handler_that_no_system_can_send_an_event_to_is_a_gap(fakes, gaps):
+    pay = observed("https://pay.test", writes=[write("POST /charges")])
+    client = httpx.Client(transport=httpx.MockTransport(lambda _: httpx.Response(201, json={"id": "ch_1"})))
+
+    @explore(systems=[pay, *fakes], level="basic")
+    def test(world):
+        world.on_event(lambda _: None)
+        client.post("https://pay.test/charges", json={}, timeout=5).raise_for_status()
+
+    campaign = explored(test)
+    assert campaign.unchecked == gaps
+    assert any(note.startswith("no event was sent") for note in campaign.notes) == bool(gaps)

@@ -31,10 +31,15 @@ from sagaproof._world.system import System
 from sagaproof._world.world import World
 from sagaproof.errors import SagaproofError, UsageError, suggest
 
-__all__ = ["TRIES_MAX", "Events", "EventsState", "Handler"]
+__all__ = ["NO_SENDER", "TRIES_MAX", "Events", "EventsState", "Handler"]
 
 TRIES_MAX: Final = 3
 """How often an event is delivered to a handler that raises."""
+
+NO_SENDER: Final = (
+    "None of the declared systems sends events, and observed services never do. Use a bundled fake or a "
+    "custom System that sends the event, or call the handler from the test."
+)
 
 Handler = Callable[[dict[str, Any]], Any]
 
@@ -106,11 +111,15 @@ class Events:
             if not any(fnmatchcase(kind, pattern) for kind in known):
                 raise UsageError(
                     f"no system of this world sends {pattern!r}",
-                    advice=suggest(pattern, known) if known else "None of them sends events.",
+                    advice=suggest(pattern, known) if known else NO_SENDER,
                 )
         if not self._subscriptions:
             self._world.outbox.clear()  # these were sent during set-up
         self._subscriptions.append(_Subscription(handler, patterns, self._process.restarts))
+
+    def lacks_sender(self) -> bool:
+        """Return whether there is a handler, but no system that could send it an event."""
+        return bool(self._subscriptions) and not any(one.sends for one in self._world.systems.values())
 
     def keep_handlers(self) -> None:
         """Let the current handlers serve all later processes too."""

@@ -9,6 +9,7 @@ from typing import Final, Self
 
 from sagaproof._drivers.existing_test import HostedTest
 from sagaproof._drivers.protocol import Driver
+from sagaproof._inject.events import NO_SENDER
 from sagaproof._inject.gate import Hooks
 from sagaproof._inject.live import Live
 from sagaproof._intercept.world_handle import WorldHandle
@@ -314,6 +315,8 @@ class Runner:
             check_user_invariants(world, self._invariants, plan)
             state.log.append(Rested(ended_at))
         env.finish_run()
+        if gate.actor.events.lacks_sender():
+            env.note(f"no event was sent to the handler of world.on_event. {NO_SENDER}", "event handlers")
         if not plan:
             # Nobody sees the exception of a handler, and without a fault it is hardly intended.
             for event in state.log:
