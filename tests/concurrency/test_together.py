@@ -1,6 +1,7 @@
 """`world.together`: the number of schedules, races, locks and deadlocks, with threads and with tasks."""
 
 import asyncio
+import select
 import threading
 import time
 from contextlib import nullcontext
@@ -10,8 +11,10 @@ import pytest
 from tests.campaigns import attempt, error_of, explored, found, problems, text_of
 
 from sagaproof import explore
+from sagaproof._model.claim import Ending
 from sagaproof._model.event import Called
 from sagaproof._model.interleaving import owners, serial_plans
+from sagaproof._report.timeline.rows import _ending
 
 PAYMENTS = "https://billing.test/payments"
 PAYMENT = {"customer": "cus_7", "amount": 900}
@@ -303,3 +306,33 @@ def test_an_exception_of_the_first_saga_without_a_fault_makes_the_test_incomplet
         world.together(lambda: 1 / 0, int)
 
     assert "saga 1 raised ZeroDivisionError" in attempt(test).incomplete[0]
+
+
+@pytest.mark.parametrize(
+    ("why", "row"),
+    [
+        ("is in a deadlock: saga 1 waits", "the saga is in a deadlock: saga 1 waits"),
+        ("hung for 1 s of real time at shop.py:3", "the saga hung at shop.py:3"),
+    ],
+)
+def test_the_last_row_of_a_stopped_run_is_a_sentence(why, row):
+    assert _ending(Ending("hung", None, where=why)) == row
+
+
+def test_waiting_for_the_thread_of_a_saga_is_not_a_wait_of_the_user():
+    local = threading.local()
+
+    class SlowToClose:
+        def __del__(self):
+            select.select([], [], [], 0.3)
+
+    @explore(systems=["billing"], level="basic", faults=0)
+    def test(world):
+        def pay():
+            world.direct.billing.charge(**PAYMENT)
+            local.connection = SlowToClose()
+
+        world.billing.add_customer("cus_7")
+        world.together(pay, pay)
+
+    assert not any("waits in real time" in note for note in explored(test).notes)

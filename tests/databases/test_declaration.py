@@ -158,3 +158,19 @@ def test_workers_run_in_parallel_if_each_run_has_its_own_database():
     campaign = explored(test)
     assert not any("without workers" in note for note in campaign.notes)
     assert [str(one.plan) for one in campaign.findings] == ["db.commit.1=commit-lost"]
+
+
+@pytest.mark.slow
+def test_a_misspelt_fixture_is_not_blamed_on_observed(pytester):
+    pytester.makepyfile("""
+        from sagaproof import database, explore
+
+        def saga():
+            pass
+
+        @explore(saga=saga, systems=[database(fixture="engin")])
+        def test_it():
+            saga()
+    """)
+    result = pytester.runpytest_subprocess("-p", "no:asyncio", timeout=60)
+    result.stdout.fnmatch_lines(["*systems= names the fixture 'engin'*"])

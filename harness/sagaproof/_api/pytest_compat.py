@@ -243,7 +243,7 @@ class ItemRuns:
                 value = getattr(value, attribute)
         except (pytest.FixtureLookupError, AttributeError) as error:
             raise UsageError(
-                f"observed() names the fixture {name!r}, which this test does not have",
+                f"systems= names the fixture {name!r}, which this test does not have",
                 where=self._item.nodeid,
                 advice=f"Its fixtures are {', '.join(n for n in self._item.fixturenames if n[0] != '_')}.",
             ) from error

@@ -89,7 +89,7 @@ class ThreadAlarm:
 _ASLEEP: Final = 0.2
 """A thread that was runnable for less than this share of the time between two samples was waiting."""
 
-_ENGINES: Final = "sagaproof._drivers.engines"
+_OWN_WAITS: Final = ("sagaproof._drivers.engines", "sagaproof._inject.scheduler")
 """The modules whose waits are ignored."""
 
 
@@ -127,17 +127,17 @@ class WaitSampler:
         look = _Look(run, id(frame), frame.f_lasti, at, sum(share) + sum(map(sum, others)))
         last, self._last = self._last, look
         is_asleep = look[:3] == last[:3] and 0 <= look.used - last.used < _ASLEEP * (look.at - last.at)
-        if is_asleep and thread not in parked and not _is_for_engine(frame, until):
+        if is_asleep and thread not in parked and not _is_own_wait(frame, until):
             self.found.setdefault(RealWait(site_of_frame(frame, until), _called_by_user(frame, until)))
         return share
 
 
-def _is_for_engine(frame: FrameType, until: FrameType | None) -> bool:
-    """Return whether one of our drivers is waiting for the threads of an engine."""
+def _is_own_wait(frame: FrameType, until: FrameType | None) -> bool:
+    """Return whether sagaproof itself is waiting, for the threads of an engine or of other sagas."""
     for inner in frames_of(frame, until):
         if is_of_user(inner):
             return False
-        if str(inner.f_globals.get("__name__")).startswith(_ENGINES):
+        if str(inner.f_globals.get("__name__")).startswith(_OWN_WAITS):
             return True
     return False
 

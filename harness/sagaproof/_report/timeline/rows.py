@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import deque
 from collections.abc import Callable, Iterable
 from typing import Any, Final
@@ -45,6 +46,9 @@ __all__ = ["timeline"]
 
 _GAP_S: Final = 120.0
 """The shortest stretch of virtual time that gets a row. An ordinary timeout is shorter."""
+
+_TIME_LIMIT: Final = re.compile(r"(?<=^hung) for \S+ s of real time")
+"""A timeline comes from a replay, which may be stopped sooner than the run that the finding describes."""
 
 
 def timeline(
@@ -231,6 +235,8 @@ def _duration(seconds: float) -> str:
 def _ending(ending: Ending) -> str:
     if ending.claim is not None and ending.how == "returned":
         return "reported a failure" if ending.claim.value == "raised" else f"reported '{ending.claim.value}'"
+    if ending.how == "hung" and ending.where:
+        return f"the saga {_TIME_LIMIT.sub('', ending.where)}"
     where = f" at {ending.where}" if ending.where else ""
     if not ending.errors:
         return f"{ending.how}{where}"
