@@ -27,8 +27,7 @@ _GENERAL: Final[dict[str, str]] = {
         Call {operations} last, after all the steps that can fail. If a step has to follow, retry that step
         instead of compensating. {report}""",
     _M.IGNORED_FAILURE: """
-        After a failure of {operations}, retry, or compensate the earlier steps and report the failure. If
-        the saga may succeed anyway, pass best_effort=["{operations}"] to @explore.""",
+        After a failure of {operations}, retry, or compensate the earlier steps and report the failure.""",
     _M.UNCHECKED_RESPONSE: """
         Check the response of {operations} beyond its status class: an error in the body is a failure, and
         202 means that the outcome is not known yet.""",
@@ -80,8 +79,7 @@ _GENERAL: Final[dict[str, str]] = {
         follows, write it to an outbox table in the same transaction and send it from there.""",
     _M.ROWS_LEFT: """
         When a later step fails, restore these rows or mark them as cancelled. If they already are, declare
-        that with cancelled= in database(); if they only record the attempt, list their table in journal=.
-        {report}""",
+        that with cancelled= in database(); if they only record the attempt, list their table in journal=.""",
     _M.REDELIVERY: """
         Store the id of the request under a unique constraint, in the same transaction as its first write.
         When it comes again, return the stored result if it has one, and otherwise finish the remaining steps
@@ -137,15 +135,20 @@ _GENERAL: Final[dict[str, str]] = {
 }
 
 
-def advice_for(cause: Cause, operations: Operations, level: str) -> tuple[str, ...]:
+def advice_for(
+    cause: Cause, operations: Operations, level: str, *, restarted: bool = False
+) -> tuple[str, ...]:
     """Return the sentences of the fix for a cause, with `OPERATIONS` in place of its operation.
 
-    `level` decides what is enough to report a failure. A custom check has no advice.
+    `level` decides what is enough to report a failure, and `restarted` says whether the run had a crash.
+    A custom check has no advice.
     """
     operation, specific = operations.get(cause.operation), _SPECIFIC.get(cause.mistake)
     text = _GENERAL.get(cause.mistake, "")
     if operation is not None and specific is not None:
         text = " ".join(specific(operation, operations))
+    elif operation is not None and cause.mistake == _M.IGNORED_FAILURE:
+        text = " ".join(_ignored_failure(operation, restarted=restarted))
     text = " ".join(text.replace("{report}", _how_to_report(operations, level)).split())
     return tuple(filter(None, _SENTENCE_END.split(text)))
 
@@ -211,6 +214,15 @@ def _missing_compensation(operation: Operation, operations: Operations) -> Itera
     else:
         yield """No compensation is declared for {operations}. If the service has one, call it when a later
             step fails, and declare it with undo=. Otherwise make this step the last one."""
+
+
+def _ignored_failure(operation: Operation, *, restarted: bool) -> Iterator[str]:
+    yield _GENERAL[_M.IGNORED_FAILURE]
+    if not operation.is_commit:
+        yield """If the saga may succeed anyway, pass best_effort=["{operations}"] to @explore."""
+    elif restarted:
+        yield """After a crash, let recover= check the rows and return "compensated" if nothing was
+            committed."""
 
 
 _SPECIFIC: Final[dict[str, Callable[[Operation, Operations], Iterator[str]]]] = {

@@ -27,13 +27,16 @@ def occurrence_part(
     # The example is one run. Its count and its nearest passing run would differ between shards.
     example = replace(occurrence.example, plans=1)
     example.twin = example.twin if example.over_runs else None
+    advice: tuple[str, ...] = ()
+    if history is not None:
+        advice = advice_for(cause, history.operations, campaign.settings.level, restarted=history.restarted)
     return OccurrencePart(
         mistake=cause.mistake,
         step=cause.step,
         unless=cause.unless,
         severity=cause.severity({} if history is None else history.operations),
         location=_location(cause, history, sites) if cause.operation else None,
-        advice=() if history is None else advice_for(cause, history.operations, campaign.settings.level),
+        advice=advice,
         findings=tuple(sorted(map(str, occurrence.findings))),
         example=finding_part(example, campaign.name, sites, level, campaign.sample),
     )
