@@ -132,7 +132,7 @@ def test_an_early_acknowledgement_loses_the_message(app):
     assert "acks_late=True" in text
     assert "the message is lost" in text
     assert "@ redelivery" not in text
-    assert "restart 2" not in text
+    assert "@ restart" not in text
 
 
 def test_a_task_cannot_swallow_a_crash(app):

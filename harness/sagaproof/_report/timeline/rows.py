@@ -142,8 +142,11 @@ class _Timeline:
     def _redelivered(self, _: int, event: Redelivered) -> Step | None:
         return None if event.ending is None else self._ended(0, Ended(event.at, event.ending))
 
-    def _restarted(self, position: int, event: Restarted) -> Step:
+    def _restarted(self, position: int, event: Restarted) -> Step | None:
         events = self._history.events
+        end = next((one for one in events[position:] if isinstance(one, Died | Ended | Redelivered)), None)
+        if not isinstance(end, Died | None) and end.ending and end.ending.where == LOST_MESSAGE:
+            return None  # the new process has nothing to recover
         if not isinstance(events[position - 1], Redelivered):
             return process_row(position, event)
         chosen = events[position - 2]
