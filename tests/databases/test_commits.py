@@ -279,8 +279,9 @@ def test_a_claim_may_remain_after_a_step_that_has_no_compensation(shop, step):
         commit(shop, PAY)
 
     campaign = explored(test)
-    assert ("rows-left-behind" in problems(campaign)) == (step == "charge")
-    assert (("unfinished", "db.commit") in campaign.warnings) == (step == "refund")
+    assert found(campaign) == set()
+    kinds = {kind for kind, operation in campaign.warnings if operation == "db.commit"}
+    assert kinds == {"unfinished" if step == "refund" else "unrecorded"}
 
 
 def test_a_fault_of_a_service_is_refused_at_a_commit(shop):

@@ -69,9 +69,9 @@ _GENERAL: Final[dict[str, str]] = {
         Commit the row that the handler looks for before making the call, and do not overwrite its status
         afterwards. Or let the handler raise if the row is not ready, so that the event is sent again.""",
     _M.RACE: """
-        Make the check and the write one step: hold a lock from one to the other (SELECT ... FOR UPDATE),
-        claim the row with a conditional UPDATE or a unique constraint, or send an idempotency key that both
-        sagas derive from the same object.""",
+        Make the check and the write one step: hold a lock from one to the other (SELECT ... FOR UPDATE, or
+        BEGIN IMMEDIATE on SQLite), claim the row with a conditional UPDATE or a unique constraint, or send an
+        idempotency key that both sagas derive from the same object.""",
     _M.DEADLOCK: """
         Take locks in the same order everywhere, and release them on every path.""",
     _M.PIVOT_BEFORE_COMMIT: """
