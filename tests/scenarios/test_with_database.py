@@ -12,9 +12,11 @@ from sagaproof._cli import main as cli
 pytestmark = pytest.mark.slow
 
 
-def test_the_dual_write_loses_its_mail_in_a_crash():
+def test_the_dual_write_loses_its_mail_when_the_request_is_delivered_again():
     campaign = campaign_of("dual-write-naive")
-    assert ("completed-is-complete", "db.commit.1=crash-after") in found(campaign)
+    assert found(campaign) == {
+        ("completed-is-complete", plan) for plan in ("db.commit.1=commit-lost", "mail.send.1=503")
+    }
     assert problems(campaign) == {"mishandled-redelivery"}
 
 
