@@ -244,6 +244,11 @@ class _Diagnosis:
         known = position < len(calls) and calls[position] in range(len(self._history.calls))
         return self._history.calls[calls[position]] if known else None
 
+    def _is_usual(self, operation: str) -> bool:
+        """Return whether a fault-free run calls an operation, such as a refund that is a step of its own."""
+        runs = (self._history.twin or self._history, *self._history.serial)
+        return any(call.operation.full == operation for run in runs for call in run.calls)
+
     def _cause(self, mistake: str, call: Call | None, *unless: str) -> Cause:
         if call is None:
             return Cause(str(mistake))
@@ -251,7 +256,7 @@ class _Diagnosis:
         step = operation.full
         if target is not None:
             step = self._history.calls[target].operation.full
-        elif operation.undoes and call.phase is Phase.UNDO:
+        elif operation.undoes and (call.phase is Phase.UNDO or not self._is_usual(step)):
             step = f"{operation.system}.{operation.undoes[0]}"
         if step in self._rekeyed and mistake not in {Mistake.DUPLICATE_WRITE, Mistake.RACE}:
             unless = (Mistake.DUPLICATE_WRITE, *unless)
