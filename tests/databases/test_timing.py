@@ -196,6 +196,8 @@ def test_an_async_saga_that_waits_for_an_event_gets_it(async_shop):
     assert found(explored(test)) == set()
 
 
+# PostgreSQL makes the tasks wait by itself, and in real time, so the order of their commits varies.
+@pytest.mark.parametrize("async_shop", ["aiosqlite", "sqlalchemy on sqlite"], indirect=True)
 def test_gathered_tasks_wait_for_each_others_locks(async_shop):
     async def sell():
         async with async_shop.transaction() as execute:
