@@ -163,7 +163,7 @@ def leftover_of(history: History, effect: Effect) -> Leftover | None:
     if undos and not undos[-1].ok:
         return _failed_compensation(undos[-1])
     if history.known_since(call) < 0 and found_at(history, call) < 0:
-        return Leftover("unknown-outcome", call, max(call.started, call.arrivals[0].told_position))
+        return _unknown_outcome(call)
     return None if undos else _reason_not_to_compensate(history, effect)
 
 
@@ -172,7 +172,7 @@ def _reason_not_to_compensate(history: History, effect: Effect) -> Leftover | No
     call = history.calls[effect.call]
     for pivot in pivot_calls(history):
         if not pivot.ok and _may_have_passed(history, pivot):
-            return Leftover("unknown-outcome", pivot, max(pivot.started, pivot.arrivals[0].told_position))
+            return _unknown_outcome(pivot)
     failed = [one for one in history.calls if not one.ok and not one.operation.escalates]
     if unconfirmed := next((one for one in failed if one.operation.is_commit and one.effects), None):
         return Leftover("unknown-outcome", unconfirmed, _failed_at(unconfirmed))
@@ -210,7 +210,7 @@ def _reason_to_keep_rows(history: History, commit: Effect) -> Leftover | None:
             return _failed_compensation(call)
     for call in failed:
         if _may_have_passed(history, call) and (call.effects or not call.operation.is_commit):
-            return Leftover("unknown-outcome", call, max(call.started, call.arrivals[0].told_position))
+            return _unknown_outcome(call)
     passed = next((pivot for pivot in pivot_calls(history) if pivot.ok), None)
     if failed and (
         passed is not None or _has_lasting_step(history, failed[-1]) or is_only_notifying(history, failed[-1])
@@ -233,6 +233,10 @@ def _has_lasting_step(history: History, failed: Call) -> bool:
         for effect in history.standing
         if not effect.environment
     )
+
+
+def _unknown_outcome(call: Call) -> Leftover:
+    return Leftover("unknown-outcome", call, max(call.started, call.arrivals[0].told_position))
 
 
 def _failed_compensation(undo: Call) -> Leftover:

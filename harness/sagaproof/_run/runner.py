@@ -187,8 +187,7 @@ class Runner:
         run_once = self._run_alone if self._host is None else partial(self._run_in_test, self._host)
         tasks = self._env.background_tasks
         try:
-            has_own_backend = self._env.dispatcher.observed or self._env.databases.all
-            if not plan and has_own_backend and script.name not in self._sampled:
+            if not plan and self.has_observed_services and script.name not in self._sampled:
                 # Find the fields that vary, from two runs at different times with different random values.
                 self._sampled.add(script.name)
                 normalizer = self._env.dispatcher.normalizer

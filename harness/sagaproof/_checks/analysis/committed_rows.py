@@ -6,6 +6,8 @@ from collections import Counter
 from collections.abc import Hashable, Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
+from sagaproof._checks.analysis.wording import call_at, reported
+from sagaproof._checks.protocol import HELD, Verdict, violated
 from sagaproof._model.diff import Difference, changed_fields, is_gone
 from sagaproof._model.effect import Change, Record
 from sagaproof._model.event import Applied, Wrote
@@ -14,13 +16,13 @@ from sagaproof._model.matching import ID_FIELD, without_numbers
 from sagaproof._model.operation import EffectClass, TableInfo
 from sagaproof._model.timestamps import without_timestamps
 
-__all__ = ["first_mismatch", "has_pending_outbox", "is_only_notifying", "rows_left"]
+__all__ = ["compare_rows", "has_pending_outbox", "is_only_notifying", "rows_left"]
 
 _DIGITS: Final = 9
 
 
 class _Row(NamedTuple):
-    """What a run did to a row in all. None is a row that is absent or cancelled."""
+    """The net change to a row during a run. None means that the row is absent or cancelled."""
 
     info: TableInfo
     key: str
@@ -156,7 +158,20 @@ def _beyond(rows: list[_Row], others: list[_Row]) -> list[_Row]:
     return extra
 
 
-def first_mismatch(history: History, other: History, name: str) -> tuple[str, Call | None] | None:
+def compare_rows(history: History, other: History, name: str, *, unwritten: str = "") -> Verdict:
+    """Check the business rows against the run `name`. `unwritten` is the reason if no commit is to blame."""
+    mismatch = _first_mismatch(history, other, name)
+    if mismatch is None:
+        return HELD
+    text, call = mismatch
+    return violated(
+        f"{reported(history)}, but {text}",
+        because=unwritten if call is None else f"{call_at(call)} wrote it last",
+        calls=[] if call is None else [call.index],
+    )
+
+
+def _first_mismatch(history: History, other: History, name: str) -> tuple[str, Call | None] | None:
     """Describe the first business row that differs from the run `name`, with the commit to blame."""
     ours, theirs = _with_references([history, other])
     more, fewer = _beyond(ours, theirs), _beyond(theirs, ours)
@@ -206,4 +221,4 @@ def is_only_notifying(history: History, failed: Call) -> bool:
     has_other_steps = any(
         EffectClass.CONVERGENT < one.cls < EffectClass.IRREVERSIBLE for one in twin.standing
     )
-    return not has_other_steps and first_mismatch(history, twin, "") is None
+    return not has_other_steps and _first_mismatch(history, twin, "") is None

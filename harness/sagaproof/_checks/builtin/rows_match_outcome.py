@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from sagaproof._checks.analysis.committed_rows import first_mismatch, has_pending_outbox, rows_left
+from sagaproof._checks.analysis.committed_rows import compare_rows, has_pending_outbox, rows_left
 from sagaproof._checks.analysis.wording import call_at, reported
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
@@ -37,15 +37,7 @@ class RowsMatchOutcome:
             return NOT_REACHED
         if history.cases or history.has_skipped_steps or has_pending_outbox(history):
             return HELD
-        mismatch = first_mismatch(history, twin, "the fault-free run")
-        if mismatch is None:
-            return HELD
-        text, call = mismatch
-        return violated(
-            f"{reported(history)}, but {text}",
-            because="no commit wrote it" if call is None else f"{call_at(call)} wrote it last",
-            calls=[] if call is None else [call.index],
-        )
+        return compare_rows(history, twin, "the fault-free run", unwritten="no commit wrote it")
 
 
 def _judge_failure(history: History) -> Verdict:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Hashable
 
-from sagaproof._checks.analysis.committed_rows import first_mismatch, has_pending_outbox
+from sagaproof._checks.analysis.committed_rows import compare_rows, has_pending_outbox
 from sagaproof._checks.analysis.wording import call_at, reported
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.effect import Effect
@@ -85,15 +85,7 @@ def _compare(history: History, serial: History) -> Verdict:
             "if they run one after the other",
             calls=[call.index for call in history.calls if call.operation.full == name],
         )
-    mismatch = first_mismatch(history, serial, "a serial order")
-    if mismatch is None:
-        return HELD
-    text, call = mismatch
-    return violated(
-        f"{reported(history)}, but {text}",
-        because="" if call is None else f"{call_at(call)} wrote it last",
-        calls=[] if call is None else [call.index],
-    )
+    return compare_rows(history, serial, "a serial order")
 
 
 def _times(count: int) -> str:

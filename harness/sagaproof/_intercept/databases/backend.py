@@ -1,4 +1,4 @@
-"""What a database engine has to provide: access for the harness, and a view of the saga's connections."""
+"""The interface of a database backend: access for the harness, and recognizing the saga's connections."""
 
 from __future__ import annotations
 
