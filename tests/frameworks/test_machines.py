@@ -74,6 +74,7 @@ CREDIT = ToolCall("issue_credit", {"customer": "cus_7", "amount": 100}, "c3")
 READ = ToolCall("read_order", {"order": "4921"}, "c4")
 PENDING = ToolCall("set_status", {"ticket": "9104", "status": "pending"}, "c5")
 REOPEN = ToolCall("set_status", {"ticket": "9104", "status": "open"}, "c6")
+BOUNCE = ToolCall("reply", {"to": "nobody", "text": "Done."}, "c2")
 CORRECT_RUNS = {
     "a read fails next to a call that succeeds": (Script("s", ((MISSING, REPLY),)), ""),
     "a read fails next to a call that is refused": (Script("s", (REPLY, (MISSING, CREDIT))), ""),
@@ -86,6 +87,7 @@ CORRECT_RUNS = {
         Script("s", (REPLY, READ)),
         "crm.get_order.1=cancel-before,crm.get_contact.1=503",
     ),
+    "a write is refused after a cancellation": (Script("s", (REPLY, BOUNCE)), "mail.send.2=cancel-before"),
     "recovery is cancelled": (Script("s", (REPLY,)), "mail.send.1=crash-after,mail.lookup.1@1=cancel-before"),
     "a late write sets the value that is there": (
         Script("s", (ToolCall("set_status", {"ticket": "9104", "status": "open"}, "c1"),)),
@@ -96,7 +98,7 @@ CORRECT_RUNS = {
         "crm.undo_set_ticket_status.1=accepted-end",
     ),
     "the desk rejects the case after a restart": (
-        Script("s", (REPLY, ToolCall("reply", {"to": "nobody", "text": "Done."}, "c2"))),
+        Script("s", (REPLY, BOUNCE)),
         "journal.append.8=crash-before,desk.open_case.1@1=422/all",
     ),
 }

@@ -77,17 +77,17 @@ def _recovered_without(history: History, read: Arrival, began: int) -> bool:
     )
 
 
-def _outlived_cancellation(history: History, read: Arrival) -> bool:
-    """Return whether a thread got this response after a cancellation, at the read or earlier in its step."""
-    if read.told is None or read.told.learnt == Learnt.CANCELLED:
+def _outlived_cancellation(history: History, late: Arrival) -> bool:
+    """Return whether a thread got this response after a cancellation, at the call or earlier in its step."""
+    if late.told is None or late.told.learnt == Learnt.CANCELLED:
         return False
     tellings = (told for step in steps_of(history) for told in step.tellings if told.outcome == "unknown")
-    since = min((t.since for t in tellings if t.since < read.position < t.until), default=read.position)
+    since = min((t.since for t in tellings if t.since < late.position < t.until), default=late.position)
     faults = (
         FAULTS.get(arrival.called.fault or "")
         for call in history.calls
         for arrival in call.arrivals
-        if since <= arrival.position <= read.position
+        if since <= arrival.position <= late.position
     )
     return any(fault is not None and fault.family == "cancel" for fault in faults)
 
@@ -109,7 +109,8 @@ def _died_with(history: History, at: int, before: int) -> bool:
 def is_spoken_of(history: History, failed: Sequence[Call]) -> bool:
     """Return whether an escalation describes the failure of one of these calls.
 
-    If only a crashed process saw the error, naming the call is enough.
+    If only a crashed process saw the error, naming the call is enough. If only a thread that outlived a
+    cancellation saw it, naming the cancellation is enough.
     """
     text = " ".join(word.lower() for case in history.cases for word in words_of(case.args))
     return any(
@@ -117,7 +118,11 @@ def is_spoken_of(history: History, failed: Sequence[Call]) -> bool:
         for call in failed
         for arrival in call.arrivals
         if arrival.told is not None
-        for name in (*_names(call, arrival.told), *(call.keys if history.restarted else ()))
+        for name in (
+            *_names(call, arrival.told),
+            *(call.keys if history.restarted else ()),
+            *(_NAMES_OF[Learnt.CANCELLED] if _outlived_cancellation(history, arrival) else ()),
+        )
     )
 
 
