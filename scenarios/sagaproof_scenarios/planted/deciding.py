@@ -106,7 +106,9 @@ class Dispatcher(Reference):
         passed = any(entry.step.pivot and entry.may_stand for entry in self.entries.values())
         if passed:
             return "the mail may be out: nothing can follow it"
-        open_ones = any(entry.state in {"begun", "unknown"} for entry in self.entries.values())
+        if any(entry.state == "begun" for entry in self.entries.values()):
+            return "an earlier call may not have been sent yet, so the order of the steps would be unknown"
+        open_ones = any(entry.state == "unknown" for entry in self.entries.values())
         return "something is not settled" if _TOOLS[tool][3] and open_ones else ""
 
     def give_up(self) -> str:

@@ -29,8 +29,20 @@ CREDIT_AGAIN: Final = Script(
         call("issue_credit", "c3", **CREDIT),
     ),
 )
+BOOKING: Final = {"debit": "receivables", "credit": "sales", "amount": 250000, "reference": "4921"}
+BOOK_AGAIN: Final = Script(
+    "s",
+    (call("book", "c1", **BOOKING), call("customer", "c2", name="Kim"), call("book", "c3", **BOOKING)),
+    give_up_after=3,
+)
 
 RUNS: Final = {
+    "a step that was not journaled is requested again": ("A00", BOOK_AGAIN, "journal.append.1=write-fails"),
+    "a step that was not sent is requested again after a restart": (
+        "A00",
+        BOOK_AGAIN,
+        "journal.append.1=kept-but-error,journal.append.4=crash-after",
+    ),
     "a person orders what was refused past the pivot": ("goodwill-decided", CREDIT_AGAIN, ""),
     "a person completes what the agent had asked for when it gave up": (
         "goodwill-decided",
