@@ -155,6 +155,11 @@ RUNS: Final = {
         ),
         "crm.set_ticket_priority.1=crash-after",
     ),
+    "a crash loses the confirmation that a mail was never sent": (
+        "A00",
+        Script("s", (call("mail", "c1", **MAIL),), after_restart=AfterRestart.GIVE_UP),
+        "journal.append.2=crash-before,mail.send.1=503/all",
+    ),
     "after a restart it leaves what is done": (
         "triage-convergent",
         Script(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from sagaproof._checks.analysis.agent_steps import untold_steps
+from sagaproof._checks.analysis.crash import deaths, last_note
 from sagaproof._checks.analysis.responses import is_nothing_to_undo, told_text
 from sagaproof._checks.analysis.wording import call_at
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
@@ -108,7 +109,7 @@ def _troubles(history: History, answers: list[_Answer]) -> Verdict | None:
     if any(mentions(history.told_words, step.call_id or step.tool) for step in untold_steps(history)):
         return None
     opened = history.applied_at[history.cases[-1].id]
-    answers = [answer for answer in answers if answer.position < opened]  # later ones were not yet known
+    answers = [answer for answer in answers if _was_known(history, answer, opened)]
     named = next((a for a in answers if _is_named(history, a.call)), None)
     if named is None or _has_another_reason(history, {answer.call.index for answer in answers}):
         return None
@@ -117,6 +118,16 @@ def _troubles(history: History, answers: list[_Answer]) -> Verdict | None:
         f"opened escalation {case.ref or ''} for a call that was never applied".replace("  ", " "),
         because=f"{call_at(named.call)} got {_answer_text(named)}, and no effect remains",
         calls=[case.call, named.call.index],
+    )
+
+
+def _was_known(history: History, answer: _Answer, at: int) -> bool:
+    """Whether the response had arrived by then, and no crash came between it and the next durable write."""
+    return any(
+        all(last_note(history, death) > heard for death in deaths(history) if heard < death < at)
+        for arrival in answer.call.arrivals
+        if arrival.told is not None and is_nothing_to_undo(arrival.told)
+        if answer.position <= (heard := arrival.told_position) < at
     )
 
 
