@@ -111,6 +111,14 @@ class Dispatcher(Reference):
         open_ones = any(entry.state == "unknown" for entry in self.entries.values())
         return "something is not settled" if _TOOLS[tool][3] and open_ones else ""
 
+    def abort(self) -> str:
+        """Record that steps whose first record failed were never sent, then compensate the others."""
+        for name in sorted(self.unwritten):
+            self.entries[name].state = "refused"
+            self.note(self.entries[name])
+            self.unwritten.discard(name)
+        return super().abort()
+
     def give_up(self) -> str:
         """The agent wants all taken back; an unwind that its store has stopped goes on."""
         return self.abort() if self.status in {"running", "aborting"} else self.status

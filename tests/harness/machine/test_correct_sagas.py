@@ -160,6 +160,18 @@ RUNS: Final = {
         Script("s", (call("mail", "c1", **MAIL),), after_restart=AfterRestart.GIVE_UP),
         "journal.append.2=crash-before,mail.send.1=503/all",
     ),
+    "one mail is rejected and the next is never sent": (
+        "A00",
+        Script(
+            "s",
+            (
+                call("customer", "c1", name="Kim"),
+                call("mail", "c2", **{**MAIL, "to": "nobody"}),
+                call("mail", "c3", **MAIL),
+            ),
+        ),
+        "journal.append.5=write-fails",
+    ),
     "after a restart it leaves what is done": (
         "triage-convergent",
         Script(
