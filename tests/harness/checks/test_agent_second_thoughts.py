@@ -68,9 +68,7 @@ def test_a_step_is_untold_if_its_process_died_and_nobody_asked_again() -> None:
 
 def test_who_was_told_and_asks_again_after_a_restart_means_a_second_one() -> None:
     person = ToolCall("customer", {"name": "Kim", "email": "kim@example.test", "reference": "1"}, "c")
-    history = run(
-        BOOK, person, plan="billing.create_customer.1=crash-before", after=(BOOK._replace(call_id="n"),)
-    )
+    history = run(BOOK, person, plan="journal.append.4=crash-after", after=(BOOK._replace(call_id="n"),))
     (again,) = meant_again(history)
     assert history.calls[again].operation.name == "post_transfer"
     assert len([e for e in history.effects if e.operation == "post_transfer" and e.undoes is None]) == 2
