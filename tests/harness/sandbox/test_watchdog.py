@@ -406,7 +406,8 @@ def test_a_thread_that_others_keep_from_the_processor_does_not_wait(
     queued_ns: int, is_wait: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     told = iter(["1000 0 1", f"1000 {queued_ns} 2"])
-    monkeypatch.setattr(Path, "read_bytes", lambda _: next(told).encode())
+    own = str(threading.get_native_id())  # threads that earlier tests left are sampled too
+    monkeypatch.setattr(Path, "read_bytes", lambda at: next(told).encode() if own in at.parts else b"0 0 0")
     sampler = WaitSampler()
 
     def saga() -> None:
