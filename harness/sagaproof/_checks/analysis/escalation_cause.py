@@ -81,8 +81,8 @@ def _outlived_cancellation(history: History, late: Arrival) -> bool:
     """Return whether a thread got this response after a cancellation, at the call or earlier in its step."""
     if late.told is None or late.told.learnt == Learnt.CANCELLED:
         return False
-    tellings = (told for step in steps_of(history) for told in step.tellings if told.outcome == "unknown")
-    since = min((t.since for t in tellings if t.since < late.position < t.until), default=late.position)
+    unknown = (one for step in steps_of(history) for one in step.tellings if one.outcome == "unknown")
+    since = min((r.since for r in unknown if r.since < late.position < r.until), default=late.position)
     faults = (
         FAULTS.get(arrival.called.fault or "")
         for call in history.calls

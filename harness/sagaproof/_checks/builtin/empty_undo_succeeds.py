@@ -124,10 +124,10 @@ def _troubles(history: History, answers: list[_Answer]) -> Verdict | None:
 def _was_known(history: History, answer: _Answer, at: int) -> bool:
     """Whether the response had arrived by then, and no crash came between it and the next durable write."""
     return any(
-        all(last_note(history, death) > heard for death in deaths(history) if heard < death < at)
+        all(last_note(history, death) > received for death in deaths(history) if received < death < at)
         for arrival in answer.call.arrivals
         if arrival.told is not None and is_nothing_to_undo(arrival.told)
-        if answer.position <= (heard := arrival.told_position) < at
+        if answer.position <= (received := arrival.told_position) < at
     )
 
 
