@@ -30,7 +30,7 @@ from tests.saga.power.losses import lose  # noqa: E402
 from sagaproof._api.registry import scenario  # noqa: E402
 from sagaproof._api.subjects import subject_of_scenario  # noqa: E402
 from sagaproof._checks.protocol import RunCheck, State  # noqa: E402
-from sagaproof._model.event import Called, Noted  # noqa: E402
+from sagaproof._model.event import Called, StoreWrite  # noqa: E402
 from sagaproof._model.history import History  # noqa: E402
 from sagaproof._model.plan import ALL, EMPTY, Injection, Plan  # noqa: E402
 from sagaproof._run.runner import Runner  # noqa: E402
@@ -114,8 +114,8 @@ def _refused(runner: Runner, twin: History) -> Iterator[History]:
 
 def _boundary(history: History, injection: Injection) -> Boundary:
     point = injection.point
-    at = next(e for e in history.events if isinstance(e, Called | Noted) and e.point == point)
-    record = at.record[-1].get("kind", "") if isinstance(at, Noted) else ""
+    at = next(e for e in history.events if isinstance(e, Called | StoreWrite) and e.point == point)
+    record = at.record[-1].get("kind", "") if isinstance(at, StoreWrite) else ""
     return Boundary(point.operation, record, at.phase.value, injection.fault, point.restart + 1)
 
 

@@ -35,7 +35,7 @@ from sagaproof._machine.profiles import PROFILES
 from sagaproof._machine.run_script import Trials
 from sagaproof._machine.session import Session
 from sagaproof._model.claim import Claim
-from sagaproof._model.event import Answered, Asked
+from sagaproof._model.event import ToolRequested, ToolReturned
 from sagaproof._model.script import Wait
 from sagaproof._run.runner import Runner
 from sagaproof._run.supervisor import Supervisor
@@ -120,9 +120,9 @@ def record(trials, script):
     with patch.dict(import_module("support_api").HTTP.event_hooks, response=[keep]):
         history = trials.fault_free(replace(script, calls=calls, afterwards=()))
     turns = []
-    steps = (event for event in history.events if isinstance(event, Asked | Answered))
+    steps = (event for event in history.events if isinstance(event, ToolRequested | ToolReturned))
     for kind, events in groupby(steps, type):
-        if kind is Asked:
+        if kind is ToolRequested:
             turns.append([(event.call_id, event.tool, dict(event.args)) for event in events])
     if history.claim is not Claim.COMPLETED:
         turns.append([("call_give_up", "give_up", {"reason": "The task cannot be completed."})])

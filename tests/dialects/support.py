@@ -14,7 +14,7 @@ from hubspot import HubSpot
 from sendgrid import SendGridAPIClient
 
 from sagaproof._api.registry import systems
-from sagaproof._model.event import Called, Told
+from sagaproof._model.event import Called, Responded
 from sagaproof._plugin.session import FaultFreeWorld
 
 stripe.enable_telemetry = False
@@ -58,7 +58,9 @@ def speaking(hosts=None, **dialects):
 
 def responses(world):
     """The operation and the body of each successful call."""
-    return [(one.point.operation, one.body) for one in world.state.log if isinstance(one, Told) and one.ok]
+    return [
+        (one.point.operation, one.body) for one in world.state.log if isinstance(one, Responded) and one.ok
+    ]
 
 
 def calls(world):

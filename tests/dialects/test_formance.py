@@ -4,14 +4,14 @@ import pytest
 from formance_sdk_python.models import ledger
 from tests.dialects.support import formance, speaking, uncalled
 
-from sagaproof._model.event import Broke
+from sagaproof._model.event import InvariantFailed
 
 
 @pytest.fixture
 def world():
     with speaking(ledger="formance") as world:
         yield world
-    assert [event for event in world.state.log if isinstance(event, Broke)] == []
+    assert [event for event in world.state.log if isinstance(event, InvariantFailed)] == []
 
 
 def post(*moves, asset="USD/2", key=None, **more):

@@ -10,7 +10,7 @@ from hubspot.crm.associations.v4 import models as association_models
 from hubspot.crm.deals import models
 from tests.dialects.support import CRM, hubspot, responses, speaking, uncalled
 
-from sagaproof._model.event import Broke
+from sagaproof._model.event import InvariantFailed
 
 NEW = {
     "contacts": {"email": "ada@example.com", "firstname": "Mary Ann"},
@@ -54,7 +54,7 @@ def world():
     for name, body in responses(world):
         if body is not None:
             as_model(body, MODELS[name.removeprefix("crm.").partition("_")[0]])
-    assert [event for event in world.state.log if isinstance(event, Broke)] == []
+    assert [event for event in world.state.log if isinstance(event, InvariantFailed)] == []
 
 
 def create(kind, properties, *associations):

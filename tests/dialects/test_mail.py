@@ -17,7 +17,7 @@ from tests.campaigns import explored
 from tests.dialects.support import letter, send_letter, sendgrid, speaking
 
 from sagaproof import explore
-from sagaproof._model.event import Told
+from sagaproof._model.event import Responded
 from sagaproof.errors import LeakError
 
 RECEIPT = {"to": "ada@example.com", "sender": "shop@example.com", "subject": "Receipt", "body": "Thank you."}
@@ -143,7 +143,7 @@ def test_smtp_faults(fault, of_smtplib, of_aiosmtplib, code, stored, is_async):
         try:
             await send_async() if is_async else send_letter()
         except (OSError, aiosmtplib.SMTPException) as error:
-            failed = [one.call for one in world.state.log if isinstance(one, Told) and not one.ok]
+            failed = [one.call for one in world.state.log if isinstance(one, Responded) and not one.ok]
             seen.append((error, len(world.mail.messages), failed))
             raise
 

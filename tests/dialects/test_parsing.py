@@ -13,7 +13,7 @@ from tests.seeds import property_settings
 
 from sagaproof._api.registry import dialects, systems
 from sagaproof._intercept.interceptors import handler_for
-from sagaproof._model.event import Broke
+from sagaproof._model.event import InvariantFailed
 from sagaproof._wire.forms import parse_form
 from sagaproof._wire.mail_messages import fields_of_message
 from sagaproof._wire.messages import Request, Target
@@ -145,7 +145,7 @@ def test_any_request_gets_a_response_or_a_usage_error(name):
             for request in requests:
                 with suppress(NotModelled):
                     assert handler_for(request.target).handle(request).outcome.status < 500
-        assert [event for event in world.state.log if isinstance(event, Broke)] == []
+        assert [event for event in world.state.log if isinstance(event, InvariantFailed)] == []
 
     run()
 

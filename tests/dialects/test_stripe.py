@@ -7,7 +7,7 @@ import stripe
 from tests.dialects.stripe_types import mismatches
 from tests.dialects.support import CARD, billing, responses, speaking, uncalled
 
-from sagaproof._model.event import Broke
+from sagaproof._model.event import InvariantFailed
 from sagaproof_fakes.billing.dialects.stripe import Stripe
 
 
@@ -16,7 +16,7 @@ def world():
     with speaking(billing="stripe") as world:
         yield world
     assert [(name, one) for name, body in responses(world) for one in mismatches(body)] == []
-    assert [event for event in world.state.log if isinstance(event, Broke)] == []
+    assert [event for event in world.state.log if isinstance(event, InvariantFailed)] == []
 
 
 def error_of(call, *args, kind=stripe.InvalidRequestError):

@@ -23,7 +23,7 @@ from sagaproof._api.registry import dialects, planted, systems
 from sagaproof._checks.analysis.responses import RESULTS
 from sagaproof._cli.explain import explanation_page
 from sagaproof._cli.main import app
-from sagaproof._model.fault import Applied, Fault, Harm, Lands, Learnt
+from sagaproof._model.fault import Application, Damage, Fault, Lands, Observed
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import STORE_HOOKS
 from sagaproof._model.point import Phase
@@ -86,7 +86,7 @@ def _faults(family: str) -> str:
 
 
 def _applied(fault: Fault) -> str:
-    said = f"{fault.applied}, {fault.lands}" if fault.applied is Applied.LATE else fault.applied.value
+    said = f"{fault.applied}, {fault.lands}" if fault.applied is Application.LATE else fault.applied.value
     return "; ".join([said, *_wake(fault)])
 
 
@@ -113,14 +113,14 @@ def _learnt(fault: Fault) -> str:
     if fault.family == "commit":
         return "the driver's `OperationalError`"
     said = _seen_at_a_store(fault) if fault.family == "store" else _seen(fault)
-    again = "another" if fault.learnt is Learnt.CANCELLED else "a cancellation"
+    again = "another" if fault.learnt is Observed.CANCELLED else "a cancellation"
     if fault.pauses:
         return f"{said}, an hour later"
     return f"{said}, and {again} at its next await" if fault.cancels_next else said
 
 
 def _seen(fault: Fault) -> str:
-    if fault.learnt is Learnt.DEATH:
+    if fault.learnt is Observed.DEATH:
         return "nothing: it crashes"
     if Phase.EVENT in fault.phases:
         return "nothing: it made no call"
@@ -128,7 +128,7 @@ def _seen(fault: Fault) -> str:
         return "a success response, just before its timeout"
     if fault.family == "rate limit":
         return fault.meaning.partition(", ")[2]
-    if fault.status is None or fault.learnt is Learnt.ACCEPTED:
+    if fault.status is None or fault.learnt is Observed.ACCEPTED:
         return RESULTS[fault.learnt]
     return f"status {fault.status}"
 
@@ -136,7 +136,7 @@ def _seen(fault: Fault) -> str:
 def _seen_at_a_store(fault: Fault) -> str:
     if fault.errno is not None:
         return f"a store error: {os.strerror(fault.errno).lower()}"
-    at_once = fault.harm in {Harm.TORN, Harm.FOREIGN}
+    at_once = fault.harm in {Damage.TORN, Damage.FOREIGN}
     return "nothing: it crashes" if at_once else "a success, then a crash"
 
 
@@ -175,7 +175,7 @@ def _stands_for(fault: Fault) -> str:
         return _ENABLED_BY["commit"]
     if fault.family in _ENABLED_BY:
         return _ENABLED_BY[fault.family]
-    if fault.learnt is Learnt.DEATH or (fault.family == "store" and fault.representative is None):
+    if fault.learnt is Observed.DEATH or (fault.family == "store" and fault.representative is None):
         return "with `recover=` or `redeliver=`"
     if fault.family == "cancel":
         return "if the saga is asynchronous"

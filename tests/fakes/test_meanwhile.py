@@ -10,7 +10,7 @@ import pytest
 from sagaproof._inject.gate import Gate
 from sagaproof._intercept.direct import ToolError
 from sagaproof._intercept.world_handle import WorldHandle
-from sagaproof._model.event import Applied, Meddled, Wrote
+from sagaproof._model.event import Applied, ConcurrentWrite, Wrote
 from sagaproof._model.plan import Plan
 from sagaproof._world.system import System
 from sagaproof_fakes.billing import Billing
@@ -125,7 +125,7 @@ def test_what_is_used_up_cannot_be_taken_back_and_says_why(
     back = {**barred.args, **answer["previous"]} if barred.by is None else {ref: answer[barred.by]}
     with pytest.raises(ToolError, match=barred.code):
         getattr(direct, barred.undo)(**back)
-    assert [event.kind for event in world.state.log if isinstance(event, Meddled)] == ["consumed"]
+    assert [event.kind for event in world.state.log if isinstance(event, ConcurrentWrite)] == ["consumed"]
 
 
 @pytest.mark.parametrize("full", sorted(with_trait("consumed")))

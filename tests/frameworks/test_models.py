@@ -28,7 +28,7 @@ from sagaproof import AfterRestart, Answer, Plan, Scenario, Script, ToolCall, ag
 from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._drivers.frameworks.factory import load
 from sagaproof._drivers.frameworks.messages import ToolOutput, read_result
-from sagaproof._model.event import Answered, Asked, Called, Restarted, Wrote
+from sagaproof._model.event import Called, Restarted, ToolRequested, ToolReturned, Wrote
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import runner_of
 from sagaproof.errors import UsageError
@@ -100,7 +100,7 @@ def run(agent, *calls, plan="", script=None, **options):
 
 
 def outcomes(history):
-    return [event.outcome for event in history.of(Answered)]
+    return [event.outcome for event in history.of(ToolReturned)]
 
 
 def applied(history):
@@ -109,7 +109,7 @@ def applied(history):
 
 def after_restart(history):
     at = next(at for at, event in enumerate(history.events) if isinstance(event, Restarted))
-    kinds = (Asked, Answered, Called, Wrote)
+    kinds = (ToolRequested, ToolReturned, Called, Wrote)
     return [
         f"{type(event).__name__} {getattr(event, 'step', '')}".strip()
         for event in history.events[at:]
@@ -366,7 +366,13 @@ def test_call_resumed_from_a_checkpoint_lies_between_its_request_and_its_result(
     other = OtherWrite("billing.issue_credit", {"customer": "cus_7", "amount": 1})
     for _ in range(2):
         history = run(agent, CREDIT, other, NOTE, plan="mail.send.1=crash-after", recover=agent)
-        assert after_restart(history) == ["Asked 1", "Answered 1", "Asked 2", "Called", "Answered 2"]
+        assert after_restart(history) == [
+            "ToolRequested 1",
+            "ToolReturned 1",
+            "ToolRequested 2",
+            "Called",
+            "ToolReturned 2",
+        ]
         assert applied(history) == ["billing.issue_credit", "mail.send", "mail.send"]
         assert history.claim == "completed"
 
@@ -386,7 +392,10 @@ def test_graph_that_ends_with_a_resumed_call_makes_no_further_request():
     saver, tools = InMemorySaver(), [tool(credit, return_direct=True), mail]
     agent = agents.langgraph(lambda model: create_agent(model, tools, checkpointer=saver))
     history = run(agent, CREDIT, NOTE, plan="billing.issue_credit.1=crash-before", recover=agent)
-    assert (history.claim, after_restart(history)) == ("completed", ["Asked 1", "Called", "Answered 1"])
+    assert (history.claim, after_restart(history)) == (
+        "completed",
+        ["ToolRequested 1", "Called", "ToolReturned 1"],
+    )
 
 
 def test_resumed_call_is_logged_for_a_model_that_then_gives_up():
@@ -394,7 +403,7 @@ def test_resumed_call_is_logged_for_a_model_that_then_gives_up():
     history = run(
         agent, CREDIT, NOTE, plan="billing.issue_credit.1=crash-after", recover=agent, script=script
     )
-    assert after_restart(history) == ["Asked 1", "Called", "Answered 1"]
+    assert after_restart(history) == ["ToolRequested 1", "Called", "ToolReturned 1"]
     assert history.claim == "raised"
 
 
@@ -436,7 +445,7 @@ def stops_on_first_tool(model):
 )
 def test_agent_that_ends_by_itself_is_judged_by_its_last_result(agent):
     history = run(agent, CREDIT, NOTE)
-    assert (history.claim, outcomes(history), len([*history.of(Asked)])) == ("completed", ["ok"], 1)
+    assert (history.claim, outcomes(history), len([*history.of(ToolRequested)])) == ("completed", ["ok"], 1)
 
 
 def test_other_requests_to_the_model_do_not_advance_the_script():

@@ -28,7 +28,7 @@ from sagaproof._api.registry import systems
 from sagaproof._inject.gate import Gate
 from sagaproof._intercept.dispatcher import Dispatcher
 from sagaproof._model.certainty import Certainty, certainty_of
-from sagaproof._model.event import Called, Told
+from sagaproof._model.event import Called, Responded
 from sagaproof._model.plan import EMPTY
 from sagaproof._world.world import World
 from sagaproof.errors import InternalError, UsageError
@@ -276,7 +276,7 @@ def test_a_client_that_follows_a_redirect_gets_the_error_of_the_result_page(stag
         else:
             assert client.post(url)[0] == 403
         assert count() == 1, "the write arrives, and the request for the result page does not"
-    (told,) = [event for event in gate.world.log if isinstance(event, Told)]
+    (told,) = [event for event in gate.world.log if isinstance(event, Responded)]
     assert certainty_of(told.learnt, told.status) is Certainty.INDEFINITE
 
 

@@ -19,7 +19,7 @@ import respx
 from sagaproof._inject.gate import Gate
 from sagaproof._intercept.clients import httpx as httpx_client
 from sagaproof._intercept.dispatcher import Dispatcher
-from sagaproof._model.event import Called, Event, Told
+from sagaproof._model.event import Called, Event, Responded
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._sandbox.interrupts import SagaStopped
 from sagaproof._world.operation import operation
@@ -115,7 +115,7 @@ def test_a_call_reaches_its_operation_and_its_answer_the_client(stage: Stage, se
     (called,) = stage.events(Called)
     assert (called.point.operation, called.args, called.key) == ("billing.issue_credit", CREDIT, "k1")
     assert called.site.startswith(__file__)
-    assert [told.ok for told in stage.events(Told)] == [True]
+    assert [told.ok for told in stage.events(Responded)] == [True]
     assert answer.extensions["sagaproof_call"] == called.call
 
 
@@ -158,7 +158,7 @@ def test_what_came_under_a_key_can_be_looked_up_and_undone(send: Send) -> None:
 def test_a_refusal_of_the_system_is_its_status(stage: Stage, send: Send) -> None:
     answer = send("POST", f"{URL}/credits", json={**CREDIT, "amount": 2500.0})
     assert (answer.status_code, answer.json()["error"]["code"]) == (400, "wrong_type")
-    assert [told.ok for told in stage.events(Told)] == [False]
+    assert [told.ok for told in stage.events(Responded)] == [False]
 
 
 @pytest.mark.parametrize(
@@ -265,7 +265,7 @@ def test_an_answer_is_not_torn_before_the_effect_is_told(stage: Stage, send: Sen
     stage.under("billing.issue_credit.1=torn")
     with pytest.raises(httpx.RemoteProtocolError):
         send("POST", f"{URL}/credits", json=CREDIT)
-    assert [(told.ok, told.learnt) for told in stage.events(Told)] == [(False, "answer torn off")]
+    assert [(told.ok, told.learnt) for told in stage.events(Responded)] == [(False, "answer torn off")]
 
 
 def test_a_client_waits_its_own_timeout_in_virtual_time(stage: Stage, send: Send) -> None:
@@ -291,7 +291,7 @@ def test_parallel_calls_of_one_turn_overlap(stage: Stage) -> None:
             await asyncio.gather(*(client.get(f"{URL}/credits/cr_{n}") for n in range(3)))
 
     asyncio.run(turn())
-    assert [type(event) for event in stage.world.log] == [Called] * 3 + [Told] * 3
+    assert [type(event) for event in stage.world.log] == [Called] * 3 + [Responded] * 3
 
 
 def test_threads_may_call_at_once(stage: Stage) -> None:
@@ -304,7 +304,7 @@ def test_threads_may_call_at_once(stage: Stage) -> None:
         thread.start()
     for thread in threads:
         thread.join()
-    assert len(stage.events(Told)) == 80
+    assert len(stage.events(Responded)) == 80
 
 
 # Hosts ------------------------------------------------------------------------------------------------------

@@ -14,8 +14,8 @@ from tests.seeds import property_settings
 from sagaproof._inject.gate import Gate
 from sagaproof._intercept.direct import ToolError
 from sagaproof._intercept.world_handle import WorldHandle
-from sagaproof._model.event import Applied, Called, Told
-from sagaproof._model.fault import Learnt, applicable
+from sagaproof._model.event import Applied, Called, Responded
+from sagaproof._model.fault import Observed, applicable
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.plan import ALL, EMPTY, Injection, Plan
 from sagaproof._model.point import Phase, Point
@@ -92,7 +92,7 @@ def plans(draw: st.DrawFn) -> Plan:
             fault.name
             for fault in FAULTS.values()
             if applicable(fault, known, Phase.FORWARD)
-            and fault.learnt is not Learnt.DEATH
+            and fault.learnt is not Observed.DEATH
             and fault.family != "redirect"
         ]  # the dead make no further calls, and a direct call is never redirected
         point = Point(known.full, draw(st.integers(1, 3)), draw(st.integers(1, 2)))
@@ -152,7 +152,7 @@ def test_each_arrival_is_told_something_exactly_once(sequence: list[Any], plan: 
     for call in sequence:
         make(world, call)
     called = [(e.call, e.point) for e in world.state.log if isinstance(e, Called)]
-    told = [(e.call, e.point) for e in world.state.log if isinstance(e, Told)]
+    told = [(e.call, e.point) for e in world.state.log if isinstance(e, Responded)]
     assert called == told
     assert len(set(called)) == len(called) == len(sequence)
 

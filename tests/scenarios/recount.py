@@ -14,7 +14,7 @@ from typing import NamedTuple
 from sagaproof import History, Verdict
 from sagaproof._checks.campaign_check import Check
 from sagaproof._checks.protocol import HELD, Facts, RunCheck
-from sagaproof._model.event import Called, Noted, Sent
+from sagaproof._model.event import Called, Sent, StoreWrite
 from sagaproof._model.fault_table import simplicity
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.plan import ALL
@@ -125,7 +125,7 @@ def _cells(history: History) -> Iterable[Cell]:
     met: dict[str, Cell] = {}
     pivoted = False
     for event in history.events:
-        if not isinstance(event, Called | Noted | Sent):
+        if not isinstance(event, Called | StoreWrite | Sent):
             continue
         final = history.operations[event.point.operation].cls is EffectClass.IRREVERSIBLE
         if event.fault is not None:

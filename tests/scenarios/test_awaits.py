@@ -12,7 +12,7 @@ import pytest
 from sagaproof._api.registry import scenario
 from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._inject.gate import Gate
-from sagaproof._model.event import Called, Died, Noted
+from sagaproof._model.event import Called, Died, StoreWrite
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import Script
@@ -36,14 +36,14 @@ class Reaper:
         process = self._gate().actor.process
         if self.turns == 0 and process.restarts == 0:
             log = self._gate().world.log
-            met = [event for event in log if isinstance(event, Called | Noted)]
+            met = [event for event in log if isinstance(event, Called | StoreWrite)]
             if met and not is_closed(met[-1]):
                 process.mark_dead(met[-1].point)
 
 
-def is_closed(event: Called | Noted) -> bool:
+def is_closed(event: Called | StoreWrite) -> bool:
     """Whether nothing is left to do: what comes after it is not the saga's."""
-    return isinstance(event, Noted) and event.record[-1].get("kind") == "closed"
+    return isinstance(event, StoreWrite) and event.record[-1].get("kind") == "closed"
 
 
 def planned(runner: Runner, script: Script, twin: History) -> set[Hashable]:

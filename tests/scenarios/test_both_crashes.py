@@ -18,8 +18,8 @@ from sagaproof._checks.catalogue import checks
 from sagaproof._checks.protocol import RunCheck, State
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._intercept.world_handle import WorldHandle
-from sagaproof._model.event import Called, Died, Noted
-from sagaproof._model.fault import Learnt
+from sagaproof._model.event import Called, Died, StoreWrite
+from sagaproof._model.fault import Observed
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Injection, Plan
@@ -34,7 +34,7 @@ SEED: Final = seed_or(20260105)
 
 
 def deadly(injection: Injection) -> bool:
-    return FAULTS[injection.fault].learnt is Learnt.DEATH
+    return FAULTS[injection.fault].learnt is Observed.DEATH
 
 
 def running(subject: Subject, crash: str) -> AbstractContextManager[Runner]:
@@ -160,7 +160,7 @@ def test_recoveries_of_the_runtime_are_killed_one_after_the_other(deaths: int) -
     with running(subject, "simulated") as simulated:
         twin = history = simulated.run(script, EMPTY)
         for number in range(deaths):
-            points = [e.point for e in history.events if isinstance(e, Called | Noted)]
+            points = [e.point for e in history.events if isinstance(e, Called | StoreWrite)]
             new = [point for point in points if point.restart == number]
             plan = history.plan.plus(Injection(new[len(new) // 2], "crash-after"))
             history = simulated.run(script, plan, twin)

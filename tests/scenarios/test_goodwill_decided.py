@@ -9,7 +9,7 @@ import pytest
 from sagaproof._api.campaigns import Selection, run_campaign
 from sagaproof._api.registry import scenario
 from sagaproof._api.subjects import subject_of_scenario
-from sagaproof._model.event import Noted
+from sagaproof._model.event import StoreWrite
 
 GIVES_UP = "gives up after the credit"
 UNDO_FAILS = ("billing.reverse_credit.1=503/2", "to the end, given up after 1")
@@ -34,7 +34,9 @@ def test_what_was_decided_first_is_carried_out_once(
     campaign = run_campaign(subject_of_scenario(story), story.settings, Selection(plan, script))
     assert campaign.replayed is not None
     assert campaign.findings == []
-    written: list[Any] = [event.record[2] for event in campaign.replayed.events if isinstance(event, Noted)]
+    written: list[Any] = [
+        event.record[2] for event in campaign.replayed.events if isinstance(event, StoreWrite)
+    ]
     assert [one["body"]["choice"] for one in written if one["kind"] == "decision"] == [choice]
     assert [one["body"] for one in written if one["kind"] == "ended"] == [{"status": "escalated"}, ends]
 

@@ -9,7 +9,7 @@ import pytest
 
 from sagaproof._api.registry import scenarios
 from sagaproof._api.subjects import subject_of_scenario
-from sagaproof._model.event import Called, Died, Noted, Restarted, Spoiled
+from sagaproof._model.event import Called, Died, RecordDamaged, Restarted, StoreWrite
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.plan import Plan
 from sagaproof._search.explorer import explore, replay
@@ -52,6 +52,6 @@ def test_a_journal_fails_alike_in_a_process_that_is_killed_in_earnest(text: str)
 
 def look(event: Any) -> object:
     """What has to be the same of an event: not its moment."""
-    if isinstance(event, Called | Noted | Died | Spoiled):
+    if isinstance(event, Called | StoreWrite | Died | RecordDamaged):
         return (type(event).__name__, str(event.point), getattr(event, "kept", getattr(event, "harm", None)))
     return event.restart if isinstance(event, Restarted) else type(event).__name__

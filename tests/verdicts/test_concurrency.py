@@ -9,7 +9,7 @@ import httpx
 import pytest
 from tests.intercept.support import explored, findings
 
-from sagaproof._model.event import Slept, Told
+from sagaproof._model.event import Responded, Slept
 
 CREDIT = {"customer": "c", "amount": 5}
 MAIL = {"to": "a@example.test", "subject": "s", "body": "b"}
@@ -101,7 +101,7 @@ def test_a_sibling_overtakes_a_slow_call_and_the_wait_is_no_sleep():
             await asyncio.gather(over_http(world), http.post("https://mail.test/messages", json=MAIL))
 
     history = explored(saga, "billing.issue_credit.1=slow").replayed
-    assert [told.point.operation for told in history.of(Told)] == ["mail.send", "billing.issue_credit"]
+    assert [told.point.operation for told in history.of(Responded)] == ["mail.send", "billing.issue_credit"]
     assert not list(history.of(Slept))
 
 

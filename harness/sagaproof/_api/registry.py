@@ -15,7 +15,7 @@ from typing import Any, TypeAlias, TypeVar
 from sagaproof._intercept.databases.declaration import DatabaseSpec
 from sagaproof._intercept.databases.system import Database
 from sagaproof._search.scenario import Scenario
-from sagaproof._wire.declarations import Observed
+from sagaproof._wire.declarations import ObservedService
 from sagaproof._wire.observed import ObservedSystem
 from sagaproof._wire.vendor import DialectSpec, VendorDialect, set_dialect
 from sagaproof._world.system import System
@@ -83,7 +83,7 @@ PLANTED = "sagaproof.planted"
 _NATIVE = "native"
 _Registered = TypeVar("_Registered", Planted, Scenario)
 
-SystemSpec: TypeAlias = "str | type[System] | System | Observed | DatabaseSpec"
+SystemSpec: TypeAlias = "str | type[System] | System | ObservedService | DatabaseSpec"
 """A registered name, a `module:Class`, a class, an instance, an observed service or a database."""
 
 
@@ -163,7 +163,7 @@ def _system(spec: SystemSpec) -> System:
             raise UsageError(f"no system is registered as {spec!r}", advice=suggest(spec, points))
         made, where = _load(points[spec]), f"entry point {points[spec].value!r}"
     system = made() if isinstance(made, type) and issubclass(made, System) else made
-    if isinstance(made, Observed):
+    if isinstance(made, ObservedService):
         system = ObservedSystem(made)
     elif isinstance(made, DatabaseSpec):
         system = Database(made)

@@ -16,8 +16,8 @@ from sagaproof._checks.protocol import Verdict
 from sagaproof._model.certainty import Certainty, certainty_of
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
-from sagaproof._model.event import Died, Heard
-from sagaproof._model.fault import Learnt
+from sagaproof._model.event import Died, HandlerReturned
+from sagaproof._model.fault import Observed
 from sagaproof._model.history import Call, History
 from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.operation import EffectClass
@@ -112,7 +112,7 @@ class Surfaced:
             return not history.residue  # a needless escalation harms nobody
         if slug not in {"truthful-claim", "compensated-is-clean"}:
             return False
-        if any(heard.claim not in {None, history.claim} for heard in history.of(Heard)):
+        if any(heard.claim not in {None, history.claim} for heard in history.of(HandlerReturned)):
             return False
         if history.claim is Claim.ESCALATED:
             return bool(history.logs)
@@ -269,7 +269,7 @@ def _may_have_passed(history: History, pivot: Call) -> bool:
     if told is None:
         return False
     # Few callers tell a refused connection from other transport errors.
-    return told.learnt == Learnt.REFUSED or certainty_of(told.learnt, told.status) is Certainty.API_SPECIFIC
+    return told.learnt == Observed.REFUSED or certainty_of(told.learnt, told.status) is Certainty.API_SPECIFIC
 
 
 def _has_compensation(history: History, effect: Effect) -> bool:

@@ -9,8 +9,8 @@ from typing import Any, Final, NamedTuple
 from sagaproof._inject.reply import Admission
 from sagaproof._inject.response_faults import error_of
 from sagaproof._model.effect import Binding, Record
-from sagaproof._model.event import Ended, Landed, Meddled, Rejected
-from sagaproof._model.fault import Applied, Fault, Lands, Learnt
+from sagaproof._model.event import ConcurrentWrite, Ended, Landed, Rejected
+from sagaproof._model.fault import Application, Fault, Lands, Observed
 from sagaproof._model.operation import Operation
 from sagaproof._model.point import Phase
 from sagaproof._sandbox.call_sites import is_foreign
@@ -59,15 +59,15 @@ class Deliveries:
         return handled
 
     def _apply(self, fault: Fault, admission: Admission) -> Handled | None:
-        if fault.applied is Applied.NO:
+        if fault.applied is Application.NO:
             return None
-        if fault.applied is Applied.LATE:
+        if fault.applied is Application.LATE:
             self._delay(fault, admission)
             return None
         handled = self._deliver(fault, admission)
-        if fault.applied is Applied.TWICE and (handled.ok or admission.logical.phase is not Phase.UNDO):
+        if fault.applied is Application.TWICE and (handled.ok or admission.logical.phase is not Phase.UNDO):
             self._duplicate(admission, admission.delivery, again=True)
-        elif fault.applied is Applied.TWICE_CHANGED and handled.ok:
+        elif fault.applied is Application.TWICE_CHANGED and handled.ok:
             self._duplicate(admission, _changed(admission.delivery), again=True)
         if fault.meanwhile is not None and handled.ok:
             self._delay(fault, admission)
@@ -76,22 +76,22 @@ class Deliveries:
     def _deliver(self, fault: Fault, admission: Admission) -> Handled:
         delivery = admission.delivery
         world, logical = self._world, admission.logical
-        if fault.learnt is Learnt.STALE:
+        if fault.learnt is Observed.STALE:
             return world.read_stale(admission.system, delivery)
-        if fault.applied is Applied.PARTLY:
+        if fault.applied is Application.PARTLY:
             operation = world.operations[admission.point.operation]
             part = _first_half(delivery, operation)
             if part is None:
                 return _nothing_done()
             return world.deliver_part(admission.system, delivery, part, logical.index, logical.undoes)
-        if fault.applied is Applied.OFF:
+        if fault.applied is Application.OFF:
             delivery = _off_by_one(delivery, world.operations[admission.point.operation])
         return world.deliver(admission.system, delivery, logical.index, logical.undoes)
 
     def _stores_error(self, fault: Fault, admission: Admission) -> bool:
         """Return whether an injected error is stored under the call's idempotency key, which must be new."""
         key, system = admission.delivery.key, admission.system
-        status = fault.status_at(admission.operation) if fault.learnt is Learnt.STATUS else None
+        status = fault.status_at(admission.operation) if fault.learnt is Observed.STATUS else None
         if key is None or status is None or not (fault.stored or stores_error(system, status)):
             return False
         return system.keys.get(key, self._world.clock.now()) is None
@@ -171,7 +171,7 @@ class Deliveries:
         world = self._world
         effect = world.standing.of_call(late.call)
         if effect is not None:
-            world.log.append(Meddled(world.clock.elapsed, late.call, kind))
+            world.log.append(ConcurrentWrite(world.clock.elapsed, late.call, kind))
             late.system.meanwhile(kind, effect)
 
     def pending(self) -> Hashable:

@@ -22,8 +22,8 @@ from sagaproof._inject.process import Process
 from sagaproof._inject.scheduler import Scheduler
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Record
-from sagaproof._model.event import Heard, Notified, Sent
-from sagaproof._model.fault import Applied, Fault, Lands
+from sagaproof._model.event import HandlerReturned, Notified, Sent
+from sagaproof._model.fault import Application, Fault, Lands
 from sagaproof._model.point import Point
 from sagaproof._sandbox.interrupts import ProcessDied, SagaStopped
 from sagaproof._world.delivery import Emission
@@ -262,8 +262,8 @@ class Events:
         name = None if fault is None else fault.name
         self._world.log.append(Sent(self._world.clock.elapsed, point, emission.type, body, name))
         message = _Message(point, emission.type, body)
-        applied = Applied.YES if fault is None else fault.applied
-        if fault is not None and applied is Applied.LATE:
+        applied = Application.YES if fault is None else fault.applied
+        if fault is not None and applied is Application.LATE:
             (self._late if fault.lands is Lands.END else self._reordered).append(message)
             return
         if fault is not None and fault.is_early and point in self._overtaking:
@@ -273,7 +273,7 @@ class Events:
                 self._notify(message, is_early=True)
             return
         overtaken, self._reordered = self._reordered, []
-        copies = {Applied.NO: 0, Applied.TWICE: 2}.get(applied, 1)
+        copies = {Application.NO: 0, Application.TWICE: 2}.get(applied, 1)
         for due in (*[message] * copies, *overtaken):
             self._notify(due)
 
@@ -326,7 +326,7 @@ class Events:
         self._unacknowledged.remove(message)
         claim = None if self._read_claim is None else self._read_claim(result)
         if claim is not None:
-            self._world.log.append(Heard(self._world.clock.elapsed, message.point, claim, ""))
+            self._world.log.append(HandlerReturned(self._world.clock.elapsed, message.point, claim, ""))
 
     def _failed(self, message: _Message, error: BaseException) -> None:
         """Queue a retry, as a webhook sender would. Exceptions that stop a run are raised again."""
@@ -334,7 +334,7 @@ class Events:
         self._process.raise_if_dead()
         if not isinstance(error, _STOPS):
             text = f"{type(error).__name__}: {error}"
-            self._world.log.append(Heard(self._world.clock.elapsed, message.point, None, text))
+            self._world.log.append(HandlerReturned(self._world.clock.elapsed, message.point, None, text))
         if isinstance(error, SagaproofError) or not isinstance(error, Exception):
             raise error
 

@@ -23,8 +23,8 @@ from sagaproof._inject.response_faults import faulty_reply
 from sagaproof._inject.scheduler import Scheduler
 from sagaproof._inject.storage_faults import NO_HOOKS, Store, Write
 from sagaproof._model.claim import Claim
-from sagaproof._model.event import Called, Choice, Told
-from sagaproof._model.fault import Applied, Fault, Lands, Learnt
+from sagaproof._model.event import Called, Choice, Responded
+from sagaproof._model.fault import Application, Fault, Lands, Observed
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import Operation
 from sagaproof._model.plan import EMPTY, Injection, Plan
@@ -198,14 +198,14 @@ class Gate:
         """
         if self._early:
             await bridged(self._deliver_early)
-        if reply.learnt is Learnt.CANCELLED:
+        if reply.learnt is Observed.CANCELLED:
             reply = await self._cancel_at_await(admission, reply)
         elif reply.wait_s and self.hooks.delay is not None:
             try:
                 await self.hooks.delay.wait(reply.wait_s)
             except asyncio.CancelledError:  # the caller's own deadline has passed
                 with self._lock:
-                    self._log_reply(without_response(reply)._replace(learnt=Learnt.TIMEOUT))
+                    self._log_reply(without_response(reply)._replace(learnt=Observed.TIMEOUT))
                 raise
         else:
             await asyncio.sleep(0)
@@ -420,11 +420,11 @@ class Gate:
         handled = self._deliveries.apply(fault, admission)
         if fault.outlasts_key:
             self._deliveries.deliver_delayed_requests()
-        if fault.learnt is Learnt.DEATH:
+        if fault.learnt is Observed.DEATH:
             self.actor.storage.crash(admission.point)
         wait_s = self._delay_response(fault, admission)
-        if fault.learnt is Learnt.CANCELLED and handled is not None:
-            return service_reply(admission, handled)._replace(learnt=Learnt.CANCELLED)
+        if fault.learnt is Observed.CANCELLED and handled is not None:
+            return service_reply(admission, handled)._replace(learnt=Observed.CANCELLED)
         return faulty_reply(fault, admission, handled, self.world)._replace(wait_s=wait_s)
 
     def _delay_response(self, fault: Fault, admission: Admission) -> float:
@@ -454,13 +454,13 @@ class Gate:
         body = {"error": {"code": type(error).__name__, "message": str(error)}}
         at, call = self.world.clock.elapsed, admission.logical.index
         self.world.log.append(
-            Told(at, call, admission.point, ok=False, learnt="raised", status=None, body=body)
+            Responded(at, call, admission.point, ok=False, learnt="raised", status=None, body=body)
         )
 
     # Replies
 
     def _reply(self, admission: Admission, reply: Reply, *, blocks: bool) -> Reply:
-        if reply.learnt is Learnt.CANCELLED:
+        if reply.learnt is Observed.CANCELLED:
             if not blocks and self.actor.is_root_caller():
                 reply = without_response(reply)
             else:  # the saga notices the cancellation at its next await
@@ -478,16 +478,16 @@ class Gate:
             with self._lock:
                 self._finish(admission, without_response(reply))
             raise
-        is_skipped = admission.fault is not None and admission.fault.applied is Applied.NO
+        is_skipped = admission.fault is not None and admission.fault.applied is Application.NO
         if is_skipped and "immediate" in self.world.operations[admission.point.operation].traits:
             raise asyncio.CancelledError  # only the interceptor can run an async callable
         return self._uncancelled(admission, reply)
 
     def _uncancelled(self, admission: Admission, reply: Reply) -> Reply:
         """Return the reply for a caller that the cancellation of the saga did not reach."""
-        if admission.fault is not None and admission.fault.applied is Applied.NO:
+        if admission.fault is not None and admission.fault.applied is Application.NO:
             return self.resolve(admission._replace(fault=None))
-        return reply._replace(learnt=Learnt.ANSWER if reply.ok else Learnt.STATUS)
+        return reply._replace(learnt=Observed.ANSWER if reply.ok else Observed.STATUS)
 
     def _finish(self, admission: Admission, reply: Reply) -> None:
         self._log_reply(reply)
@@ -503,7 +503,7 @@ class Gate:
             actor.calls.mark_succeeded(call)
         elif phase is Phase.ESCALATE:
             actor.escalation_failed = True
-        world.log.append(Told(world.clock.elapsed, call, point, ok, learnt.value, status, body))
+        world.log.append(Responded(world.clock.elapsed, call, point, ok, learnt.value, status, body))
         if phase is Phase.UNDO and self._deliveries:
             self._deliveries.deliver_delayed(Lands.UNDO)
         if world.outbox:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, NamedTuple, Protocol
 
 from sagaproof._inject.logical_calls import LogicalCall
-from sagaproof._model.fault import Fault, Learnt
+from sagaproof._model.fault import Fault, Observed
 from sagaproof._model.operation import Operation
 from sagaproof._model.point import Phase, Point
 from sagaproof._world.delivery import Delivery, Handled
@@ -20,7 +20,7 @@ class Reply(NamedTuple):
     call: int
     point: Point
     phase: Phase
-    learnt: Learnt
+    learnt: Observed
     ok: bool
     status: int | None
     body: Any
@@ -66,7 +66,7 @@ def service_reply(admission: Admission, handled: Handled) -> Reply:
     """Return the service's own response."""
     logical, status = admission.logical, handled.status
     ok = status < 400
-    learnt = Learnt.ANSWER if ok else Learnt.STATUS
+    learnt = Observed.ANSWER if ok else Observed.STATUS
     return Reply(
         logical.index, admission.point, logical.phase, learnt, ok, status, handled.body, None, handled.wire,
         0.0, handled.replayed,

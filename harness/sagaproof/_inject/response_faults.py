@@ -8,7 +8,7 @@ from email.utils import format_datetime
 from typing import Any, Final
 
 from sagaproof._inject.reply import Admission, Reply, service_reply
-from sagaproof._model.fault import REDIRECTS, Fault, Learnt
+from sagaproof._model.fault import REDIRECTS, Fault, Observed
 from sagaproof._model.field_paths import read_path, with_path, without_path
 from sagaproof._model.operation import Operation
 from sagaproof._world.delivery import Handled
@@ -18,16 +18,18 @@ from sagaproof._world.world import World
 __all__ = ["ANSWERED", "error_of", "faulty_reply"]
 
 _STATUS_OF: Final = {
-    Learnt.TORN: 200,
-    Learnt.GARBAGE: 200,
-    Learnt.EMPTY: 200,
-    Learnt.SOFT: 200,
-    Learnt.ACCEPTED: 202,
+    Observed.TORN: 200,
+    Observed.GARBAGE: 200,
+    Observed.EMPTY: 200,
+    Observed.SOFT: 200,
+    Observed.ACCEPTED: 202,
 }
-_LOOKS_SUCCESSFUL: Final = frozenset({Learnt.ANSWER, Learnt.STALE, Learnt.OTHER_REF, Learnt.OTHER_AMOUNT})
-_CHANGED: Final = _LOOKS_SUCCESSFUL | {Learnt.BARE, Learnt.RENAMED, Learnt.NULLS}
+_LOOKS_SUCCESSFUL: Final = frozenset(
+    {Observed.ANSWER, Observed.STALE, Observed.OTHER_REF, Observed.OTHER_AMOUNT}
+)
+_CHANGED: Final = _LOOKS_SUCCESSFUL | {Observed.BARE, Observed.RENAMED, Observed.NULLS}
 
-ANSWERED: Final = _CHANGED | {Learnt.SOFT, Learnt.ACCEPTED}
+ANSWERED: Final = _CHANGED | {Observed.SOFT, Observed.ACCEPTED}
 """The kinds of response that have a readable body."""
 
 
@@ -36,7 +38,7 @@ def faulty_reply(fault: Fault, admission: Admission, handled: Handled | None, wo
     learnt = fault.learnt
     if learnt in _CHANGED:
         assert handled is not None
-        if not handled.ok or learnt is Learnt.ANSWER or learnt is Learnt.STALE:
+        if not handled.ok or learnt is Observed.ANSWER or learnt is Observed.STALE:
             return service_reply(admission, handled)
         body = _body(learnt, handled.body, admission, world)
         reply = service_reply(admission, handled)._replace(
@@ -47,9 +49,9 @@ def faulty_reply(fault: Fault, admission: Admission, handled: Handled | None, wo
         assert handled is not None
         reply = service_reply(admission, handled)  # a service does not redirect what it has refused
         return reply._replace(learnt=learnt, ok=False, status=fault.status, body=None) if reply.ok else reply
-    has_status = learnt in {Learnt.STATUS, Learnt.ACCEPTED}
+    has_status = learnt in {Observed.STATUS, Observed.ACCEPTED}
     status = fault.status_at(admission.operation) if has_status else _STATUS_OF.get(learnt)
-    torn = handled if learnt is Learnt.TORN else None
+    torn = handled if learnt is Observed.TORN else None
     body, wire = (error_of(fault, admission.operation), None) if torn is None else (torn.body, torn.wire)
     logical = admission.logical
     return Reply(
@@ -60,9 +62,9 @@ def faulty_reply(fault: Fault, admission: Admission, handled: Handled | None, wo
 
 def error_of(fault: Fault, operation: Operation) -> dict[str, object] | None:
     """Return the body of an injected response."""
-    if fault.learnt is Learnt.ACCEPTED:
+    if fault.learnt is Observed.ACCEPTED:
         return {"status": "accepted"}
-    if fault.learnt is Learnt.EMPTY or fault.learnt is Learnt.CANCELLED:
+    if fault.learnt is Observed.EMPTY or fault.learnt is Observed.CANCELLED:
         return None
     code = fault.code or f"injected_{fault.name}".replace("-", "_")
     return {"error": {"code": code, "message": fault.meaning_at(operation)}}
@@ -75,19 +77,19 @@ def _retry_after(fault: Fault, world: World) -> str | None:
     return format_datetime(datetime.fromtimestamp(world.clock.now() + 2.0, UTC), usegmt=True)
 
 
-def _body(learnt: Learnt, body: Any, admission: Admission, world: World) -> Any:
+def _body(learnt: Observed, body: Any, admission: Admission, world: World) -> Any:
     """Return the body as the fault changes it, or unchanged if it has no field that the fault affects."""
     if not isinstance(body, Mapping):
         return body
     operation = world.operations[admission.point.operation]
     match learnt:
-        case Learnt.BARE:
+        case Observed.BARE:
             return without_path(body, operation.ref or "id")
-        case Learnt.NULLS:
+        case Observed.NULLS:
             return dict.fromkeys(body)
-        case Learnt.RENAMED:
+        case Observed.RENAMED:
             return {f"{name}_v2": value for name, value in body.items()}
-        case Learnt.OTHER_REF:
+        case Observed.OTHER_REF:
             return _other_ref(body, operation, admission.system)
         case _:
             return _other_amount(body, operation)

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from typing import Any, Final, NamedTuple, NoReturn
 
 from sagaproof._inject.process import Process
-from sagaproof._model.event import Noted, Spoiled
-from sagaproof._model.fault import Applied, Fault, Harm, Learnt
+from sagaproof._model.event import RecordDamaged, StoreWrite
+from sagaproof._model.fault import Application, Damage, Fault, Observed
 from sagaproof._model.operation import STORE_HOOKS, EffectClass, Operation
 from sagaproof._model.point import Point
 from sagaproof._world.world import World
@@ -18,7 +18,7 @@ __all__ = ["NO_HOOKS", "StorageFaults", "Store", "Write"]
 
 Hook = Callable[[Any], object]
 
-_CRASH_AT_ONCE: Final = frozenset({Harm.TORN, Harm.FOREIGN})
+_CRASH_AT_ONCE: Final = frozenset({Damage.TORN, Damage.FOREIGN})
 """Kinds of damage after which the process does not continue."""
 
 
@@ -82,7 +82,7 @@ class Write(NamedTuple):
     @property
     def is_applied(self) -> bool:
         """Whether the write is to be made at all."""
-        return self.fault is None or self.fault.applied is Applied.YES
+        return self.fault is None or self.fault.applied is Application.YES
 
 
 class StorageFaults:
@@ -121,16 +121,16 @@ class StorageFaults:
             self._process.raise_if_dead()
         name = None if fault is None else fault.name
         self._world.log.append(
-            Noted(self._world.clock.elapsed, point, write.record, stored, write.site, name)
+            StoreWrite(self._world.clock.elapsed, point, write.record, stored, write.site, name)
         )
         self._process.raise_if_dead()
-        if (fault is not None and fault.learnt is Learnt.DEATH) or (stored and self._pending is not None):
+        if (fault is not None and fault.learnt is Observed.DEATH) or (stored and self._pending is not None):
             self.crash(point)
         if fault is None:
             return
         if stored and fault.harm is not None:
             self._pending = write
-            if fault.harm is not Harm.LOST:
+            if fault.harm is not Damage.LOST:
                 self._damage(write)
             if fault.harm in _CRASH_AT_ONCE:
                 self.crash(point)
@@ -161,8 +161,8 @@ class StorageFaults:
         assert fault.trait is not None
         write.store.harm(fault.trait, write.before)
         self.was_damaged = True
-        self._world.log.append(Spoiled(self._world.clock.elapsed, write.point, fault.harm.value))
+        self._world.log.append(RecordDamaged(self._world.clock.elapsed, write.point, fault.harm.value))
 
 
 def _is_lost(write: Write) -> bool:
-    return write.fault is not None and write.fault.harm is Harm.LOST
+    return write.fault is not None and write.fault.harm is Damage.LOST

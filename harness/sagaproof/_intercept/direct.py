@@ -9,7 +9,7 @@ from typing import Any, Final
 from sagaproof._inject.gate import Gate
 from sagaproof._inject.reply import Reply
 from sagaproof._inject.response_faults import ANSWERED
-from sagaproof._model.fault import Learnt
+from sagaproof._model.fault import Observed
 from sagaproof._world.delivery import Delivery
 from sagaproof._world.system import System
 
@@ -92,7 +92,7 @@ class DirectSystem:
             if not _SCALARS.issuperset(map(type, args.values())):
                 args = _copy(args)
             reply = gate().call(system, Delivery(name, args, key, if_match), timeout_s)
-            return _copy(reply.body if reply.learnt is Learnt.ANSWER else result_or_raise(reply))
+            return _copy(reply.body if reply.learnt is Observed.ANSWER else result_or_raise(reply))
 
         return call
 
@@ -130,11 +130,11 @@ _SCALARS: Final = frozenset({str, int, bool, type(None)})
 
 def result_or_raise(reply: Reply, error_for: ErrorFor | None = None) -> Any:
     """Return the body of a reply, or raise the exception that a direct caller gets."""
-    if reply.learnt is Learnt.ANSWER or reply.learnt in ANSWERED:
+    if reply.learnt is Observed.ANSWER or reply.learnt in ANSWERED:
         return reply.body
-    if reply.learnt is Learnt.CANCELLED:
+    if reply.learnt is Observed.CANCELLED:
         raise asyncio.CancelledError
-    if reply.learnt is Learnt.STATUS and error_for is not None:
+    if reply.learnt is Observed.STATUS and error_for is not None:
         error = error_for(reply.status or 0)
     else:
         error = _exception(reply)
@@ -143,17 +143,17 @@ def result_or_raise(reply: Reply, error_for: ErrorFor | None = None) -> Any:
 
 
 def _exception(reply: Reply) -> Exception:
-    if reply.learnt is Learnt.STATUS:
+    if reply.learnt is Observed.STATUS:
         details = reply.body.get("error", {}) if isinstance(reply.body, Mapping) else {}
         code, message = details.get("code", "error"), details.get("message", "")
         return ToolError(reply.status or 0, code, message, reply.retry_after)
-    if reply.learnt is Learnt.REFUSED:
+    if reply.learnt is Observed.REFUSED:
         return ConnectionRefusedError(f"{reply.point.operation}: connection refused")
-    if reply.learnt is Learnt.TIMEOUT:
+    if reply.learnt is Observed.TIMEOUT:
         return TimeoutError(f"{reply.point.operation}: timed out")
-    if reply.learnt is Learnt.RAISED:
+    if reply.learnt is Observed.RAISED:
         return OSError(f"{reply.point.operation}: not writable")
-    if reply.learnt in {Learnt.GARBAGE, Learnt.EMPTY}:
+    if reply.learnt in {Observed.GARBAGE, Observed.EMPTY}:
         return ToolError(
             reply.status or 0, "unreadable", f"{reply.point.operation}: the response cannot be parsed"
         )

@@ -15,7 +15,7 @@ from sagaproof._intercept.forwarding import forward, send_to_app
 from sagaproof._intercept.interceptors import Result, intercepting
 from sagaproof._intercept.methods import intercepting_methods
 from sagaproof._intercept.socket_addresses import is_loopback
-from sagaproof._model.fault import REDIRECTS, Learnt
+from sagaproof._model.fault import REDIRECTS, Observed
 from sagaproof._sandbox.call_sites import caller_site
 from sagaproof._sandbox.greenlet_bridge import bridged, wait
 from sagaproof._wire.arguments import Misfit
@@ -269,7 +269,7 @@ class Dispatcher:
         return await self._reply_async(system, _method_call(system, request), None)
 
     def _result(self, call: _Call, reply: Reply) -> Result:
-        if reply.learnt is Learnt.TIMEOUT and call.timeout_s is None:
+        if reply.learnt is Observed.TIMEOUT and call.timeout_s is None:
             _note(self.would_hang, caller_site())
         if reply.learnt in REDIRECTS:
             return Result(see_other(call.target, reply), reply.call)

@@ -14,7 +14,7 @@ from sagaproof._inject.gate import Gate
 from sagaproof._inject.reply import Admission
 from sagaproof._intercept.async_callables import is_async, require_not_awaitable
 from sagaproof._intercept.direct import ErrorFor, result_or_raise
-from sagaproof._model.fault import CALLABLE, RAISES, Applied, Learnt
+from sagaproof._model.fault import CALLABLE, RAISES, Application, Observed
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.stable_values import Shown, steady
 from sagaproof._world.delivery import Delivery
@@ -248,7 +248,7 @@ class _Wrapper:
                 reply = gate.resolve(admission, user_code=True)
             finally:
                 self._tools.outcomes.clear()
-            if reply.learnt is Learnt.CANCELLED or reply.wait_s:
+            if reply.learnt is Observed.CANCELLED or reply.wait_s:
                 return result_or_raise(await gate.reply_async(admission, reply), self._spec.errors)
             return result_or_raise(gate.reply(admission, reply), self._spec.errors)
 
@@ -266,6 +266,6 @@ async def _outcome(
 
 def _deliveries(admission: Admission) -> int:
     """Return how often to await an async callable. A duplicate has the same arguments."""
-    applied = Applied.YES if admission.fault is None else admission.fault.applied
-    counts = {Applied.NO: 0, Applied.LATE: 0, Applied.TWICE: 2, Applied.TWICE_CHANGED: 2}
+    applied = Application.YES if admission.fault is None else admission.fault.applied
+    counts = {Application.NO: 0, Application.LATE: 0, Application.TWICE: 2, Application.TWICE_CHANGED: 2}
     return counts.get(applied, 1)

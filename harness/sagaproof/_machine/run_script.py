@@ -11,8 +11,8 @@ from itertools import groupby
 from typing import ClassVar, NamedTuple
 
 from sagaproof._checks.protocol import Verdict
-from sagaproof._model.event import Called, Noted, Sent
-from sagaproof._model.fault import Fault, Learnt
+from sagaproof._model.event import Called, Sent, StoreWrite
+from sagaproof._model.fault import Fault, Observed
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
@@ -156,11 +156,11 @@ class Trials:
 
     def kills(self, fault: str) -> bool:
         """Return whether a fault kills the process."""
-        return FAULTS[fault].learnt is Learnt.DEATH
+        return FAULTS[fault].learnt is Observed.DEATH
 
     def _is_injectable(self, fault: Fault) -> bool:
         driver = self.subject.driver
-        if fault.learnt is Learnt.DEATH:
+        if fault.learnt is Observed.DEATH:
             return driver.restarts
         return driver.asynchronous or fault.family != "cancel"
 
@@ -170,7 +170,7 @@ class Trials:
         alike: dict[Hashable, tuple[str, int]] = {}
         for name, times in self.plain_kinds:
             fault = FAULTS[name]
-            alike.setdefault((fault.applied, fault.learnt is Learnt.DEATH, times), (name, times))
+            alike.setdefault((fault.applied, fault.learnt is Observed.DEATH, times), (name, times))
         return tuple(alike.values())
 
     @cached_property
@@ -192,7 +192,7 @@ def classes_by_point(history: History) -> dict[Point, PointClass]:
     classes: dict[Point, PointClass] = {}
     pivoted = False
     for event in history.events:
-        if isinstance(event, Called | Noted | Sent):
+        if isinstance(event, Called | StoreWrite | Sent):
             operation = history.operations[event.point.operation]
             classes.setdefault(event.point, point_class(event, operation, after_pivot=pivoted))
             pivoted = pivoted or operation.cls is EffectClass.IRREVERSIBLE

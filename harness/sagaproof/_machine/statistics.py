@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from sagaproof._machine.run_script import Trial, classes_by_point
-from sagaproof._model.event import Answered, Asked
+from sagaproof._model.event import ToolRequested, ToolReturned
 from sagaproof._model.history import History
 from sagaproof._model.plan import Injection
 from sagaproof._model.point import Phase
@@ -15,7 +15,7 @@ from sagaproof._model.point import Phase
 __all__ = ["Matrix", "Tables"]
 
 
-def _reason(told: Answered) -> str:
+def _reason(told: ToolReturned) -> str:
     """Return an error as one line. Frameworks put the arguments first and the cause last."""
     text = " ".join(told.text.split())
     return text if len(text) <= 300 else f"{text[:100]} ... {text[-195:]}"
@@ -98,11 +98,11 @@ class Tables:
         history = trial.history
         self.calls += len(history.calls)
         self.effects += len(history.effects)
-        asked: dict[int, Asked] = {}
+        asked: dict[int, ToolRequested] = {}
         for event in history.events:
-            if isinstance(event, Asked):
+            if isinstance(event, ToolRequested):
                 asked[event.step] = event
-            elif isinstance(event, Answered) and event.step in asked:
+            elif isinstance(event, ToolReturned) and event.step in asked:
                 if event.outcome == "ok":
                     self.tools_ok.add(asked[event.step].tool)
                 elif not trial.plan:
@@ -110,7 +110,7 @@ class Tables:
                 self._answer(rules_of.get(asked[event.step].call_id, ""), asked[event.step], event)
         self._faults(trial)
 
-    def _answer(self, rule: str, asked: Asked, told: Answered) -> None:
+    def _answer(self, rule: str, asked: ToolRequested, told: ToolReturned) -> None:
         if not rule:
             return
         count = self.rules.setdefault(rule, RuleCount())

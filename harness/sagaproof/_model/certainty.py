@@ -8,8 +8,8 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import Final
 
-from sagaproof._model.event import Told
-from sagaproof._model.fault import Applied, Fault, Learnt
+from sagaproof._model.event import Responded
+from sagaproof._model.fault import Application, Fault, Observed
 from sagaproof._model.fault_table import FAULTS
 
 __all__ = [
@@ -39,20 +39,20 @@ _API_SPECIFIC_STATUSES: Final = frozenset({409, 503})
 _REQUEST_TIMEOUT: Final = 408
 _WITHOUT_STATUS: Final[dict[str, Certainty]] = {
     **dict.fromkeys(
-        (Learnt.ANSWER, Learnt.BARE, Learnt.RENAMED, Learnt.NULLS, Learnt.STALE), Certainty.SUCCESS
+        (Observed.ANSWER, Observed.BARE, Observed.RENAMED, Observed.NULLS, Observed.STALE), Certainty.SUCCESS
     ),
-    **dict.fromkeys((Learnt.OTHER_REF, Learnt.OTHER_AMOUNT), Certainty.SUCCESS),
-    **dict.fromkeys((Learnt.REFUSED, Learnt.SOFT), Certainty.DEFINITE),
-    **dict.fromkeys((Learnt.RAISED, "raised"), Certainty.API_SPECIFIC),
+    **dict.fromkeys((Observed.OTHER_REF, Observed.OTHER_AMOUNT), Certainty.SUCCESS),
+    **dict.fromkeys((Observed.REFUSED, Observed.SOFT), Certainty.DEFINITE),
+    **dict.fromkeys((Observed.RAISED, "raised"), Certainty.API_SPECIFIC),
 }
 
 
 def certainty_of(learnt: str, status: int | None) -> Certainty:
-    """Classify what a caller saw. Any `Learnt` that is not listed here is indefinite.
+    """Classify what a caller saw. Any `Observed` that is not listed here is indefinite.
 
-    An error that follows a redirect therefore needs a `Learnt` of its own, not `STATUS` or `REFUSED`.
+    An error that follows a redirect therefore needs a `Observed` of its own, not `STATUS` or `REFUSED`.
     """
-    if learnt != Learnt.STATUS:
+    if learnt != Observed.STATUS:
         return _WITHOUT_STATUS.get(learnt, Certainty.INDEFINITE)
     if status in _API_SPECIFIC_STATUSES:
         return Certainty.API_SPECIFIC
@@ -60,24 +60,24 @@ def certainty_of(learnt: str, status: int | None) -> Certainty:
     return Certainty.DEFINITE if is_refusal else Certainty.INDEFINITE
 
 
-def is_definite(told: Told) -> bool:
+def is_definite(told: Responded) -> bool:
     """Whether an error proves that this attempt was not applied."""
     return certainty_of(told.learnt, told.status) is Certainty.DEFINITE
 
 
-def may_be_definite(told: Told) -> bool:
+def may_be_definite(told: Responded) -> bool:
     """Whether a saga may take an error to mean that this attempt was not applied."""
     return certainty_of(told.learnt, told.status) in {Certainty.DEFINITE, Certainty.API_SPECIFIC}
 
 
-def is_silence(told: Told) -> bool:
+def is_silence(told: Responded) -> bool:
     """Whether an answer leaves the outcome of this attempt unknown."""
     return certainty_of(told.learnt, told.status) is Certainty.INDEFINITE
 
 
 def says_not_applied(fault: Fault) -> bool:
     """Whether a fault applies nothing and gives its caller a definite error."""
-    return fault.applied is Applied.NO and certainty_of(fault.learnt, fault.status) is Certainty.DEFINITE
+    return fault.applied is Application.NO and certainty_of(fault.learnt, fault.status) is Certainty.DEFINITE
 
 
 SILENT_FAULTS: Final = frozenset(

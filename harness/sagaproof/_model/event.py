@@ -12,34 +12,34 @@ from sagaproof._model.effect import Binding, Change, Effect, Record
 from sagaproof._model.point import Phase, Point
 
 __all__ = [
-    "Answered",
     "Applied",
-    "Asked",
     "Blocked",
-    "Broke",
     "Called",
     "Choice",
+    "ConcurrentWrite",
     "Died",
     "Ended",
     "Event",
     "Finished",
-    "Heard",
+    "HandlerReturned",
+    "InvariantFailed",
     "Landed",
     "Logged",
-    "Meddled",
-    "Noted",
     "Notified",
     "Paused",
+    "RecordDamaged",
     "Redelivered",
     "Rejected",
+    "Responded",
     "Restarted",
     "Rested",
     "Sent",
     "Slept",
-    "Spoiled",
+    "StoreWrite",
     "Switched",
     "Together",
-    "Told",
+    "ToolRequested",
+    "ToolReturned",
     "Woke",
     "Wrote",
 ]
@@ -93,7 +93,7 @@ class Landed(NamedTuple):
     outcome: str
 
 
-class Told(NamedTuple):
+class Responded(NamedTuple):
     """The caller received the result of an attempt. `ok` means that it saw a success.
 
     `status` is None if no status line reached the caller.
@@ -108,7 +108,7 @@ class Told(NamedTuple):
     body: Any
 
 
-class Broke(NamedTuple):
+class InvariantFailed(NamedTuple):
     """An invariant was violated. `system` is empty for an invariant of the test."""
 
     at: float
@@ -125,7 +125,7 @@ class Wrote(NamedTuple):
     change: Change
 
 
-class Meddled(NamedTuple):
+class ConcurrentWrite(NamedTuple):
     """Another writer changes the object of a call, as a fault of this `kind`. Its writes follow."""
 
     at: float
@@ -140,7 +140,7 @@ class Slept(NamedTuple):
     seconds: float
 
 
-class Noted(NamedTuple):
+class StoreWrite(NamedTuple):
     """The saga wrote `record` to a durable store. `kept` says whether the store has it."""
 
     at: float
@@ -156,8 +156,8 @@ class Noted(NamedTuple):
         return Phase.JOURNAL
 
 
-class Spoiled(NamedTuple):
-    """The record written at `point` was lost or corrupted. `harm` is a value of `Harm`."""
+class RecordDamaged(NamedTuple):
+    """The record written at `point` was lost or corrupted. `harm` is a value of `Damage`."""
 
     at: float
     point: Point
@@ -188,7 +188,7 @@ class Notified(NamedTuple):
     late: bool
 
 
-class Heard(NamedTuple):
+class HandlerReturned(NamedTuple):
     """A handler returned a new outcome for the saga, or raised an error."""
 
     at: float
@@ -230,7 +230,7 @@ class Woke(NamedTuple):
     restart: int
 
 
-class Asked(NamedTuple):
+class ToolRequested(NamedTuple):
     """The agent made tool call number `step` of its script, counted from 1."""
 
     at: float
@@ -240,7 +240,7 @@ class Asked(NamedTuple):
     call_id: str
 
 
-class Answered(NamedTuple):
+class ToolReturned(NamedTuple):
     """The agent received the result of a tool call: ok, failed (not applied) or unknown.
 
     An exception counts as unknown, unless it has an `outcome` attribute.
@@ -340,21 +340,21 @@ Event: TypeAlias = (
     | Applied
     | Rejected
     | Landed
-    | Told
-    | Broke
+    | Responded
+    | InvariantFailed
     | Wrote
-    | Meddled
-    | Noted
-    | Spoiled
+    | ConcurrentWrite
+    | StoreWrite
+    | RecordDamaged
     | Sent
     | Notified
-    | Heard
+    | HandlerReturned
     | Died
     | Restarted
     | Paused
     | Woke
-    | Asked
-    | Answered
+    | ToolRequested
+    | ToolReturned
     | Slept
     | Choice
     | Together

@@ -15,18 +15,18 @@ __all__ = [
     "NO_HTTP",
     "RAISES",
     "REDIRECTS",
-    "Applied",
+    "Application",
+    "Damage",
     "Fault",
-    "Harm",
     "Lands",
-    "Learnt",
+    "Observed",
     "Scope",
     "applicable",
     "can_forward",
 ]
 
 
-class Applied(StrEnum):
+class Application(StrEnum):
     """Whether and how the effect is applied."""
 
     NO = "not applied"
@@ -38,7 +38,7 @@ class Applied(StrEnum):
     OFF = "applied, a hundredth off"
 
 
-class Learnt(StrEnum):
+class Observed(StrEnum):
     """The result that the caller observes."""
 
     ANSWER = "answer"
@@ -83,7 +83,7 @@ class Scope(StrEnum):
     SYSTEM = "system"
 
 
-class Harm(StrEnum):
+class Damage(StrEnum):
     """The damage to a record whose write was acknowledged."""
 
     LOST = "gone"
@@ -92,7 +92,7 @@ class Harm(StrEnum):
     FOREIGN = "of another version"
 
 
-REDIRECTS = frozenset({Learnt.REDIRECT_DOWN, Learnt.REDIRECT_FORBIDDEN})
+REDIRECTS = frozenset({Observed.REDIRECT_DOWN, Observed.REDIRECT_FORBIDDEN})
 """The results that only an HTTP call can have."""
 
 CALLS = frozenset(Phase) - {Phase.JOURNAL, Phase.EVENT}
@@ -119,8 +119,8 @@ class Fault:
     name: str
     number: int
     family: str
-    applied: Applied
-    learnt: Learnt
+    applied: Application
+    learnt: Observed
     meaning: str
     status: int | None = None
     code: str | None = None
@@ -142,7 +142,7 @@ class Fault:
     jump_s: float = 0.0
     cancels_next: bool = False
     pauses: bool = False
-    harm: Harm | None = None
+    harm: Damage | None = None
     errno: int | None = None
     opt_in: bool = False
 
@@ -164,12 +164,12 @@ class Fault:
     @property
     def delays(self) -> bool:
         """Whether the caller waits for about as long as its timeout."""
-        return self.slow or self.learnt is Learnt.TIMEOUT
+        return self.slow or self.learnt is Observed.TIMEOUT
 
     @property
     def may_kill(self) -> bool:
         """Whether it crashes the process, or may: the error of a store can end it."""
-        return self.learnt is Learnt.DEATH or self.harm is not None or self.errno is not None
+        return self.learnt is Observed.DEATH or self.harm is not None or self.errno is not None
 
     @property
     def wake(self) -> tuple[object, ...]:
@@ -200,7 +200,7 @@ def applicable(fault: Fault, operation: Operation, phase: Phase) -> bool:
     if phase not in fault.phases or (fault.trait and fault.trait not in operation.traits):
         return False
     if operation.is_commit:
-        return fault.trait == COMMIT or fault.pauses or (fault.learnt is Learnt.DEATH and not fault.lands)
+        return fault.trait == COMMIT or fault.pauses or (fault.learnt is Observed.DEATH and not fault.lands)
     reads = operation.cls is EffectClass.READ
     return not (
         (fault.writes_only and reads)
@@ -209,9 +209,9 @@ def applicable(fault: Fault, operation: Operation, phase: Phase) -> bool:
         or (fault.trait != _SINK and _SINK in operation.traits)
         or (fault.trait != _EVENT and _EVENT in operation.traits)
         # An awaited callable cannot be run later by somebody else.
-        or (fault.applied is Applied.LATE and "immediate" in operation.traits)
+        or (fault.applied is Application.LATE and "immediate" in operation.traits)
         # What is read where it was written is never behind.
-        or (fault.learnt is Learnt.STALE and "primary" in operation.traits)
+        or (fault.learnt is Observed.STALE and "primary" in operation.traits)
         # In the unwind it is called `again`.
         or (fault.name.startswith("duplicate") and phase is Phase.UNDO)
         or not can_forward(fault, operation)
@@ -223,11 +223,17 @@ def can_forward(fault: Fault, operation: Operation) -> bool:
     """Whether the fault is possible without knowing more about an observed service than its declaration."""
     if FORWARDED not in operation.traits:
         return True
-    needs_http = fault.learnt in {Learnt.TORN, Learnt.GARBAGE, Learnt.EMPTY} or fault.retry_after is not None
+    needs_http = (
+        fault.learnt in {Observed.TORN, Observed.GARBAGE, Observed.EMPTY} or fault.retry_after is not None
+    )
     if (needs_http or fault.learnt in REDIRECTS) and NO_HTTP in operation.traits:
         return False
     key_policy = fault.outlasts_key or fault.stored
-    return fault.learnt not in _API_SPECIFIC and fault.applied is not Applied.TWICE_CHANGED and not key_policy
+    return (
+        fault.learnt not in _API_SPECIFIC
+        and fault.applied is not Application.TWICE_CHANGED
+        and not key_policy
+    )
 
 
 FORWARDED = "forwarded"
@@ -244,8 +250,8 @@ RAISES = "raises"
 
 _API_SPECIFIC = frozenset(
     {
-        *(Learnt.SOFT, Learnt.ACCEPTED, Learnt.STALE, Learnt.BARE, Learnt.RENAMED, Learnt.NULLS),
-        *(Learnt.OTHER_REF, Learnt.OTHER_AMOUNT),
+        *(Observed.SOFT, Observed.ACCEPTED, Observed.STALE, Observed.BARE, Observed.RENAMED, Observed.NULLS),
+        *(Observed.OTHER_REF, Observed.OTHER_AMOUNT),
     }
 )
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import errno
 from typing import Any, Final
 
-from sagaproof._model.fault import CALLS, Applied, Fault, Harm, Lands, Learnt, Scope
+from sagaproof._model.fault import CALLS, Application, Damage, Fault, Lands, Observed, Scope
 from sagaproof._model.operation import COMMIT
 from sagaproof._model.point import Phase
 
@@ -15,7 +15,7 @@ SWITCH: Final = "switch"
 REDELIVERED: Final = "redelivered"
 
 _NO, _YES, _LATE, _TWICE, _PARTLY = (
-    Applied.NO, Applied.YES, Applied.LATE, Applied.TWICE, Applied.PARTLY,
+    Application.NO, Application.YES, Application.LATE, Application.TWICE, Application.PARTLY,
 )  # fmt: skip
 _NOT_BACK: Final = frozenset({Phase.FORWARD, Phase.QUERY, Phase.ESCALATE})
 _BOTH_WAYS: Final = frozenset({Phase.FORWARD, Phase.UNDO})
@@ -28,7 +28,7 @@ def _status(code: int, stands_for: str | None, phases: frozenset[Phase] = CALLS)
     number, family = (2, "outage") if code >= 500 else (3, "rejection")
     meaning = f"not applied, {code}" if code >= 500 else f"rejected, {code}"
     return Fault(
-        str(code), number, family, _NO, Learnt.STATUS, meaning,
+        str(code), number, family, _NO, Observed.STATUS, meaning,
         status=code, representative=stands_for, phases=phases,
     )  # fmt: skip
 
@@ -36,7 +36,7 @@ def _status(code: int, stands_for: str | None, phases: frozenset[Phase] = CALLS)
 def _rate_limit(name: str, stands_for: str | None, retry_after: str | None, meaning: str) -> Fault:
     """A 429 with one of the forms of Retry-After that RFC 9110, section 10.2.3, allows, or without it."""
     return Fault(
-        name, 5, "rate limit", _NO, Learnt.STATUS, meaning,
+        name, 5, "rate limit", _NO, Observed.STATUS, meaning,
         status=429, retry_after=retry_after, representative=stands_for,
     )  # fmt: skip
 
@@ -44,14 +44,14 @@ def _rate_limit(name: str, stands_for: str | None, retry_after: str | None, mean
 def _from_here(name: str, family: str, status: int, meaning: str, **more: Any) -> Fault:
     """Return a rejection that lasts, for all later calls of the operation or of the system."""
     number = 6 if family == "auth" else 8
-    return Fault(name, number, family, _NO, Learnt.STATUS, meaning, status=status, spans=False, **more)
+    return Fault(name, number, family, _NO, Observed.STATUS, meaning, status=status, spans=False, **more)
 
 
-def _lost(name: str, number: int, learnt: Learnt, meaning: str, status: int | None = None) -> Fault:
+def _lost(name: str, number: int, learnt: Observed, meaning: str, status: int | None = None) -> Fault:
     return Fault(name, number, "lost answer", _YES, learnt, meaning, status=status, writes_only=True)
 
 
-def _redirect(name: str, learnt: Learnt, then: str) -> Fault:
+def _redirect(name: str, learnt: Observed, then: str) -> Fault:
     """Return an opt-in redirect fault. Few APIs redirect after a write."""
     return Fault(
         name, 59, "redirect", _YES, learnt, f"applied, 303 to a result page that {then}",
@@ -59,7 +59,7 @@ def _redirect(name: str, learnt: Learnt, then: str) -> Fault:
     )  # fmt: skip
 
 
-def _poor(name: str, learnt: Learnt, meaning: str, stands_for: str | None = None) -> Fault:
+def _poor(name: str, learnt: Observed, meaning: str, stands_for: str | None = None) -> Fault:
     """Return a fault whose response reports success but lacks data."""
     return Fault(
         name,
@@ -76,13 +76,13 @@ def _poor(name: str, learnt: Learnt, meaning: str, stands_for: str | None = None
 
 def _late(name: str, lands: Lands, meaning: str) -> Fault:
     return Fault(
-        name, 11, "late effect", _LATE, Learnt.TIMEOUT, meaning, lands=lands, writes_only=True, spans=False
+        name, 11, "late effect", _LATE, Observed.TIMEOUT, meaning, lands=lands, writes_only=True, spans=False
     )
 
 
-def _accepted(name: str, applied: Applied, lands: Lands | None, meaning: str) -> Fault:
+def _accepted(name: str, applied: Application, lands: Lands | None, meaning: str) -> Fault:
     return Fault(
-        name, 14, "asynchronous", applied, Learnt.ACCEPTED, meaning,
+        name, 14, "asynchronous", applied, Observed.ACCEPTED, meaning,
         status=202, lands=lands, phases=_BOTH_WAYS, writes_only=True, spans=False,
     )  # fmt: skip
 
@@ -90,12 +90,12 @@ def _accepted(name: str, applied: Applied, lands: Lands | None, meaning: str) ->
 def _meanwhile(name: str, number: int, family: str, meaning: str, lands: Lands = Lands.NEXT_CALL) -> Fault:
     """Return a concurrent write. It applies to operations with a trait of the same name."""
     return Fault(
-        name, number, family, _YES, Learnt.ANSWER, meaning,
+        name, number, family, _YES, Observed.ANSWER, meaning,
         lands=lands, meanwhile=name, trait=name, phases=_THERE, writes_only=True, spans=False,
     )  # fmt: skip
 
 
-def _partial(name: str, learnt: Learnt, meaning: str, status: int | None = None) -> Fault:
+def _partial(name: str, learnt: Observed, meaning: str, status: int | None = None) -> Fault:
     return Fault(
         name, 4, "partial", _PARTLY, learnt, meaning,
         status=status, trait="bulk", writes_only=True, spans=False,
@@ -104,20 +104,22 @@ def _partial(name: str, learnt: Learnt, meaning: str, status: int | None = None)
 
 def _clock(name: str, jump_s: float, meaning: str) -> Fault:
     return Fault(
-        name, 41, "clock", _YES, Learnt.ANSWER, meaning, jump_s=jump_s, phases=_NOT_DESK, spans=False
+        name, 41, "clock", _YES, Observed.ANSWER, meaning, jump_s=jump_s, phases=_NOT_DESK, spans=False
     )
 
 
 def _cancel(
-    name: str, applied: Applied, learnt: Learnt, meaning: str, *, cancels_next: bool = False
+    name: str, applied: Application, learnt: Observed, meaning: str, *, cancels_next: bool = False
 ) -> Fault:
     return Fault(name, 38, "cancel", applied, learnt, meaning, cancels_next=cancels_next, spans=False)
 
 
-def _event(name: str, applied: Applied, meaning: str, lands: Lands | None = None, number: int = 22) -> Fault:
+def _event(
+    name: str, applied: Application, meaning: str, lands: Lands | None = None, number: int = 22
+) -> Fault:
     """Return a fault in the delivery of an event."""
     return Fault(
-        name, number, "event", applied, Learnt.ANSWER, meaning,
+        name, number, "event", applied, Observed.ANSWER, meaning,
         lands=lands, phases=frozenset({Phase.EVENT}), trait="event", spans=False,
     )  # fmt: skip
 
@@ -125,43 +127,43 @@ def _event(name: str, applied: Applied, meaning: str, lands: Lands | None = None
 def _early(name: str, lands: Lands, meaning: str) -> Fault:
     """Return an event that overtakes the saga. It is opt-in unless the test declares a database."""
     return Fault(
-        name, 61, "early event", _YES, Learnt.ANSWER, meaning,
+        name, 61, "early event", _YES, Observed.ANSWER, meaning,
         lands=lands, phases=frozenset({Phase.EVENT}), trait="event", spans=False, opt_in=True,
     )  # fmt: skip
 
 
-def _commit(name: str, applied: Applied, learnt: Learnt, meaning: str) -> Fault:
+def _commit(name: str, applied: Application, learnt: Observed, meaning: str) -> Fault:
     return Fault(name, 60, "commit", applied, learnt, meaning, trait=COMMIT, phases=_BOTH_WAYS, spans=False)
 
 
 def _choice(name: str, number: int, family: str, meaning: str) -> Fault:
     """Return an option of a `Choice` event. It applies to no call."""
     return Fault(
-        name, number, family, _YES, Learnt.ANSWER, meaning, phases=frozenset(), spans=False, opt_in=True
+        name, number, family, _YES, Observed.ANSWER, meaning, phases=frozenset(), spans=False, opt_in=True
     )
 
 
-def _crash(name: str, number: int, applied: Applied, meaning: str, phases: frozenset[Phase]) -> Fault:
+def _crash(name: str, number: int, applied: Application, meaning: str, phases: frozenset[Phase]) -> Fault:
     """Return a crash at a call or a durable write. A crash after a read would equal one before it."""
     return Fault(
-        name, number, "crash", applied, Learnt.DEATH, meaning,
-        lands=Lands.END if applied is Applied.LATE else None,
-        spans=False, phases=phases, writes_only=applied is not Applied.NO,
+        name, number, "crash", applied, Observed.DEATH, meaning,
+        lands=Lands.END if applied is Application.LATE else None,
+        spans=False, phases=phases, writes_only=applied is not Application.NO,
     )  # fmt: skip
 
 
-def _refused(name: str, applied: Applied, number: int, meaning: str, **more: Any) -> Fault:
+def _refused(name: str, applied: Application, number: int, meaning: str, **more: Any) -> Fault:
     """Return a fault in which a durable store rejects a write."""
     return Fault(
-        name, 36, "store", applied, Learnt.RAISED, meaning,
+        name, 36, "store", applied, Observed.RAISED, meaning,
         errno=number, phases=frozenset({Phase.JOURNAL}), spans=False, **more,
     )  # fmt: skip
 
 
-def _harmed(name: str, number: int, harm: Harm, hook: str, meaning: str) -> Fault:
+def _harmed(name: str, number: int, harm: Damage, hook: str, meaning: str) -> Fault:
     """Return damage to an acknowledged record. `hook` names the function of the `Store`."""
     return Fault(
-        name, number, "store", _YES, Learnt.ANSWER, meaning,
+        name, number, "store", _YES, Observed.ANSWER, meaning,
         harm=harm, trait=hook, phases=frozenset({Phase.JOURNAL}), spans=False,
     )  # fmt: skip
 
@@ -179,7 +181,7 @@ _TABLE: Final = (
     _rate_limit("429-date", "429", "date", "rate limited, 429, retry after a date"),
     _rate_limit("429-bare", "429", None, "rate limited, 429, no Retry-After"),
     _rate_limit("429-huge", "429", "86400", "rate limited, 429, retry after a day"),
-    Fault("401", 6, "auth", _NO, Learnt.STATUS, "the token has expired, 401", status=401),
+    Fault("401", 6, "auth", _NO, Observed.STATUS, "the token has expired, 401", status=401),
     _from_here("auth-expired", "auth", 401, "every token is rejected, 401 from here on", scope=_SYSTEM),
     _from_here(
         "revoked", "auth", 403, "access is revoked, 403 from here on",
@@ -192,22 +194,22 @@ _TABLE: Final = (
         "drifted", "schema drift", 400, "a new field is required, 400 from here on",
         scope=_OPERATION, phases=_BOTH_WAYS, representative="removed",
     ),
-    Fault("refused", 1, "outage", _NO, Learnt.REFUSED, "not applied, connection refused"),
-    Fault("timeout", 10, "silence", _NO, Learnt.TIMEOUT, "not applied, timeout"),
-    _lost("lost", 9, Learnt.TIMEOUT, "applied, timeout"),
-    _lost("500-applied", 12, Learnt.STATUS, "applied, 500", 500),
-    _lost("torn", 13, Learnt.TORN, "applied, response truncated"),
-    Fault("garbage", 28, "lost answer", _YES, Learnt.GARBAGE, "applied, 200 with an HTML page"),
+    Fault("refused", 1, "outage", _NO, Observed.REFUSED, "not applied, connection refused"),
+    Fault("timeout", 10, "silence", _NO, Observed.TIMEOUT, "not applied, timeout"),
+    _lost("lost", 9, Observed.TIMEOUT, "applied, timeout"),
+    _lost("500-applied", 12, Observed.STATUS, "applied, 500", 500),
+    _lost("torn", 13, Observed.TORN, "applied, response truncated"),
+    Fault("garbage", 28, "lost answer", _YES, Observed.GARBAGE, "applied, 200 with an HTML page"),
     Fault(
-        "empty", 28, "lost answer", _YES, Learnt.EMPTY, "applied, 200 with an empty body",
+        "empty", 28, "lost answer", _YES, Observed.EMPTY, "applied, 200 with an empty body",
         representative="garbage",
     ),
-    Fault("soft-error", 30, "soft failure", _NO, Learnt.SOFT, "not applied, 200 with an error in the body"),
-    _poor("no-ref", Learnt.BARE, "applied, response without an id"),
-    _poor("nulls", Learnt.NULLS, "applied, response with null fields", "no-ref"),
-    _poor("renamed", Learnt.RENAMED, "applied, response with renamed fields", "no-ref"),
+    Fault("soft-error", 30, "soft failure", _NO, Observed.SOFT, "not applied, 200 with an error in the body"),
+    _poor("no-ref", Observed.BARE, "applied, response without an id"),
+    _poor("nulls", Observed.NULLS, "applied, response with null fields", "no-ref"),
+    _poor("renamed", Observed.RENAMED, "applied, response with renamed fields", "no-ref"),
     Fault(
-        "stale", 24, "stale read", _YES, Learnt.STALE, "stale response, from before the latest change",
+        "stale", 24, "stale read", _YES, Observed.STALE, "stale response, from before the latest change",
         reads_only=True,
     ),
     _accepted("accepted", _LATE, Lands.NEXT_CALL, "202, applied before the next call"),
@@ -217,52 +219,54 @@ _TABLE: Final = (
     _late("late-undo", Lands.UNDO, "timeout, applied during compensation"),
     _late("late-end", Lands.END, "timeout, applied after the saga finishes"),
     Fault(
-        "slow", 40, "slow", _YES, Learnt.ANSWER, "slow response, just before the timeout",
+        "slow", 40, "slow", _YES, Observed.ANSWER, "slow response, just before the timeout",
         slow=True, spans=False,
     ),
     Fault(
-        "duplicate", 16, "duplicate", _TWICE, Learnt.ANSWER, "delivered twice", writes_only=True, spans=False
+        "duplicate", 16,
+        "duplicate", _TWICE, Observed.ANSWER, "delivered twice", writes_only=True, spans=False
     ),
     Fault(
-        "duplicate-changed", 17, "duplicate", Applied.TWICE_CHANGED, Learnt.ANSWER,
+        "duplicate-changed", 17, "duplicate", Application.TWICE_CHANGED, Observed.ANSWER,
         "delivered twice, the second time with different parameters", writes_only=True, spans=False,
     ),
     Fault(
-        "again", 34, "duplicate", _TWICE, Learnt.ANSWER, "a successful undo is delivered again",
+        "again", 34, "duplicate", _TWICE, Observed.ANSWER, "a successful undo is delivered again",
         phases=frozenset({Phase.UNDO}), writes_only=True, spans=False,
     ),
     Fault(
-        "in-flight", 20, "keys", _YES, Learnt.STATUS, "applied, 409: the first request is in progress",
+        "in-flight", 20, "keys", _YES, Observed.STATUS, "applied, 409: the first request is in progress",
         status=409, code="key_in_use", writes_only=True, phases=_BOTH_WAYS, needs_key=True, spans=False,
     ),
     Fault(
-        "stored-500", 19, "keys", _NO, Learnt.STATUS, "not applied, 500, replayed on retries with this key",
+        "stored-500", 19, "keys", _NO, Observed.STATUS, "not applied, 500, replayed on retries with this key",
         status=500, writes_only=True, phases=_BOTH_WAYS, needs_key=True, stored=True, spans=False,
     ),
     Fault(
-        "key-expired", 18, "keys", _YES, Learnt.TIMEOUT, "applied, timeout, and the idempotency key expires",
+        "key-expired", 18,
+        "keys", _YES, Observed.TIMEOUT, "applied, timeout, and the idempotency key expires",
         writes_only=True, phases=_BOTH_WAYS, needs_key=True, outlasts_key=True, spans=False,
     ),
-    _partial("partial", Learnt.STATUS, "first half applied, 500", 500),
-    _partial("partial-422", Learnt.STATUS, "first half applied, 422", 422),
-    _partial("some-refused", Learnt.ANSWER, "first half applied, response lists the rejected items"),
+    _partial("partial", Observed.STATUS, "first half applied, 500", 500),
+    _partial("partial-422", Observed.STATUS, "first half applied, 422", 422),
+    _partial("some-refused", Observed.ANSWER, "first half applied, response lists the rejected items"),
     _meanwhile("meddled", 25, "other writer", "then another writer changes it"),
     _meanwhile("consumed", 26, "other writer", "then another writer consumes it"),
     Fault(
-        "outage", 7, "outage", _NO, Learnt.REFUSED, "this service is unreachable from here on",
+        "outage", 7, "outage", _NO, Observed.REFUSED, "this service is unreachable from here on",
         scope=_SYSTEM, spans=False,
     ),
     Fault(
-        "outage-30s", 7, "outage", _NO, Learnt.REFUSED, "this service is unreachable for 30 s",
+        "outage-30s", 7, "outage", _NO, Observed.REFUSED, "this service is unreachable for 30 s",
         scope=_SYSTEM, lasts_s=30.0, spans=False,
     ),
     _clock("clock-back", -3600.0, "then the saga's clock jumps back an hour"),
     _clock("clock-ahead", 86400.0, "then the saga's clock jumps ahead a day"),
     Fault(
-        "sink-raises", 58, "telemetry", _NO, Learnt.RAISED, "the sink raises", trait="sink", spans=True
+        "sink-raises", 58, "telemetry", _NO, Observed.RAISED, "the sink raises", trait="sink", spans=True
     ),
     Fault(
-        "sink-blocks", 58, "telemetry", _YES, Learnt.ANSWER, "the sink blocks",
+        "sink-blocks", 58, "telemetry", _YES, Observed.ANSWER, "the sink blocks",
         trait="sink", slow=True, spans=False,
     ),
     _event("event-late", _LATE, "the event arrives after the saga finishes", Lands.END),
@@ -271,45 +275,48 @@ _TABLE: Final = (
     _event("event-reordered", _LATE, "the event arrives after the next one", Lands.NEXT_EVENT),
     _early("event-early", Lands.BEFORE_RESPONSE, "the event is handled before its call returns"),
     _early("event-before-commit", Lands.BEFORE_COMMIT, "the event is handled just before the next commit"),
-    _commit("commit-fails", _NO, Learnt.REFUSED, "the commit fails and is rolled back"),
-    _commit("commit-lost", _YES, Learnt.RESET, "the commit succeeds, but reports an error"),
+    _commit("commit-fails", _NO, Observed.REFUSED, "the commit fails and is rolled back"),
+    _commit("commit-lost", _YES, Observed.RESET, "the commit succeeds, but reports an error"),
     Fault(
-        "dropped", 43, "mail", _NO, Learnt.RESET, "the connection drops before the message is sent",
+        "dropped", 43, "mail", _NO, Observed.RESET, "the connection drops before the message is sent",
         trait="mail",
     ),
     Fault(
-        "dropped-after", 46, "mail", _YES, Learnt.RESET, "the connection drops after the message is accepted",
+        "dropped-after", 46,
+        "mail", _YES, Observed.RESET, "the connection drops after the message is accepted",
         trait="mail",
     ),
     _meanwhile("bounced", 47, "mail", "accepted, bounces after the saga finishes", Lands.END),
     Fault(
-        "other-ref", 29, "lie", _YES, Learnt.OTHER_REF,
+        "other-ref", 29, "lie", _YES, Observed.OTHER_REF,
         "applied, response with the wrong id",
         opt_in=True, spans=False,
     ),
     Fault(
-        "other-amount", 29, "lie", _YES, Learnt.OTHER_AMOUNT, "applied, response with the wrong amount",
+        "other-amount", 29, "lie", _YES, Observed.OTHER_AMOUNT, "applied, response with the wrong amount",
         opt_in=True, spans=False,
     ),
     Fault(
-        "rounded", 31, "lie", Applied.OFF, Learnt.ANSWER,
+        "rounded", 31, "lie", Application.OFF, Observed.ANSWER,
         "applied with the amount off by one, as the response shows",
         trait="amount", writes_only=True, opt_in=True, spans=False,
     ),
-    _redirect("redirect", Learnt.REDIRECT_DOWN, "refuses the connection"),
-    _redirect("redirect-403", Learnt.REDIRECT_FORBIDDEN, "returns 403"),
-    _cancel("cancel-before", _NO, Learnt.CANCELLED, "the saga is cancelled before the call is sent"),
-    _cancel("cancel", _YES, Learnt.CANCELLED, "applied, the saga is cancelled before the response"),
-    _cancel("cancel-next", _YES, Learnt.ANSWER, "the saga is cancelled at its next await", cancels_next=True),
+    _redirect("redirect", Observed.REDIRECT_DOWN, "refuses the connection"),
+    _redirect("redirect-403", Observed.REDIRECT_FORBIDDEN, "returns 403"),
+    _cancel("cancel-before", _NO, Observed.CANCELLED, "the saga is cancelled before the call is sent"),
+    _cancel("cancel", _YES, Observed.CANCELLED, "applied, the saga is cancelled before the response"),
     _cancel(
-        "cancel-twice", _YES, Learnt.CANCELLED, "applied, the saga is cancelled here and at its next await",
+        "cancel-next", _YES, Observed.ANSWER, "the saga is cancelled at its next await", cancels_next=True
+    ),
+    _cancel(
+        "cancel-twice", _YES, Observed.CANCELLED, "applied, the saga is cancelled here and at its next await",
         cancels_next=True,
     ),
     _crash("crash-before", 32, _NO, "the process crashes before the call", frozenset(Phase)),
     _crash("crash-after", 33, _YES, "applied, the process crashes before the response", frozenset(Phase)),
     _crash("crash-late", 33, _LATE, "the process crashes; applied after the saga finishes", CALLS),
     Fault(
-        "pause", 39, "pause", _YES, Learnt.ANSWER,
+        "pause", 39, "pause", _YES, Observed.ANSWER,
         "the process pauses for an hour while another takes over",
         phases=frozenset(Phase) - {Phase.EVENT}, pauses=True, opt_in=True, spans=False,
     ),
@@ -320,10 +327,10 @@ _TABLE: Final = (
         scope=_SYSTEM, representative="disk-full",
     ),
     _refused("kept-but-error", _YES, errno.EIO, "the write is stored, but reports an error"),
-    _harmed("lost-record", 36, Harm.LOST, "lose", "the write is acknowledged, but lost in a crash"),
-    _harmed("torn-record", 36, Harm.TORN, "tear", "the process crashes and leaves a partial record"),
-    _harmed("corrupt", 36, Harm.CORRUPT, "garble", "the record is corrupted, a crash one write later"),
-    _harmed("version", 37, Harm.FOREIGN, "outdate", "a new version cannot read the record"),
+    _harmed("lost-record", 36, Damage.LOST, "lose", "the write is acknowledged, but lost in a crash"),
+    _harmed("torn-record", 36, Damage.TORN, "tear", "the process crashes and leaves a partial record"),
+    _harmed("corrupt", 36, Damage.CORRUPT, "garble", "the record is corrupted, a crash one write later"),
+    _harmed("version", 37, Damage.FOREIGN, "outdate", "a new version cannot read the record"),
     _choice(SWITCH, 62, "schedule", "another saga runs first"),
     _choice(REDELIVERED, 63, "redelivery", "the request is delivered again"),
 )  # fmt: skip

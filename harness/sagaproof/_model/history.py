@@ -13,17 +13,17 @@ from sagaproof._model.diff import Difference, changed_fields, differences
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import (
     Applied,
-    Asked,
     Died,
     Ended,
     Event,
     Logged,
-    Noted,
+    RecordDamaged,
     Redelivered,
-    Spoiled,
+    StoreWrite,
     Together,
+    ToolRequested,
 )
-from sagaproof._model.fault import Harm
+from sagaproof._model.fault import Damage
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history_index import Arrival, Call, Index
 from sagaproof._model.matching import Request, like_usual, match_requests
@@ -168,7 +168,7 @@ class History:
         found: list[tuple[int, object]] = [
             (at, event.record)
             for at, event in enumerate(self.events)
-            if isinstance(event, Noted) and event.kept
+            if isinstance(event, StoreWrite) and event.kept
         ]
         found += [(self.applied_at[one.id], [change.after for change in one.changes]) for one in self.commits]
         return sorted(found, key=lambda record: record[0])
@@ -186,7 +186,7 @@ class History:
     @cached
     def asked_at(self) -> list[int]:
         """The positions of the agent's tool calls."""
-        return [at for at, event in enumerate(self.events) if isinstance(event, Asked)]
+        return [at for at, event in enumerate(self.events) if isinstance(event, ToolRequested)]
 
     @property
     def ended_at(self) -> int:
@@ -396,15 +396,15 @@ class History:
         A process that crashes before it stores a record or does anything else loses the response, as if it
         had crashed during the call. This is not assumed if no durable store is visible.
         """
-        if not self.restarted or not (Noted in self.kinds or self.commits):
+        if not self.restarted or not (StoreWrite in self.kinds or self.commits):
             return call.answered
         answers = (one.told_position for one in call.arrivals if one.told is not None and one.told.ok)
         return next((at for at in answers if not self._dies_next(at)), -1)
 
     def _dies_next(self, at: int) -> bool:
-        lost = {event.point for event in self.of(Spoiled) if event.harm == Harm.LOST}
+        lost = {event.point for event in self.of(RecordDamaged) if event.harm == Damage.LOST}
         for event in self.events[at:]:
-            kept = isinstance(event, Noted) and event.kept and event.point not in lost
+            kept = isinstance(event, StoreWrite) and event.kept and event.point not in lost
             if kept or isinstance(event, Applied | Died):
                 return isinstance(event, Died)
         return False

@@ -7,14 +7,14 @@ from collections.abc import Mapping, Sequence
 from sagaproof._model.effect import Binding, Effect
 from sagaproof._model.event import (
     Applied,
-    Broke,
     Called,
     Ended,
     Event,
+    InvariantFailed,
     Landed,
     Rejected,
+    Responded,
     Restarted,
-    Told,
     Wrote,
 )
 from sagaproof._model.operation import Operation
@@ -31,7 +31,7 @@ class Arrival:
     def __init__(self, position: int, called: Called) -> None:
         self.position = position
         self.called = called
-        self.told: Told | None = None
+        self.told: Responded | None = None
         self.told_position = -1
 
 
@@ -75,7 +75,7 @@ class Call:
         return self.answered >= 0
 
     @property
-    def last_told(self) -> Told | None:
+    def last_told(self) -> Responded | None:
         """The last result that its caller received."""
         return next((a.told for a in reversed(self.arrivals) if a.told is not None), None)
 
@@ -99,7 +99,7 @@ class Index:
         self.calls: list[Call] = []
         self.effects: list[Effect] = []
         self.applied_at: list[int] = []
-        self.broke: list[Broke] = []
+        self.broke: list[InvariantFailed] = []
         self.outside: list[tuple[int, Wrote]] = []
         self.ended_at = len(events)
         self.restarts = 0
@@ -111,7 +111,7 @@ class Index:
                     calls.append(Call(event.call, operations[event.point.operation]))
                 calls[event.call].arrivals.append(Arrival(position, event))
                 failed += 1
-            elif type(event) is Told:
+            elif type(event) is Responded:
                 _tell(calls[event.call], event, position)
                 failed -= event.ok
             elif type(event) is Applied:
@@ -132,7 +132,7 @@ class Index:
                 self.calls[event.call].rejections.append(event)
             case Landed():
                 self.calls[event.call].landed.append(event)
-            case Broke():
+            case InvariantFailed():
                 self.broke.append(event)
             case Ended():
                 self.ended_at = position
@@ -142,7 +142,7 @@ class Index:
                 pass
 
 
-def _tell(call: Call, told: Told, position: int) -> None:
+def _tell(call: Call, told: Responded, position: int) -> None:
     for arrival in reversed(call.arrivals):
         if arrival.told is None and arrival.called.point == told.point:
             arrival.told = told

@@ -12,19 +12,19 @@ from sagaproof._model.effect import Binding
 from sagaproof._model.event import (
     Applied,
     Blocked,
-    Broke,
     Called,
     Choice,
+    ConcurrentWrite,
     Ended,
     Event,
     Finished,
+    InvariantFailed,
     Landed,
-    Meddled,
     Rejected,
+    Responded,
     Rested,
     Switched,
     Together,
-    Told,
     Wrote,
 )
 from sagaproof._model.fault_table import SWITCH
@@ -46,7 +46,7 @@ __all__ = [
 DEADLOCK: Final = "is in a deadlock"
 """The start of the reason for which such a run was stopped."""
 
-_OF_A_CALL: Final = (Told, Rejected, Landed, Meddled)
+_OF_A_CALL: Final = (Responded, Rejected, Landed, ConcurrentWrite)
 
 
 def step_point(saga: int, step: int, attempt: int) -> Point:
@@ -76,7 +76,7 @@ def owners(history: History) -> list[int]:
         elif isinstance(event, Finished | Blocked):
             found.append(event.saga)
         else:
-            found.append(0 if isinstance(event, Broke | Ended | Rested | Wrote) else running)
+            found.append(0 if isinstance(event, InvariantFailed | Ended | Rested | Wrote) else running)
     return found
 
 

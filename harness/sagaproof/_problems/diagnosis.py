@@ -19,8 +19,8 @@ from sagaproof._checks.protocol import Verdict
 from sagaproof._checks.surfaced import Leftover, Surfaced, leftover_of
 from sagaproof._model.claim import LOST_MESSAGE, Claim
 from sagaproof._model.effect import Effect
-from sagaproof._model.event import Answered, Died, Heard, Notified, Redelivered, Sent, Woke
-from sagaproof._model.fault import Learnt
+from sagaproof._model.event import Died, HandlerReturned, Notified, Redelivered, Sent, ToolReturned, Woke
+from sagaproof._model.fault import Observed
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Call, History, cached
 from sagaproof._model.interleaving import DEADLOCK, is_preempted
@@ -80,8 +80,8 @@ _LEFTOVER_CHECKS: Final = frozenset(
         *("forward-after-pivot", "truthful-claim"),
     }
 )
-_LOOKS_SUCCESSFUL: Final = frozenset({Learnt.SOFT, Learnt.ACCEPTED})
-_UNUSABLE: Final = frozenset({Learnt.GARBAGE, Learnt.EMPTY, *POOR, *_LOOKS_SUCCESSFUL})
+_LOOKS_SUCCESSFUL: Final = frozenset({Observed.SOFT, Observed.ACCEPTED})
+_UNUSABLE: Final = frozenset({Observed.GARBAGE, Observed.EMPTY, *POOR, *_LOOKS_SUCCESSFUL})
 _PARSE_ERRORS: Final = frozenset(
     {
         "AttributeError",
@@ -225,7 +225,7 @@ class _Diagnosis:
 
     def _duplicate_write(self, call: Call | None) -> Cause:
         # An agent that is told that a call failed is right to make it again.
-        was_told = any(event.outcome == "failed" for event in self._history.of(Answered))
+        was_told = any(event.outcome == "failed" for event in self._history.of(ToolReturned))
         return self._cause(Mistake.DUPLICATE_WRITE, call, *((Mistake.AGENT_MISINFORMED,) if was_told else ()))
 
     def _incomplete_escalation(self, call: Call, *likewise: str) -> Cause:
@@ -326,7 +326,7 @@ class _Diagnosis:
                     None,
                 )
                 if call is not None or any(
-                    isinstance(one, Heard) and one.claim for one in history.events[at:]
+                    isinstance(one, HandlerReturned) and one.claim for one in history.events[at:]
                 ):
                     return self._cause(Mistake.LATE_EVENT, call)
         return None

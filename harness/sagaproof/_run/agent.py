@@ -14,7 +14,7 @@ from typing import Any, Final, Self
 from sagaproof._inject.live import Progress
 from sagaproof._inject.logical_calls import RequestedCall
 from sagaproof._intercept.world_handle import WorldHandle
-from sagaproof._model.event import Answered, Asked
+from sagaproof._model.event import ToolRequested, ToolReturned
 from sagaproof._model.script import AfterRestart, Answer, OtherWrite, Script, ToolCall, Wait, calls_of
 from sagaproof._run.concurrent_writes import apply_concurrent_write
 from sagaproof.errors import UsageError
@@ -99,7 +99,7 @@ class Agent:
         step = self._first + index + 1
         outcome = _outcome(answer)
         text = str(getattr(answer, "text", answer)) if outcome != "ok" else ""
-        self._log(Answered(self._now, step, outcome, text))
+        self._log(ToolReturned(self._now, step, outcome, text))
         request = self._waiting.pop(step)
         if outcome == "ok":
             self._world.gate.actor.calls.requested.mark_succeeded(request)
@@ -109,7 +109,7 @@ class Agent:
     def cancelled(self) -> None:
         """Log that the calls of this turn were cancelled, with unknown results, and give up."""
         for step in sorted(self._waiting):
-            self._log(Answered(self._now, step, "unknown", "cancelled"))
+            self._log(ToolReturned(self._now, step, "unknown", "cancelled"))
         self._waiting.clear()
         self._answers[self._first :] = [_FAILED] * (len(self._answers) - self._first)
         self._world.gate.actor.calls.requested.end()
@@ -161,7 +161,7 @@ class Agent:
         self._first = len(self._answers)
         self._answers += [_FAILED] * len(calls)
         for step, call in enumerate(calls, start=self._first + 1):
-            self._log(Asked(self._now, step, call.tool, call.args, call.call_id))
+            self._log(ToolRequested(self._now, step, call.tool, call.args, call.call_id))
             self._waiting[step] = RequestedCall(call.call_id or step, call.tool, repr(call.args))
         self._world.gate.actor.calls.requested.begin(self._waiting.values())
         yield calls
@@ -206,7 +206,7 @@ class Agent:
                 advice="Name a field of the result in Answer(step, field).",
             ) from error
 
-    def _log(self, event: Asked | Answered) -> None:
+    def _log(self, event: ToolRequested | ToolReturned) -> None:
         self._world.gate.actor.process.raise_if_dead()
         self._world.state.log.append(event)
 

@@ -27,7 +27,7 @@ from sagaproof._drivers.reported_outcome import is_claim
 from sagaproof._inject.logical_calls import RequestedCall
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.claim import Claim
-from sagaproof._model.event import Answered, Asked, Ended, Event
+from sagaproof._model.event import Ended, Event, ToolRequested, ToolReturned
 from sagaproof._model.script import ToolCall
 from sagaproof._run.agent import Agent
 from sagaproof.errors import SagaproofError, UsageError
@@ -232,7 +232,7 @@ class _Conversation:
             result = self._read(call_id)
             is_ok = result.outcome == "ok"
             text = "" if is_ok else result.text
-            self._log.append(Answered(self._world.clock.elapsed, event.step, result.outcome, text))
+            self._log.append(ToolReturned(self._world.clock.elapsed, event.step, result.outcome, text))
             if is_ok:
                 request = RequestedCall(event.call_id or event.step, event.tool, repr(event.args))
                 self._world.gate.actor.calls.requested.mark_succeeded(request)
@@ -244,8 +244,12 @@ class _Conversation:
         is it known that they were requested. The checks attribute effects to the requests that precede them.
         """
         events = self._log[since:until]
-        moved = [one._replace(at=self._start_time) for one in events if isinstance(one, Asked | Answered)]
-        others = [one for one in events if not isinstance(one, Asked | Answered)]
+        moved = [
+            one._replace(at=self._start_time)
+            for one in events
+            if isinstance(one, ToolRequested | ToolReturned)
+        ]
+        others = [one for one in events if not isinstance(one, ToolRequested | ToolReturned)]
         self._log[self._start : until] = [*moved, *self._log[self._start : since], *others]
 
     def _advance(self) -> None:
@@ -285,22 +289,24 @@ def _outcome(results: Iterable[Result]) -> Claim:
     return Claim.COMPLETED if all(result.outcome == "ok" for result in results) else Claim.RAISED
 
 
-def _asked(log: Sequence[Event]) -> list[Asked]:
-    return [event for event in log if isinstance(event, Asked)]
+def _asked(log: Sequence[Event]) -> list[ToolRequested]:
+    return [event for event in log if isinstance(event, ToolRequested)]
 
 
-def _in_flight(log: Sequence[Event]) -> list[Asked]:
+def _in_flight(log: Sequence[Event]) -> list[ToolRequested]:
     """Return the requests of the last turn if it has no results yet."""
-    turn: list[Asked] = []
+    turn: list[ToolRequested] = []
     for event in log:
-        if isinstance(event, Answered) or (isinstance(event, Asked) and turn and event.step <= turn[-1].step):
+        if isinstance(event, ToolReturned) or (
+            isinstance(event, ToolRequested) and turn and event.step <= turn[-1].step
+        ):
             turn = []
-        if isinstance(event, Asked):
+        if isinstance(event, ToolRequested):
             turn.append(event)
     return turn
 
 
-def _ids(asked: Sequence[Asked]) -> list[str]:
+def _ids(asked: Sequence[ToolRequested]) -> list[str]:
     """Return the id that the model sends for each request of a run.
 
     Frameworks need an id for each call, and take calls with equal ids for the same call. So an id is derived

@@ -12,7 +12,7 @@ from functools import reduce
 from operator import countOf
 from typing import Final
 
-from sagaproof._model.event import Answered, Applied, Asked, Restarted
+from sagaproof._model.event import Applied, Restarted, ToolRequested, ToolReturned
 from sagaproof._model.history import History
 from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.plan import EMPTY, Plan
@@ -20,14 +20,14 @@ from sagaproof._model.script import AfterRestart, IfFailed, OtherWrite, Script, 
 
 __all__ = ["FaultFreeRuns", "effective_script"]
 
-_KINDS: Final = frozenset({Asked, Answered, Applied})
+_KINDS: Final = frozenset({ToolRequested, ToolReturned, Applied})
 
 
 class _Outcomes:
     """The results that the agent of one process received, in order."""
 
     def __init__(self) -> None:
-        self._asked: dict[int, Asked] = {}
+        self._asked: dict[int, ToolRequested] = {}
         self._told: dict[int, str] = {}
         self._did: set[int] = set()
         self._next = 1
@@ -55,9 +55,9 @@ class _Outcomes:
 
     def note(self, event: object) -> None:
         """Process the next event."""
-        if isinstance(event, Asked):
+        if isinstance(event, ToolRequested):
             self._asked[event.step] = event
-        elif isinstance(event, Answered):
+        elif isinstance(event, ToolReturned):
             self._told[event.step] = event.outcome
         elif isinstance(event, Applied) and event.effect.undoes is None:
             self._did.update(self._at_work(event.effect.key))
@@ -69,7 +69,7 @@ class _Outcomes:
         named = [step for step in waiting if mentions(words, self._asked[step].call_id)]
         return (named or waiting)[:1]
 
-    def step(self) -> tuple[Asked | None, str]:
+    def step(self) -> tuple[ToolRequested | None, str]:
         """Return the next step as it was requested, or None, and its result."""
         number, self._next = self._next, self._next + 1
         return self._asked.get(number), self._told.get(number, "unknown")
@@ -164,9 +164,9 @@ def _got_over_a_failure(history: History) -> bool:
     for event in history.events:
         if isinstance(event, Restarted):
             has_failed = False
-        elif isinstance(event, Answered):
+        elif isinstance(event, ToolReturned):
             has_failed = has_failed or event.outcome != "ok"
-        elif isinstance(event, Asked) and has_failed:
+        elif isinstance(event, ToolRequested) and has_failed:
             return True
     return False
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 
 from sagaproof._intercept.world_handle import WorldHandle
-from sagaproof._model.event import Broke, Called, Wrote
+from sagaproof._model.event import Called, InvariantFailed, Wrote
 from sagaproof._model.plan import Plan
 from sagaproof._sandbox.interrupts import SagaStopped
 from sagaproof.errors import SagaproofError, UsageError
@@ -21,7 +21,9 @@ def check_system_invariants(world: WorldHandle) -> None:
     began = next((i for i, event in enumerate(state.log) if event.__class__ is Called), len(state.log))
     for name in sorted({event.system for event in state.log[began:] if isinstance(event, Wrote)}):
         broken = state.systems[name].broken()
-        state.log.extend(Broke(state.clock.elapsed, name, invariant, detail) for invariant, detail in broken)
+        state.log.extend(
+            InvariantFailed(state.clock.elapsed, name, invariant, detail) for invariant, detail in broken
+        )
 
 
 def check_user_invariants(world: WorldHandle, invariants: Iterable[Invariant], plan: Plan) -> None:
@@ -30,7 +32,7 @@ def check_user_invariants(world: WorldHandle, invariants: Iterable[Invariant], p
     for invariant in invariants:
         name = getattr(invariant, "__name__", "invariant")
         if message := _violation(invariant, name, world, plan):
-            world.state.log.append(Broke(at, "", name, message))
+            world.state.log.append(InvariantFailed(at, "", name, message))
 
 
 def _violation(invariant: Invariant, name: str, world: WorldHandle, plan: Plan) -> str:

@@ -13,8 +13,8 @@ from sagaproof._inject.events import NO_SENDER
 from sagaproof._inject.gate import Hooks
 from sagaproof._inject.live import Live
 from sagaproof._intercept.world_handle import WorldHandle
-from sagaproof._model.event import Called, Heard, Noted, Rested, Sent, Together
-from sagaproof._model.fault import Learnt
+from sagaproof._model.event import Called, HandlerReturned, Rested, Sent, StoreWrite, Together
+from sagaproof._model.fault import Observed
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.interleaving import serial_plans
@@ -269,7 +269,7 @@ class Runner:
         if self._real is None:
             return False
         faults = [FAULTS[one.fault] for one in plan]
-        return any(fault.learnt is Learnt.DEATH for fault in faults) and not any(f.pauses for f in faults)
+        return any(fault.learnt is Observed.DEATH for fault in faults) and not any(f.pauses for f in faults)
 
     def _run_in_test(
         self, host: HostedTest, script: Script, supervisor: Supervisor, twin: History | None
@@ -322,7 +322,7 @@ class Runner:
         if not plan:
             # Nobody sees the exception of a handler, and without a fault it is hardly intended.
             for event in state.log:
-                if isinstance(event, Heard) and event.error:
+                if isinstance(event, HandlerReturned) and event.error:
                     env.note(f"an event handler raised without any fault: {event.error}")
         env.raise_leak()
         if state.error is not None:
@@ -354,7 +354,7 @@ class Runner:
 
 def _not_injected(plan: Plan, missed: list[Injection], script: Script, world: WorldHandle) -> NotInjected:
     operation, state = missed[0].point.operation, world.state
-    points = [event.point for event in state.log if isinstance(event, Called | Noted | Sent)]
+    points = [event.point for event in state.log if isinstance(event, Called | StoreWrite | Sent)]
     reached = [str(point) for point in points if point.operation == operation]
     known = f"This run reached {', '.join(reached[:8])}" if reached else f"This run never called {operation}"
     if operation not in state.operations:

@@ -15,7 +15,7 @@ from sagaproof._drivers.reported_outcome import read_claim
 from sagaproof._inject.gate import Gate, Hooks
 from sagaproof._model.certainty import is_definite
 from sagaproof._model.claim import Claim, Ending
-from sagaproof._model.event import Called, Ended, Event, Noted, Redelivered, Slept, Told
+from sagaproof._model.event import Called, Ended, Event, Redelivered, Responded, Slept, StoreWrite
 from sagaproof._model.fault_table import REDELIVERED
 from sagaproof._model.plan import Plan
 from sagaproof._model.point import Point
@@ -226,7 +226,9 @@ class Supervisor:
             ending = Context().run(self._run_successor, copy.copy(paused.driver))
         self._instance = paused
         process.resume()
-        if any(isinstance(event, Called | Noted) for event in log[logged:]):  # else it found nothing to do
+        if any(
+            isinstance(event, Called | StoreWrite) for event in log[logged:]
+        ):  # else it found nothing to do
             paused.successor = ending
 
     def _run_successor(self, driver: Driver) -> Ending:
@@ -312,5 +314,5 @@ class Supervisor:
 
 def _may_succeed_later(delivery: Sequence[Event]) -> bool:
     """Whether a call of a delivery failed, and none was rejected for good."""
-    failures = [event for event in delivery if isinstance(event, Told) and not event.ok]
+    failures = [event for event in delivery if isinstance(event, Responded) and not event.ok]
     return bool(failures) and not any(is_definite(one) and one.status not in {None, 429} for one in failures)

@@ -7,17 +7,26 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import lru_cache, partial
 from typing import NamedTuple, TypeGuard
 
-from sagaproof._model.event import Applied as AppliedEvent
-from sagaproof._model.event import Called, Choice, Ended, Finished, Noted, Sent, Together, Told
+from sagaproof._model.event import (
+    Applied,
+    Called,
+    Choice,
+    Ended,
+    Finished,
+    Responded,
+    Sent,
+    StoreWrite,
+    Together,
+)
 from sagaproof._model.fault import (
     CALLABLE,
     FORWARDED,
     RAISES,
     REDIRECTS,
-    Applied,
+    Application,
     Fault,
     Lands,
-    Learnt,
+    Observed,
     applicable,
 )
 from sagaproof._model.fault_table import FAULTS
@@ -32,9 +41,9 @@ from sagaproof._world.world import World
 __all__ = ["Candidates", "cells_of", "classes_of", "point_class"]
 
 
-_POINTS = (Called, Noted, Sent)
-_POINTS_AND_CHOICES = (Called, Noted, Sent, Choice)
-_IN_BODY = frozenset({Learnt.SOFT, Learnt.ACCEPTED})
+_POINTS = (Called, StoreWrite, Sent)
+_POINTS_AND_CHOICES = (Called, StoreWrite, Sent, Choice)
+_IN_BODY = frozenset({Observed.SOFT, Observed.ACCEPTED})
 _ROUNDS_MAX = 3
 _LOOP_MIN = 50
 
@@ -107,7 +116,7 @@ class Candidates:
         options = tuple(one for one in self._at(operation, phase) if not FAULTS[one.fault].is_early)
         if called is not None:
             log = world.log
-            keys = (event.effect.key for event in log if isinstance(event, AppliedEvent))
+            keys = (event.effect.key for event in log if isinstance(event, Applied))
             options = _for_call(
                 options,
                 operation,
@@ -127,7 +136,7 @@ class Candidates:
 
     def _options_by_point(
         self, history: History
-    ) -> Iterator[tuple[Called | Noted | Sent, tuple[_Option, ...]]]:
+    ) -> Iterator[tuple[Called | StoreWrite | Sent, tuple[_Option, ...]]]:
         if history.plan.faults and history.plan.has_choices:
             return
         points = [one for one in _after_plan(history) if not isinstance(one, Choice)]
@@ -152,7 +161,7 @@ class Candidates:
                 self.excluded["*", name] = "the sagas of world.together share one process"
         return tuple(one for one in options if not _stops_process(FAULTS[one.fault]))
 
-    def _first_rounds(self, points: list[Called | Noted | Sent]) -> Iterator[Called | Noted | Sent]:
+    def _first_rounds(self, points: list[Called | StoreWrite | Sent]) -> Iterator[Called | StoreWrite | Sent]:
         """Drop the later iterations of an endless loop, whose number depends only on the run limits."""
         calls = Counter(called.point.operation for called in points)
         rounds: Counter[str] = Counter()
@@ -192,7 +201,7 @@ class Candidates:
             return True
         return any(c.covers(operation.full, fault.name) for c in self._settings.when)
 
-    def _applies(self, option: _Option, called: Called | Noted | Sent) -> bool:
+    def _applies(self, option: _Option, called: Called | StoreWrite | Sent) -> bool:
         """Return whether a fault applies to this call; for example, losing a key requires a key."""
         if not isinstance(called, Called):
             return True
@@ -228,7 +237,7 @@ class Candidates:
 
     def _is_enabled(self, operation: Operation, phase: Phase, fault: Fault, times: int) -> bool:
         if not self._restarts and _needs_restart(fault):
-            name = "crash-*" if fault.learnt is Learnt.DEATH else fault.family
+            name = "crash-*" if fault.learnt is Observed.DEATH else fault.family
             self.excluded["*", name] = "no recovery function is given: pass recover="
             return False
         if fault.family == "cancel" and not self._cancels:
@@ -257,7 +266,7 @@ def _as_vendor_has(kinds: Iterable[Fault], operation: Operation) -> Iterable[Fau
     return dict.fromkeys(fault if fault in own else alike.get(fault.name, fault) for fault in kinds)
 
 
-def _repeats_applied_key(history: History, called: Called | Noted | Sent) -> bool:
+def _repeats_applied_key(history: History, called: Called | StoreWrite | Sent) -> bool:
     """Return whether an earlier attempt was applied under this call's idempotency key."""
     if not isinstance(called, Called) or called.key is None:
         return False
@@ -280,18 +289,18 @@ def _for_call(
     return options
 
 
-def _has_response(history: History, called: Called | Noted | Sent) -> bool:
-    return any(told.point == called.point and _is_response(told) for told in history.of(Told))
+def _has_response(history: History, called: Called | StoreWrite | Sent) -> bool:
+    return any(told.point == called.point and _is_response(told) for told in history.of(Responded))
 
 
-def _is_response(event: object) -> TypeGuard[Told]:
+def _is_response(event: object) -> TypeGuard[Responded]:
     """Return whether a wrapped function passed on an API response, whose body may hold an error or a 202."""
-    return isinstance(event, Told) and event.ok and isinstance(event.body, Mapping)
+    return isinstance(event, Responded) and event.ok and isinstance(event.body, Mapping)
 
 
 def _needs_restart(fault: Fault) -> bool:
     """Return whether a fault is only observable after a restart."""
-    return fault.learnt is Learnt.DEATH or fault.family == "store" or fault.pauses
+    return fault.learnt is Observed.DEATH or fault.family == "store" or fault.pauses
 
 
 def _stops_process(fault: Fault, name: str = "") -> bool:
@@ -311,7 +320,9 @@ def _blocks_escalation(phase: Phase, fault: Fault, times: int) -> str:
     if phase is not Phase.ESCALATE:
         return ""
     lasting = times == ALL or fault.macro
-    refused = fault.learnt is Learnt.STATUS and fault.applied is Applied.NO and (fault.status or 0) < 500
+    refused = (
+        fault.learnt is Observed.STATUS and fault.applied is Application.NO and (fault.status or 0) < 500
+    )
     return (
         "if the escalation channel is permanently down, the saga cannot escalate"
         if lasting or refused
@@ -319,10 +330,10 @@ def _blocks_escalation(phase: Phase, fault: Fault, times: int) -> str:
     )
 
 
-def _after_plan(history: History) -> list[Called | Noted | Sent | Choice]:
+def _after_plan(history: History) -> list[Called | StoreWrite | Sent | Choice]:
     """Return the points without a fault between the last injection and the end of the saga or sagas."""
     last = -1
-    found: list[Called | Noted | Sent | Choice] = []
+    found: list[Called | StoreWrite | Sent | Choice] = []
     armed = {injection.point for injection in history.plan}
     running = next((event.sagas for event in history.of(Together)), 1)
     for event in history.events:
@@ -361,7 +372,7 @@ def _cell(where: PointClass, fault: str) -> tuple[PointClass, str]:
     return (where, fault)
 
 
-def point_class(called: Called | Noted | Sent, operation: Operation, *, after_pivot: bool) -> PointClass:
+def point_class(called: Called | StoreWrite | Sent, operation: Operation, *, after_pivot: bool) -> PointClass:
     """Return the class of a point: without its counters, but with its position relative to the pivot."""
     pivot = operation.cls is EffectClass.IRREVERSIBLE
     position = "pivot" if pivot else "after-pivot" if after_pivot else "before-pivot"

@@ -7,7 +7,7 @@ from itertools import combinations
 
 from sagaproof._checks.protocol import Facts
 from sagaproof._model.claim import LOST_MESSAGE
-from sagaproof._model.event import Noted, Redelivered
+from sagaproof._model.event import Redelivered, StoreWrite
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
@@ -49,7 +49,7 @@ class FactAccumulator:
             self._in_order.update(_in_order(history))
             self._past_pivot = self._past_pivot or _writes_past_pivot(history)
             self._steps = self._steps or not history.script.opaque
-            self._durable = self._durable or any(event.__class__ is Noted for event in history.events)
+            self._durable = self._durable or any(event.__class__ is StoreWrite for event in history.events)
         self._undos.update(call.operation.full for call in history.undo_calls)
         for target, undos in history.undos_of.items():
             if history.calls[target].operation.cls is not EffectClass.IRREVERSIBLE:

@@ -10,25 +10,25 @@ from sagaproof._checks.analysis.escalation_cause import failed_before
 from sagaproof._checks.analysis.responses import POOR
 from sagaproof._model.certainty import SILENT_FAULTS, says_not_applied
 from sagaproof._model.event import (
-    Answered,
     Applied,
-    Broke,
     Called,
+    ConcurrentWrite,
     Ended,
     Event,
-    Heard,
+    HandlerReturned,
+    InvariantFailed,
     Landed,
-    Meddled,
-    Noted,
     Notified,
     Paused,
+    RecordDamaged,
+    Responded,
     Restarted,
     Sent,
-    Spoiled,
-    Told,
+    StoreWrite,
+    ToolReturned,
     Woke,
 )
-from sagaproof._model.fault import Fault, Learnt
+from sagaproof._model.fault import Fault, Observed
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History, mask
 from sagaproof._model.operation import EffectClass, Operation
@@ -88,7 +88,7 @@ def signature(history: History, *, faulted_in: History | None = None, full: bool
             seen.append((event.call, event.point, event.phase, _request_fingerprint(event), event.key))
             if event.fault is not None and not full:
                 faulted.add((event.call, event.point))
-        elif isinstance(event, Told):
+        elif isinstance(event, Responded):
             if (event.call, event.point) not in faulted:
                 seen.append((event.call, *_response_fingerprint(event, history)))
         else:
@@ -106,7 +106,7 @@ def _overlap_durations(history: History) -> Hashable:
         if isinstance(event, Called):
             in_flight += 1
             overlap = overlap or in_flight > 1
-        elif isinstance(event, Told):
+        elif isinstance(event, Responded):
             in_flight -= 1
         elif isinstance(event, Restarted):
             if event.at_rest:
@@ -135,7 +135,7 @@ def _certainties(history: History) -> Hashable:
 def _timeouts_between(history: History) -> int:
     """Count the retries that timed out after another call was made since the previous attempt."""
     return sum(
-        later.fault is not None and FAULTS[later.fault].learnt is Learnt.TIMEOUT
+        later.fault is not None and FAULTS[later.fault].learnt is Observed.TIMEOUT
         for earlier, later in pairwise(history.of(Called))
         if later.point.attempt > 1 and later.call != earlier.call
     )
@@ -158,7 +158,7 @@ def _cause(history: History) -> Hashable:
 def _refusal(fault: Fault) -> int | None:
     """Return the status with which a fault refuses a call, if any."""
     status = fault.status
-    return status if fault.learnt is Learnt.STATUS and status is not None and status < 500 else None
+    return status if fault.learnt is Observed.STATUS and status is not None and status < 500 else None
 
 
 def _successful_responses(history: History) -> tuple[Hashable, ...]:
@@ -169,7 +169,7 @@ def _successful_responses(history: History) -> tuple[Hashable, ...]:
     faulted = _faulted(history)
     return tuple(
         _response_fingerprint(event, history) if event.ok else None
-        for event in history.of(Told)
+        for event in history.of(Responded)
         if (event.call, event.point) in faulted
     )
 
@@ -178,7 +178,7 @@ def _request_fingerprint(called: Called) -> Hashable:
     return None if called.phase is Phase.ESCALATE else mask(called.args, _NO_FIELDS)
 
 
-def _response_fingerprint(response: Told, history: History) -> tuple[Hashable, ...]:
+def _response_fingerprint(response: Responded, history: History) -> tuple[Hashable, ...]:
     """Fingerprint a response. For an escalation, only the status counts."""
     if history.operations[response.point.operation].escalates:
         return (response.learnt, response.status)
@@ -210,17 +210,17 @@ def _event_fingerprint(event: Event) -> Hashable:
             part = (effect.call, effect.ref, effect.amount, effect.undoes, event.late, event.again)
         case Landed():
             part = (event.call, event.outcome)
-        case Meddled():
+        case ConcurrentWrite():
             part = (event.call, event.kind)
-        case Noted() | Spoiled():
-            part = (event.point, event.kept if isinstance(event, Noted) else event.harm)
-        case Sent() | Notified() | Heard():
+        case StoreWrite() | RecordDamaged():
+            part = (event.point, event.kept if isinstance(event, StoreWrite) else event.harm)
+        case Sent() | Notified() | HandlerReturned():
             part = _message_fingerprint(event)
         case Restarted() | Paused() | Woke():
             part = event[1:]
-        case Answered():
+        case ToolReturned():
             part = (event.step, event.outcome)
-        case Broke():
+        case InvariantFailed():
             part = (event.system, event.invariant)
         case Ended(ending=ending):
             part = (ending.how, ending.claim, tuple(link.call for link in ending.errors))
@@ -229,9 +229,9 @@ def _event_fingerprint(event: Event) -> Hashable:
     return part
 
 
-def _message_fingerprint(event: Sent | Notified | Heard) -> tuple[Hashable, ...]:
+def _message_fingerprint(event: Sent | Notified | HandlerReturned) -> tuple[Hashable, ...]:
     """Fingerprint the sending, delivery or handling of a system's event."""
-    if isinstance(event, Heard):
+    if isinstance(event, HandlerReturned):
         return (event.point, event.claim, event.error.partition(":")[0])
     late = event.late if isinstance(event, Notified) else None
     return (event.__class__.__name__, event.point, event.type, late)

@@ -12,7 +12,7 @@ from operator import itemgetter
 from typing import Final, NamedTuple
 
 from sagaproof._model.certainty import says_not_applied
-from sagaproof._model.fault import Learnt
+from sagaproof._model.fault import Observed
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
@@ -199,6 +199,6 @@ class _Priority:
     def _repeats(self, injection: Injection) -> bool:
         """Return whether an earlier fault at this point has the same effect and observation."""
         fault = FAULTS[injection.fault]
-        observed = fault.learnt if fault.learnt in {Learnt.ANSWER, Learnt.DEATH} else None
+        observed = fault.learnt if fault.learnt in {Observed.ANSWER, Observed.DEATH} else None
         kind = (fault.applied, observed, says_not_applied(fault), injection.times, fault.outlasts_key)
         return self._first.setdefault((injection.point, kind), injection) != injection

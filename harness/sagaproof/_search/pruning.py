@@ -22,7 +22,7 @@ from dataclasses import replace
 from functools import cache
 from typing import Final, NamedTuple, TypeAlias
 
-from sagaproof._model.fault import Applied, Fault, Learnt
+from sagaproof._model.fault import Application, Fault, Observed
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Injection, Plan
@@ -42,7 +42,7 @@ NO_EFFECT: Final = "R4"
 RULES: Final = {SAME_TRACE: "heuristic", NO_EFFECT: "heuristic"}
 """The report key of each rule, and whether it is sound or heuristic. Older reports also have R2 and R5."""
 
-_NO_WAKE: Final = Fault("", 0, "", Applied.YES, Learnt.ANSWER, "").wake
+_NO_WAKE: Final = Fault("", 0, "", Application.YES, Observed.ANSWER, "").wake
 _TRANSIENT: Final = frozenset(
     name
     for name, fault in FAULTS.items()
@@ -257,7 +257,7 @@ class _Rules:
         fault = FAULTS[added.fault]
         return (
             added.fault in _TRANSIENT
-            and (added.times == 1 or fault.learnt is Learnt.STALE)  # an answered read is not retried
+            and (added.times == 1 or fault.learnt is Observed.STALE)  # an answered read is not retried
             and not self._delay_matters(fault)
             and not (self._reads_date and fault.jump_s)
             and _fingerprint(result).full_trace == _fingerprint(parent).full_trace
@@ -279,7 +279,7 @@ class _Rules:
         )
 
     def _delay_matters(self, fault: Fault) -> bool:
-        return bool(self._reads_time and fault.slow) or (self._cancels and fault.learnt is Learnt.TIMEOUT)
+        return bool(self._reads_time and fault.slow) or (self._cancels and fault.learnt is Observed.TIMEOUT)
 
 
 def _added(result: RunResult, parent: RunResult) -> Injection:

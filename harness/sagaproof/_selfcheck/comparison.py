@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 from sagaproof._api.registry import Planted
 from sagaproof._checks.protocol import RunCheck
-from sagaproof._model.fault import Applied, Fault, Learnt
+from sagaproof._model.fault import Application, Fault, Observed
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._search.settings import Exclusion
 from sagaproof._search.subject import Subject
@@ -27,7 +27,7 @@ __all__ = ["Comparison", "Row", "by_single_errors", "compare", "is_error", "show
 FirstRun = int | None
 """The 1-based number of the first run with an expected finding, or None."""
 
-_ERRORS: Final = frozenset({Learnt.STATUS, Learnt.REFUSED, Learnt.TIMEOUT})
+_ERRORS: Final = frozenset({Observed.STATUS, Observed.REFUSED, Observed.TIMEOUT})
 _DETECTED = {TrialStatus.KILLED, TrialStatus.FALSE_ALARM}
 
 
@@ -108,7 +108,7 @@ def _count_killed(firsts: Iterable[FirstRun]) -> int:
 
 def is_error(fault: Fault) -> bool:
     """Return whether a fault only prevents a call, with an error response or none."""
-    return fault.applied is Applied.NO and fault.learnt in _ERRORS
+    return fault.applied is Application.NO and fault.learnt in _ERRORS
 
 
 def by_single_errors(planted: Planted, subject: Subject) -> Trial:

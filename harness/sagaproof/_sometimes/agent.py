@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from sagaproof._checks.analysis.crash import CRASHES
 from sagaproof._checks.protocol import Facts
-from sagaproof._model.event import Answered, Asked, Restarted
+from sagaproof._model.event import Restarted, ToolRequested, ToolReturned
 from sagaproof._model.history import History
 from sagaproof._model.script import AfterRestart, Script, calls_of
 from sagaproof._sometimes.protocol import Sometimes
@@ -61,7 +61,7 @@ def _gave_up(history: History) -> bool:
 
 def _succeeded(history: History) -> int:
     """How many different steps of the agent were answered with success."""
-    return len({e.step for e in history.events if e.__class__ is Answered and e.outcome == "ok"})
+    return len({e.step for e in history.events if e.__class__ is ToolReturned and e.outcome == "ok"})
 
 
 def _restarted(history: History) -> bool:
@@ -73,4 +73,4 @@ def _asked_otherwise(history: History) -> bool:
         return False
     events = iter(history.events)
     restarted = any(isinstance(event, Restarted) for event in events)
-    return restarted and any(isinstance(event, Asked) for event in events)
+    return restarted and any(isinstance(event, ToolRequested) for event in events)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from sagaproof._checks.analysis.crash import CRASHES, deaths
 from sagaproof._checks.protocol import Facts
-from sagaproof._model.event import Applied, Asked, Died, Noted, Restarted
+from sagaproof._model.event import Applied, Died, Restarted, StoreWrite, ToolRequested
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
@@ -50,7 +50,7 @@ def _died_before_its_note(history: History) -> bool:
     for event in history.events:
         if isinstance(event, Applied):
             made = made or (event.effect.cls >= EffectClass.REVERSIBLE and not event.late)
-        elif isinstance(event, Restarted) or (isinstance(event, Noted) and event.kept):
+        elif isinstance(event, Restarted) or (isinstance(event, StoreWrite) and event.kept):
             made = False
         elif isinstance(event, Died) and made:
             return True
@@ -67,7 +67,7 @@ def _died_recovering(history: History) -> bool:
     for event in history.events:
         if isinstance(event, Restarted):
             recovering = not event.at_rest
-        elif isinstance(event, Asked):
+        elif isinstance(event, ToolRequested):
             recovering = False
         elif isinstance(event, Died) and recovering:
             return True

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from sagaproof._model.fault import Applied, Fault
+from sagaproof._model.fault import Application, Fault
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 
@@ -28,16 +28,16 @@ def _names(fits: Callable[[Fault], bool]) -> frozenset[str]:
 
 
 AUTH: Final = _names(lambda fault: fault.family == "auth" and fault.status == 401)
-DUPLICATES: Final = _names(lambda fault: fault.applied is Applied.TWICE)
+DUPLICATES: Final = _names(lambda fault: fault.applied is Application.TWICE)
 FORGETTING: Final = _names(lambda fault: fault.outlasts_key)
-LATE: Final = _names(lambda fault: fault.applied is Applied.LATE)
-MAIL_LOST: Final = _names(lambda fault: fault.trait == "mail" and fault.applied is Applied.YES)
+LATE: Final = _names(lambda fault: fault.applied is Application.LATE)
+MAIL_LOST: Final = _names(lambda fault: fault.trait == "mail" and fault.applied is Application.YES)
 OTHER_WRITERS: Final = _names(lambda fault: fault.family == "other writer")
 RATE_LIMITS: Final = _names(lambda fault: fault.retry_after is not None)
 REFUSALS: Final = _names(
     lambda fault: fault.family == "rejection" and fault.status is not None and 400 <= fault.status < 500
 )
-UNSENT: Final = _names(lambda fault: fault.applied is Applied.NO)
+UNSENT: Final = _names(lambda fault: fault.applied is Application.NO)
 
 
 def has_met(history: History, kinds: frozenset[str]) -> bool:

@@ -14,7 +14,7 @@ from urllib.parse import unquote, urlsplit
 from sagaproof._wire.messages import AWS
 from sagaproof.errors import UsageError
 
-__all__ = ["Address", "Observed", "Route", "Write", "name_for", "observed", "write"]
+__all__ = ["Address", "ObservedService", "Route", "Write", "name_for", "observed", "write"]
 
 _HTTP_ROUTE: Final = re.compile(r"([A-Z]+) +(/[^\s?#]*)")
 _CALL_ROUTE: Final = re.compile(r"[^\W\d][\w-]*(\.\w+)*")
@@ -131,7 +131,7 @@ class Write:
 
 
 @dataclass(frozen=True, slots=True)
-class Observed:
+class ObservedService:
     """A service whose calls are observed. See `observed`."""
 
     name: str
@@ -227,7 +227,7 @@ def observed(
     app: object = None,
     errors: Callable[[int], Exception] | None = None,
     name: str | None = None,
-) -> Observed:
+) -> ObservedService:
     """Declare a service that your test already mocks or serves. Pass it to `@explore(systems=[...])`.
 
     `target` is a base URL, `"$NAME"` for a base URL in an environment variable, `"aws"` for boto3, or an
@@ -252,7 +252,7 @@ def observed(
         raise UsageError("writes= and reads= of observed() are lists", advice="Put the value in brackets.")
     _check_name(name)
     name = name or name_for(target if fixture is None else f"${fixture.partition('.')[0]}")
-    spec = Observed(
+    spec = ObservedService(
         name, target, fixture, tuple(writes), tuple(map(Route.parse, reads)), key, canned, app, errors
     )
     _check(spec)
@@ -288,7 +288,7 @@ def _check_name(name: object) -> None:
         raise UsageError(f"name={name!r} is not valid", advice="Use letters, digits and underscores.")
 
 
-def _check(spec: Observed) -> None:
+def _check(spec: ObservedService) -> None:
     where = f"observed service {spec.name!r}"
     for one in spec.writes:
         if not isinstance(one, Write):

@@ -10,7 +10,7 @@ from typing import Final, Protocol
 
 from sagaproof._inject.reply import Reply
 from sagaproof._model.claim import CALL_HEADER
-from sagaproof._model.fault import Learnt
+from sagaproof._model.fault import Observed
 from sagaproof._wire.arguments import Misfit
 from sagaproof._wire.messages import Failure, Headers, Outcome, Request, Response, Truncated
 from sagaproof._world.delivery import Delivery
@@ -19,10 +19,10 @@ from sagaproof.errors import UsageError
 __all__ = ["Dialect", "json_response", "outcome_of"]
 
 _FAILURES: Final = {
-    Learnt.REFUSED: Failure.REFUSED,
-    Learnt.TIMEOUT: Failure.TIMEOUT,
-    Learnt.RESET: Failure.RESET,
-    Learnt.RAISED: Failure.RESET,
+    Observed.REFUSED: Failure.REFUSED,
+    Observed.TIMEOUT: Failure.TIMEOUT,
+    Observed.RESET: Failure.RESET,
+    Observed.RAISED: Failure.RESET,
 }
 _HTML_PAGE: Final = (
     b"<!DOCTYPE html>\n<html><head><title>One moment, please</title></head>"
@@ -43,18 +43,18 @@ class Dialect(Protocol):
 def outcome_of(reply: Reply, dialect: Dialect) -> Outcome:
     """Return what the client receives for a reply. Raises `CancelledError` if its task is cancelled."""
     learnt = reply.learnt
-    if learnt is Learnt.ANSWER:
+    if learnt is Observed.ANSWER:
         return dialect.encode(reply)
     if learnt in _FAILURES:
         return _FAILURES[learnt]
-    if learnt is Learnt.CANCELLED:
+    if learnt is Observed.CANCELLED:
         raise asyncio.CancelledError
-    if learnt is Learnt.TORN:
+    if learnt is Observed.TORN:
         response = dialect.encode(reply)
         return Truncated(response) if response.body else Failure.RESET
-    if learnt is Learnt.EMPTY:
+    if learnt is Observed.EMPTY:
         response = Response(reply.status or 200)
-    elif learnt is Learnt.GARBAGE:
+    elif learnt is Observed.GARBAGE:
         response = Response(reply.status or 200, [("content-type", "text/html; charset=utf-8")], _HTML_PAGE)
     else:
         response = dialect.encode(reply)

@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 from sagaproof._model.fault import FORWARDED, NO_HTTP
 from sagaproof._model.field_paths import read_path
 from sagaproof._model.operation import EffectClass, Operation
-from sagaproof._wire.declarations import Observed, Route, Write
+from sagaproof._wire.declarations import ObservedService, Route, Write
 from sagaproof._wire.messages import Response, header
 from sagaproof._wire.normalize import leaves, plain, prints_itself
 from sagaproof._world.keys import LIFETIME_S
@@ -38,7 +38,7 @@ class Endpoint(NamedTuple):
     key: str | None
 
 
-def endpoints_of(spec: Observed) -> Iterator[Endpoint]:
+def endpoints_of(spec: ObservedService) -> Iterator[Endpoint]:
     """Yield an endpoint for each route. A write that is its own undo has a second one, after the first."""
     writes = {one.route: one for one in spec.writes}
     names = _operation_names(spec.routes, writes)
@@ -81,7 +81,7 @@ def _shape(route: Route) -> str:
 
 
 def _endpoint(
-    spec: Observed, route: Route, name: str, write: Write | None, undoes: Mapping[str, Write]
+    spec: ObservedService, route: Route, name: str, write: Write | None, undoes: Mapping[str, Write]
 ) -> Endpoint:
     cls = EffectClass.COMPENSABLE if write or undoes else EffectClass.READ
     if write is not None and (write.alert or write.irreversible):
@@ -104,12 +104,12 @@ def _endpoint(
     return Endpoint(route, operation, write, tuple(undoes.values()), key)
 
 
-def read_operation(spec: Observed) -> Operation:
+def read_operation(spec: ObservedService) -> Operation:
     """Return the operation of the reads that are not declared."""
     return Operation(spec.name, READ, EffectClass.READ, keyed=False, traits=_traits(spec))
 
 
-def _traits(spec: Observed) -> frozenset[str]:
+def _traits(spec: ObservedService) -> frozenset[str]:
     return frozenset({FORWARDED} if spec.is_http else {FORWARDED, NO_HTTP})
 
 

@@ -10,7 +10,7 @@ from sagaproof._inject.reply import Reply
 from sagaproof._model.field_paths import read_path
 from sagaproof._model.history import mask
 from sagaproof._model.operation import Operation
-from sagaproof._wire.declarations import Address, Observed, Route, Write
+from sagaproof._wire.declarations import Address, ObservedService, Route, Write
 from sagaproof._wire.dialect import json_response
 from sagaproof._wire.endpoints import READ, REF, Endpoint, endpoints_of, link_of, read_operation, reference_of
 from sagaproof._wire.messages import AWS, Failure, Request, Response, Target, header
@@ -59,7 +59,7 @@ class ObservedSystem(System):
     effects = Table(volatile=(REF,))
     _wraps_user_code = True
 
-    def __init__(self, spec: Observed) -> None:
+    def __init__(self, spec: ObservedService) -> None:
         self.name = spec.name  # type: ignore[misc]  # each instance is a system of its own
         super().__init__()
         self.spec = spec

@@ -10,7 +10,7 @@ from typing import Final
 
 from sagaproof._inject.reply import Reply
 from sagaproof._model.claim import CALL_HEADER
-from sagaproof._model.fault import Learnt
+from sagaproof._model.fault import Observed
 from sagaproof._wire.dialect import json_response
 from sagaproof._wire.messages import Failure, Outcome, Response, Target
 
@@ -22,7 +22,7 @@ _FORBIDDEN: Final = {"error": {"code": "forbidden", "message": "the result may n
 
 def see_other(write: Target, reply: Reply) -> Response:
     """Return the 303 for a write that was applied (RFC 9110, section 15.4.4)."""
-    state = "down" if reply.learnt is Learnt.REDIRECT_DOWN else "forbidden"
+    state = "down" if reply.learnt is Observed.REDIRECT_DOWN else "forbidden"
     location = f"{write.origin}/.sagaproof/results/{reply.call}/{state}"
     return Response(303, [("location", location), (CALL_HEADER, str(reply.call))])
 

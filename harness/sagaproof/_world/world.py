@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 
 from sagaproof._model.diff import changed_fields
 from sagaproof._model.effect import Binding, Change, Effect
-from sagaproof._model.event import Applied, Broke, Event, Rejected, Wrote
+from sagaproof._model.event import Applied, Event, InvariantFailed, Rejected, Wrote
 from sagaproof._model.fault import FORWARDED
 from sagaproof._model.operation import ANY_FIELD, Operation, TableInfo, event_source
 from sagaproof._world.active_effects import ActiveEffects
@@ -259,7 +259,7 @@ class World:
         at = self.clock.elapsed
         self.log.append(Applied(at, effect, late, again))
         for name, detail in system.broken():
-            self.log.append(Broke(at, system.name, name, detail))
+            self.log.append(InvariantFailed(at, system.name, name, detail))
 
     def _target(self, undoes: Binding | None) -> int | None:
         """Return the effect that an undo compensates, even if only its call was known in advance."""

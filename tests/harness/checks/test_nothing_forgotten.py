@@ -13,7 +13,7 @@ import pytest
 from sagaproof._checks.builtin.nothing_forgotten import NothingForgotten
 from sagaproof._checks.protocol import State
 from sagaproof._intercept.direct import ToolError
-from sagaproof._model.event import Noted
+from sagaproof._model.event import StoreWrite
 from sagaproof._model.history import History
 from sagaproof._model.script import Script, ToolCall
 
@@ -263,7 +263,7 @@ def test_what_another_thread_was_writing_down_when_the_process_died_is_written_d
 
     history = restarted(two_at_once, lambda _: "completed", "hotel.book.1=crash-before")
 
-    assert [note.record for note in history.of(Noted) if note.kept] == ["k1 is done"]
+    assert [note.record for note in history.of(StoreWrite) if note.kept] == ["k1 is done"]
     assert lines == ["k1 is done"] * 2  # once in the run without faults
     assert CHECK.judge(history).state is State.HELD
 

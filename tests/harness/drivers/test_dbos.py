@@ -22,7 +22,7 @@ from dbos import DBOS
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.claim import Claim
-from sagaproof._model.event import Called, Noted, Slept
+from sagaproof._model.event import Called, Slept, StoreWrite
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE
@@ -89,7 +89,7 @@ def run(world: WorldHandle) -> Iterator[RunUnder]:
 
 
 def records(history: History) -> list[tuple[str, bool]]:
-    return [(str(event.point), event.kept) for event in history.events if isinstance(event, Noted)]
+    return [(str(event.point), event.kept) for event in history.events if isinstance(event, StoreWrite)]
 
 
 def test_each_write_of_dbos_is_a_point(run: RunUnder) -> None:

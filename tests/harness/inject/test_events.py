@@ -18,7 +18,7 @@ from sagaproof._drivers.callable import CallableDriver
 from sagaproof._drivers.tool_dispatcher import FedDriver
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.claim import Claim
-from sagaproof._model.event import Called, Ended, Heard, Notified, Restarted, Sent
+from sagaproof._model.event import Called, Ended, HandlerReturned, Notified, Restarted, Sent
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
@@ -307,7 +307,7 @@ def test_a_handler_that_raises_is_told_again_and_at_last_not_any_more() -> None:
     history = run(saga)
     assert history.claim is Claim.COMPLETED
     assert [event.point.attempt for event in history.of(Notified)] == [1, 2, 3]
-    assert {event.error for event in history.of(Heard)} == {"ValueError: the books are closed"}
+    assert {event.error for event in history.of(HandlerReturned)} == {"ValueError: the books are closed"}
 
 
 def test_an_error_of_a_handler_without_any_fault_is_told_once() -> None:
@@ -437,7 +437,7 @@ def test_what_a_handler_returns_may_say_what_the_saga_now_claims() -> None:
         return "compensated"
 
     history = run(saga, "till.events.1=event-late")
-    assert [event.claim for event in history.of(Heard)] == [Claim.COMPLETED]
+    assert [event.claim for event in history.of(HandlerReturned)] == [Claim.COMPLETED]
 
 
 def test_a_handler_may_return_what_is_no_claim() -> None:
@@ -445,7 +445,7 @@ def test_a_handler_may_return_what_is_no_claim() -> None:
         world.on_event(lambda _: {"status": 200})
         world.direct.till.pay(order="1")
 
-    assert not [*run(saga).of(Heard)]
+    assert not [*run(saga).of(HandlerReturned)]
 
 
 # Checks -----------------------------------------------------------------------------------------------------
@@ -664,7 +664,7 @@ def test_a_handler_may_wait_for_a_thread_that_calls() -> None:
 
     history = run(saga)
     assert seen(history)[2:5] == ["told money.in", "till.look", "till.reserve"]
-    assert not [*history.of(Heard)]
+    assert not [*history.of(HandlerReturned)]
 
 
 def test_what_a_handler_does_again_when_its_event_comes_again_is_no_retry() -> None:

@@ -13,7 +13,7 @@ from sagaproof._inject.logical_calls import RequestedCall
 from sagaproof._intercept.direct import ToolError
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.effect import Binding
-from sagaproof._model.event import Applied, Called, Landed, Rejected, Told
+from sagaproof._model.event import Applied, Called, Landed, Rejected, Responded
 from sagaproof._model.point import Phase
 from sagaproof._sandbox.interrupts import SagaStopped
 from sagaproof._world.delivery import Delivery
@@ -247,7 +247,7 @@ def test_a_fault_after_a_restart_waits_for_it(under: Under) -> None:
 def test_an_answer_torn_off_is_in_the_log_as_it_was_sent(under: Under) -> None:
     world = under("shop.send.1=torn")
     try_to(lambda: world.direct.shop.send(order="a"))
-    (told,) = (event for event in world.state.log if isinstance(event, Told))
+    (told,) = (event for event in world.state.log if isinstance(event, Responded))
     assert (told.ok, told.status, told.body) == (False, 200, {"id": "p_1", "order": "a"})
 
 
@@ -264,7 +264,7 @@ def test_an_undo_that_is_itself_late_lands_after_its_caller_was_told(under: Unde
     order = world.direct.shop.buy(item="tea")["id"]
     try_to(lambda: world.direct.shop.cancel(order=order))
     kinds = [event.__class__.__name__ for event in world.state.log]
-    assert kinds == ["Called", "Applied", "Told", "Called", "Told", "Applied", "Landed"]
+    assert kinds == ["Called", "Applied", "Responded", "Called", "Responded", "Applied", "Landed"]
 
 
 # Limits and time --------------------------------------------------------------------------------------------
@@ -340,7 +340,7 @@ def test_calls_may_overlap_and_each_is_told_its_own_answer(under: Under) -> None
     first_reply, second_reply = gate.resolve(first), gate.resolve(second)
     gate.reply(second, second_reply)
     gate.reply(first, first_reply)
-    told = [(e.call, e.body["order"]) for e in world.state.log if isinstance(e, Told)]
+    told = [(e.call, e.body["order"]) for e in world.state.log if isinstance(e, Responded)]
     assert told == [(1, "b"), (0, "a")]
 
 
@@ -363,7 +363,7 @@ def test_what_the_called_code_raises_is_told_as_raised(under: Under) -> None:
     tap: Any = world.tool(broken, cls=3)
     with pytest.raises(ZeroDivisionError):
         tap()
-    (told,) = (event for event in world.state.log if isinstance(event, Told))
+    (told,) = (event for event in world.state.log if isinstance(event, Responded))
     assert (told.ok, told.learnt, told.status) == (False, "raised", None)
     assert told.body == {"error": {"code": "ZeroDivisionError", "message": "by zero"}}
     assert called(world)[0].phase is Phase.FORWARD

@@ -14,7 +14,7 @@ import pytest
 from sagaproof._intercept.direct import ToolError
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.effect import Binding
-from sagaproof._model.event import Applied, Called, Told
+from sagaproof._model.event import Applied, Called, Responded
 from sagaproof._model.point import Phase
 from sagaproof.errors import UsageError
 
@@ -316,7 +316,7 @@ def test_an_async_callable_that_raises_is_told_as_raised_and_leaves_nothing(unde
 
     with pytest.raises(ZeroDivisionError):
         asyncio.run(world.tool(broken, cls=4)())
-    assert [event.learnt for event in world.state.log if isinstance(event, Told)] == ["raised"]
+    assert [event.learnt for event in world.state.log if isinstance(event, Responded)] == ["raised"]
     assert effects(world) == []
 
 

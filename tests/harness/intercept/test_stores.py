@@ -15,7 +15,7 @@ from sagaproof import stores
 from sagaproof._checks.catalogue import checks
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._intercept.world_handle import WorldHandle
-from sagaproof._model.event import Died, Noted, Restarted, Spoiled
+from sagaproof._model.event import Died, RecordDamaged, Restarted, StoreWrite
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE
@@ -46,9 +46,9 @@ def seen(history: History) -> list[str]:
     """Writes, harm, deaths and restarts in the order of the history."""
     found = []
     for event in history.events:
-        if isinstance(event, Noted):
+        if isinstance(event, StoreWrite):
             found.append(f"{event.point} {'kept' if event.kept else 'not kept'}")
-        elif isinstance(event, Spoiled):
+        elif isinstance(event, RecordDamaged):
             found.append(f"{event.point} {event.harm}")
         elif isinstance(event, Died):
             found.append(f"died at {event.point}")

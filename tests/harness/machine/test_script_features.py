@@ -9,7 +9,7 @@ import pytest
 
 from sagaproof import AgentMachine, Answer, Script, ToolCall
 from sagaproof._machine.run_script import Trial
-from sagaproof._model.event import Answered, Asked, Called, Wrote
+from sagaproof._model.event import Called, ToolRequested, ToolReturned, Wrote
 from sagaproof._model.plan import Plan
 from sagaproof.errors import UsageError
 from sagaproof.machine import IfFailed, OtherWrite, Wait, around, recorded
@@ -28,7 +28,7 @@ def run(*turns: object, plan: str = "", **more: object) -> Trial:
 
 
 def outcomes(trial: Trial) -> list[str]:
-    return [event.outcome for event in trial.history.of(Answered)]
+    return [event.outcome for event in trial.history.of(ToolReturned)]
 
 
 def test_a_failure_ends_the_script_unless_the_agent_goes_on() -> None:
@@ -49,7 +49,7 @@ def test_a_run_is_held_against_what_its_agent_went_on_with() -> None:
     assert outcomes(trial) == ["failed", "ok"]
     twin = trial.history.twin
     assert twin is not None
-    assert [event.args["amount"] for event in twin.of(Asked)] == [7]
+    assert [event.args["amount"] for event in twin.of(ToolRequested)] == [7]
     assert not trial.violated
 
 
@@ -76,7 +76,7 @@ def test_calls_after_the_end_are_made_and_change_no_claim() -> None:
 def test_an_answer_can_be_named_by_the_id_of_its_call() -> None:
     customer = ToolCall("customer", {"name": "Kim"}, "who")
     trial = run(customer, ToolCall("book", {**BOOK, "reference": Answer("who", "id")}, "b"))
-    assert [event.args for event in trial.history.of(Asked)][1]["reference"].startswith("cus")
+    assert [event.args for event in trial.history.of(ToolRequested)][1]["reference"].startswith("cus")
 
 
 # Recorded runs ----------------------------------------------------------------------------------------------

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from sagaproof._model.certainty import SILENT_FAULTS, Certainty, certainty_of, says_not_applied
-from sagaproof._model.fault import Applied, Learnt
+from sagaproof._model.fault import Application, Observed
 from sagaproof._model.fault_table import FAULTS
 from sagaproof.saga._tools.classify import Verdict, classify
 
@@ -17,7 +17,7 @@ class StatusError(Exception):
 
 def test_a_status_is_definite_for_the_checks_exactly_where_it_is_for_the_runtime() -> None:
     statuses = range(400, 600)
-    for_checks = {s for s in statuses if certainty_of(Learnt.STATUS, s) is Certainty.DEFINITE}
+    for_checks = {s for s in statuses if certainty_of(Observed.STATUS, s) is Certainty.DEFINITE}
 
     assert for_checks == {s for s in statuses if classify(StatusError(s)) is not Verdict.AMBIGUOUS}
 
@@ -36,11 +36,13 @@ def test_a_definite_fault_says_that_nothing_was_applied(name: str) -> None:
 
 @pytest.mark.parametrize("status", [409, 503])
 def test_a_status_that_depends_on_the_api_is_neither(status: int) -> None:
-    assert certainty_of(Learnt.STATUS, status) is Certainty.API_SPECIFIC
+    assert certainty_of(Observed.STATUS, status) is Certainty.API_SPECIFIC
 
 
 def test_a_fault_that_applies_the_whole_call_never_gives_a_definite_error() -> None:
-    applied = [fault for fault in FAULTS.values() if fault.applied not in {Applied.NO, Applied.PARTLY}]
+    applied = [
+        fault for fault in FAULTS.values() if fault.applied not in {Application.NO, Application.PARTLY}
+    ]
 
     assert [f.name for f in applied if certainty_of(f.learnt, f.status) is Certainty.DEFINITE] == []
 

@@ -10,8 +10,7 @@ import pytest
 from sagaproof._intercept.direct import ToolError
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Applied, Called, Landed, Rejected
-from sagaproof._model.fault import CALLS, Fault, Learnt, applicable
-from sagaproof._model.fault import Applied as Half
+from sagaproof._model.fault import CALLS, Application, Fault, Observed, applicable
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import STORE_HOOKS, EffectClass, Operation, durable_write
 from sagaproof._model.point import Phase
@@ -60,7 +59,7 @@ def test_a_fault_has_a_moment_to_land_just_if_something_of_it_comes_later_or_ear
     early = {"event-early", "event-before-commit"}
     assert {name for name, fault in FAULTS.items() if fault.is_early} == early
     for fault in FAULTS.values():
-        later = fault.applied is Half.LATE or fault.meanwhile is not None
+        later = fault.applied is Application.LATE or fault.meanwhile is not None
         assert (fault.lands is not None) is (later or fault.name in early), fault
 
 
@@ -160,14 +159,14 @@ def effects_in(world: WorldHandle, operation: str | None = None) -> int:
 def test_the_meaning_of_a_fault_says_what_becomes_of_it() -> None:
     for fault in FAULTS.values():
         if fault.meaning.startswith("not applied"):
-            assert fault.applied is Half.NO
+            assert fault.applied is Application.NO
         if fault.meaning.startswith("first half applied"):
-            assert fault.applied is Half.PARTLY
+            assert fault.applied is Application.PARTLY
         elif fault.meaning.startswith("applied"):
-            assert fault.applied in {Half.YES, Half.OFF}
+            assert fault.applied in {Application.YES, Application.OFF}
         if fault.status is not None:
             assert str(fault.status) in fault.meaning
-        if fault.learnt is Learnt.TIMEOUT:
+        if fault.learnt is Observed.TIMEOUT:
             assert "timeout" in fault.meaning
 
 
@@ -198,7 +197,7 @@ def test_a_second_delivery_under_a_key_is_absorbed(under: Under) -> None:
 
 @pytest.mark.parametrize(
     "fault",
-    [f for f in FAULTS.values() if f.learnt is Learnt.TIMEOUT and not f.needs_key],
+    [f for f in FAULTS.values() if f.learnt is Observed.TIMEOUT and not f.needs_key],
     ids=lambda f: f.name,
 )
 def test_a_timeout_takes_as_long_as_its_caller_waits(under: Under, fault: Fault) -> None:
@@ -217,7 +216,7 @@ def faulted(world: WorldHandle) -> list[int]:
     return [e.point.attempt for e in world.state.log if isinstance(e, Called) and e.fault is not None]
 
 
-ANSWERS = {Learnt.ANSWER, Learnt.OTHER_REF, Learnt.OTHER_AMOUNT}
+ANSWERS = {Observed.ANSWER, Observed.OTHER_REF, Observed.OTHER_AMOUNT}
 SPANNING = [f for f in FAULTS.values() if f.spans and f.trait in {None, "mail"} and not f.reads_only]
 
 
@@ -236,7 +235,7 @@ def test_a_fault_hits_as_many_attempts_in_a_row_as_it_says(
     assert list(world.gate.injected.values()) == [hit]
     if hit < ATTEMPTS:
         assert isinstance(seen[hit].saw, dict), "the attempt after the last fault succeeds"
-    assert seen[hit - 1].effects == hit * (fault.applied is Half.YES)
+    assert seen[hit - 1].effects == hit * (fault.applied is Application.YES)
 
 
 def test_a_fault_that_begins_later_leaves_the_attempts_before_it_alone(under: Under) -> None:

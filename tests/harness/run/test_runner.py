@@ -12,7 +12,7 @@ import pytest
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._intercept.direct import ToolError
 from sagaproof._intercept.world_handle import WorldHandle
-from sagaproof._model.event import Applied, Broke, Ended, Landed, Rested, Slept
+from sagaproof._model.event import Applied, Ended, InvariantFailed, Landed, Rested, Slept
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import OPAQUE
@@ -45,7 +45,7 @@ def buys(world: Any) -> str | None:
 def test_a_run_ends_and_then_comes_to_rest(run: RunOf) -> None:
     history = run(buys)
     assert [event.__class__.__name__ for event in history.events] == [
-        "Called", "Applied", "Told", "Ended", "Rested",
+        "Called", "Applied", "Responded", "Ended", "Rested",
     ]  # fmt: skip
     assert (history.script, history.plan, history.twin) == (OPAQUE, EMPTY, None)
 
@@ -137,7 +137,9 @@ def test_invariants_are_looked_at_at_rest_where_another_writer_came_in(run: RunO
         world.shop.orders.put("o", {"id": "o", "amount": -1})
 
     history = run(writes_outside)
-    assert list(history.of(Broke)) == [Broke(0.01, "shop", "sums_are_positive", "o has -1")]
+    assert list(history.of(InvariantFailed)) == [
+        InvariantFailed(0.01, "shop", "sums_are_positive", "o has -1")
+    ]
     assert history.events[-1] == Rested(0.01)
 
 
@@ -162,7 +164,9 @@ def silent(_: Any) -> None:
     ],
 )
 def test_a_users_invariant_may_return_or_assert(run: RunOf, invariant: Any, said: str | None) -> None:
-    broken = [(event.system, event.detail) for event in run(buys, invariants=(invariant,)).of(Broke)]
+    broken = [
+        (event.system, event.detail) for event in run(buys, invariants=(invariant,)).of(InvariantFailed)
+    ]
     assert broken == ([] if said is None else [("", said)])
 
 
@@ -171,7 +175,9 @@ def test_a_users_invariant_sees_the_world_at_rest(run: RunOf) -> None:
         return f"there are {len(world.shop.orders)} orders"
 
     history = run(buys, "shop.buy.1=late-end", invariants=(one_order,))
-    assert [(e.invariant, e.detail) for e in history.of(Broke)] == [("one_order", "there are 1 orders")]
+    assert [(e.invariant, e.detail) for e in history.of(InvariantFailed)] == [
+        ("one_order", "there are 1 orders")
+    ]
 
 
 def missing(world: Any) -> bool:

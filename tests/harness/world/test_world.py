@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from sagaproof._model.effect import Binding, Change
-from sagaproof._model.event import Applied, Broke, Rejected, Wrote
+from sagaproof._model.event import Applied, InvariantFailed, Rejected, Wrote
 from sagaproof._world.clock import START, Clock, Ids
 from sagaproof._world.delivery import Delivery
 from sagaproof._world.system import System
@@ -103,8 +103,8 @@ def test_invariants_are_looked_at_after_each_commit_and_at_no_other_time(state: 
     state.deliver(shop, Delivery("buy", {"item": "tea", "amount": -5}), 0, None)
     state.deliver(shop, Delivery("get_order", {"order": "o_1"}), 1, None)
     state.deliver(shop, Delivery("buy", {"item": "sold out"}), 2, None)
-    assert [e for e in state.log if isinstance(e, Broke)] == [
-        Broke(0.0, "shop", "sums_are_positive", "o_1 has -5")
+    assert [e for e in state.log if isinstance(e, InvariantFailed)] == [
+        InvariantFailed(0.0, "shop", "sums_are_positive", "o_1 has -5")
     ]
 
 

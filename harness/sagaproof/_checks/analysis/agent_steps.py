@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from sagaproof._checks.analysis.crash import has_died
-from sagaproof._model.event import Answered, Asked, Died, Restarted
+from sagaproof._model.event import Died, Restarted, ToolRequested, ToolReturned
 from sagaproof._model.history import Call, History
 from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.point import Phase
@@ -36,11 +36,11 @@ def _steps(history: History) -> Iterator[tuple[int, int, bool]]:
     tolerant = {call.call_id for call in history.script.every_call() if call.tolerates}
     asked: dict[int, tuple[int, str]] = {}
     for at, event in enumerate(history.events):
-        if isinstance(event, Asked):
+        if isinstance(event, ToolRequested):
             asked[event.step] = (at, event.call_id)
         elif isinstance(event, Died | Restarted):
             asked.clear()
-        elif isinstance(event, Answered) and event.step in asked:
+        elif isinstance(event, ToolReturned) and event.step in asked:
             began, call_id = asked.pop(event.step)
             yield began, at, event.outcome == "ok" or call_id in tolerant
 
@@ -99,7 +99,7 @@ def _was_told(steps: list[Step], again: Step) -> bool:
     )
 
 
-_KINDS: Final = frozenset({Asked, Answered, Died, Restarted})
+_KINDS: Final = frozenset({ToolRequested, ToolReturned, Died, Restarted})
 
 
 @dataclass(slots=True)
@@ -161,12 +161,12 @@ def _asked(history: History) -> list[Step]:
     for at, event in enumerate(history.events):
         if event.__class__ not in _KINDS:
             continue
-        if isinstance(event, Asked):
+        if isinstance(event, ToolRequested):
             who = (event.call_id or event.step, event.tool, repr(event.args))
             waiting[event.step] = Telling(at, len(history.events))
             step = steps.setdefault(who, Step(event.tool, event.call_id, event.args))
             step.tellings.append(waiting[event.step])
-        elif isinstance(event, Answered):
+        elif isinstance(event, ToolReturned):
             told = waiting.pop(event.step, None)
             if told is not None:  # otherwise the process had died, and the agent received nothing
                 told.until, told.outcome = at, event.outcome

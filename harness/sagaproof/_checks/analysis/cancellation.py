@@ -7,8 +7,8 @@ from typing import Final
 from sagaproof._checks.analysis.crash import last_note
 from sagaproof._checks.analysis.uncertainty import found_at
 from sagaproof._model.claim import Claim
-from sagaproof._model.event import Answered
-from sagaproof._model.fault import Learnt
+from sagaproof._model.event import ToolReturned
+from sagaproof._model.fault import Observed
 from sagaproof._model.history import History
 
 __all__ = ["ERROR", "is_cancelled_when_done"]
@@ -32,7 +32,7 @@ def is_cancelled_when_done(history: History) -> bool:
 
 def _was_answered(history: History) -> bool:
     """Return whether the agent's last request got an "ok"."""
-    answers = list(history.of(Answered))
+    answers = list(history.of(ToolReturned))
     return bool(answers) and answers[-1].outcome == "ok"
 
 
@@ -43,6 +43,6 @@ def _is_on_record(history: History) -> bool:
     last = history.calls[history.residue[-1].call]
     told = last.last_told
     learnt = max(last.answered, found_at(history, last))
-    if learnt < 0 and told is not None and told.learnt == Learnt.CANCELLED:
+    if learnt < 0 and told is not None and told.learnt == Observed.CANCELLED:
         return False
     return last_note(history, history.ended_at) > max(learnt, last.started)

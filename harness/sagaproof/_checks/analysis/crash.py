@@ -7,8 +7,8 @@ from typing import Final
 
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
-from sagaproof._model.event import Answered, Asked, Died, Restarted
-from sagaproof._model.fault import Learnt
+from sagaproof._model.event import Died, Restarted, ToolRequested, ToolReturned
+from sagaproof._model.fault import Observed
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Call, History
 from sagaproof._model.mentions import mentions
@@ -26,7 +26,7 @@ __all__ = [
     "steps_forward",
 ]
 
-CRASHES: Final = frozenset(name for name, fault in FAULTS.items() if fault.learnt is Learnt.DEATH)
+CRASHES: Final = frozenset(name for name, fault in FAULTS.items() if fault.learnt is Observed.DEATH)
 """The faults that crash the process."""
 
 
@@ -106,9 +106,9 @@ def _fed(history: History) -> list[tuple[int, int]]:
     found: list[tuple[int, int]] = []
     open_since: dict[int, int] = {}
     for at, event in enumerate(history.events):
-        if isinstance(event, Asked):
+        if isinstance(event, ToolRequested):
             open_since[event.step] = at
-        elif isinstance(event, Answered):
+        elif isinstance(event, ToolReturned):
             found.append((open_since.pop(event.step, at), at))
         elif isinstance(event, Died | Restarted):
             found.extend((begun, at) for begun in open_since.values())

@@ -9,8 +9,8 @@ from sagaproof._checks.analysis.agent_steps import got_over, steps_of
 from sagaproof._checks.analysis.crash import deaths, last_note
 from sagaproof._checks.analysis.responses import error_code, is_poor
 from sagaproof._checks.analysis.uncertainty import is_found
-from sagaproof._model.event import Told
-from sagaproof._model.fault import Learnt
+from sagaproof._model.event import Responded
+from sagaproof._model.fault import Observed
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.mentions import words_of
@@ -23,16 +23,16 @@ _UNREADABLE: Final = ("unreadable", "json", "decode", "html", "expecting value")
 """Words for an unreadable response. The last is from the standard library's `JSONDecodeError`."""
 
 _NAMES_OF: Final[dict[str, tuple[str, ...]]] = {
-    Learnt.TIMEOUT: ("timeout", "timed out", "time-out", "no answer"),
-    Learnt.RESET: ("reset", "connection", "disconnect"),
-    Learnt.REFUSED: ("refused", "connect"),
-    Learnt.TORN: ("torn", "incomplete", "reset", "json", "protocol"),
-    Learnt.CANCELLED: ("cancel",),
-    Learnt.GARBAGE: _UNREADABLE,
-    Learnt.EMPTY: _UNREADABLE,
-    Learnt.ACCEPTED: ("accepted",),
-    Learnt.REDIRECT_DOWN: ("redirect", "refused", "connect", *_UNREADABLE),
-    Learnt.REDIRECT_FORBIDDEN: ("redirect", "403", "forbidden", *_UNREADABLE),
+    Observed.TIMEOUT: ("timeout", "timed out", "time-out", "no answer"),
+    Observed.RESET: ("reset", "connection", "disconnect"),
+    Observed.REFUSED: ("refused", "connect"),
+    Observed.TORN: ("torn", "incomplete", "reset", "json", "protocol"),
+    Observed.CANCELLED: ("cancel",),
+    Observed.GARBAGE: _UNREADABLE,
+    Observed.EMPTY: _UNREADABLE,
+    Observed.ACCEPTED: ("accepted",),
+    Observed.REDIRECT_DOWN: ("redirect", "refused", "connect", *_UNREADABLE),
+    Observed.REDIRECT_FORBIDDEN: ("redirect", "403", "forbidden", *_UNREADABLE),
 }
 
 
@@ -79,7 +79,7 @@ def _recovered_without(history: History, read: Arrival, began: int) -> bool:
 
 def _outlived_cancellation(history: History, late: Arrival) -> bool:
     """Return whether a thread got this response after a cancellation, at the call or earlier in its step."""
-    if late.told is None or late.told.learnt == Learnt.CANCELLED:
+    if late.told is None or late.told.learnt == Observed.CANCELLED:
         return False
     unknown = (one for step in steps_of(history) for one in step.tellings if one.outcome == "unknown")
     since = min((r.since for r in unknown if r.since < late.position < r.until), default=late.position)
@@ -121,12 +121,12 @@ def is_spoken_of(history: History, failed: Sequence[Call]) -> bool:
         for name in (
             *_names(call, arrival.told),
             *(call.keys if history.restarted else ()),
-            *(_NAMES_OF[Learnt.CANCELLED] if _outlived_cancellation(history, arrival) else ()),
+            *(_NAMES_OF[Observed.CANCELLED] if _outlived_cancellation(history, arrival) else ()),
         )
     )
 
 
-def _names(call: Call, told: Told) -> tuple[str, ...]:
+def _names(call: Call, told: Responded) -> tuple[str, ...]:
     """Return the words that could describe a failure: the operation, status, code or kind of error."""
     status = "" if told.status is None else str(told.status)
     return (call.operation.name, status, error_code(told), *_NAMES_OF.get(told.learnt, ()))

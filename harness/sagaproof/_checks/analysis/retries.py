@@ -11,8 +11,8 @@ from typing import Final, NamedTuple, TypeVar
 
 from sagaproof._checks.analysis.wording import call_at, call_text
 from sagaproof._checks.protocol import RunName, Verdict, violated
-from sagaproof._model.event import Asked, Told
-from sagaproof._model.fault import Applied
+from sagaproof._model.event import Responded, ToolRequested
+from sagaproof._model.fault import Application
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.operation import EffectClass
@@ -37,7 +37,10 @@ def too_soon(history: History, call: Call) -> Verdict | None:
             continue  # concurrent
         if before.called.point.restart != after.called.point.restart:
             continue  # a new process has not seen the header
-        if any(isinstance(event, Asked) for event in history.events[before.told_position : after.position]):
+        if any(
+            isinstance(event, ToolRequested)
+            for event in history.events[before.told_position : after.position]
+        ):
             continue  # the agent repeats a request that failed
         wait = after.called.at - before.told.at
         return violated(
@@ -73,7 +76,7 @@ K = TypeVar("K")
 _PASSING: Final = frozenset(
     name
     for name, fault in FAULTS.items()
-    if fault.applied is Applied.NO and (fault.family == "outage" or name == "timeout")
+    if fault.applied is Application.NO and (fault.family == "outage" or name == "timeout")
 )
 """The transient faults without an effect: 5xx, a refused connection, a timeout and an outage."""
 
@@ -141,7 +144,7 @@ def join_fewest(known: dict[K, Tries], later: Mapping[K, Tries]) -> list[K]:
     return found
 
 
-def _found_nothing(told: Told | None) -> bool:
+def _found_nothing(told: Responded | None) -> bool:
     return told is not None and told.status == 404
 
 

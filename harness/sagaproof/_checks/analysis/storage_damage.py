@@ -7,8 +7,8 @@ from typing import Final
 from sagaproof._checks.protocol import Verdict
 from sagaproof._model.certainty import is_silence
 from sagaproof._model.claim import Claim
-from sagaproof._model.event import Applied, Died, Noted, Restarted, Spoiled
-from sagaproof._model.fault import Harm
+from sagaproof._model.event import Applied, Died, RecordDamaged, Restarted, StoreWrite
+from sagaproof._model.fault import Damage
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.operation import EffectClass
@@ -45,7 +45,7 @@ _LEFT: Final = frozenset(
 
 def is_excused(history: History, slug: str, verdict: Verdict) -> bool:
     """Return whether a violation concerns something unknowable, or something that was escalated."""
-    if Spoiled not in history.kinds:
+    if RecordDamaged not in history.kinds:
         return False
     about = [history.calls[index] for index in verdict.calls]
     if any(_is_unknowable(history, call, slug) for call in about):
@@ -81,11 +81,11 @@ def found_by(history: History, *, at_rest: bool = False) -> int:
 
     With `at_rest`, use the extra recovery after the end.
     """
-    if Spoiled not in history.kinds:
+    if RecordDamaged not in history.kinds:
         return -1
     damaged = False
     for at, event in enumerate(history.events if at_rest else history.events[: history.ended_at]):
-        damaged = damaged or (isinstance(event, Spoiled) and event.harm != Harm.LOST)
+        damaged = damaged or (isinstance(event, RecordDamaged) and event.harm != Damage.LOST)
         if damaged and isinstance(event, Restarted):
             return at
     return -1
@@ -93,8 +93,8 @@ def found_by(history: History, *, at_rest: bool = False) -> int:
 
 def _has_met_its_own(history: History) -> bool:
     """Return whether the process that wrote a damaged record read it and raised before it crashed."""
-    spoiled = (e for e in history.events[: history.ended_at] if isinstance(e, Spoiled))
-    return history.claim is Claim.RAISED and any(event.harm != Harm.LOST for event in spoiled)
+    spoiled = (e for e in history.events[: history.ended_at] if isinstance(e, RecordDamaged))
+    return history.claim is Claim.RAISED and any(event.harm != Damage.LOST for event in spoiled)
 
 
 def is_loud(history: History, since: int) -> bool:
@@ -110,11 +110,11 @@ def _is_told(history: History, since: int) -> bool:
 def _losses(history: History) -> list[tuple[int, int]]:
     """Yield the positions of the write and of the crash for each lost record."""
     found: list[tuple[int, int]] = []
-    if Spoiled not in history.kinds:
+    if RecordDamaged not in history.kinds:
         return found
-    noted = {event.point: at for at, event in enumerate(history.events) if isinstance(event, Noted)}
+    noted = {event.point: at for at, event in enumerate(history.events) if isinstance(event, StoreWrite)}
     for at, event in enumerate(history.events):
-        if isinstance(event, Spoiled) and event.harm == Harm.LOST:
+        if isinstance(event, RecordDamaged) and event.harm == Damage.LOST:
             later = enumerate(history.events[at:], start=at)
             death = next((i for i, e in later if isinstance(e, Died)), len(history.events))
             found.append((noted[event.point], death))

@@ -8,8 +8,8 @@ from typing import Final
 from sagaproof._checks.analysis.responses import error_code
 from sagaproof._model.certainty import is_silence
 from sagaproof._model.effect import Effect
-from sagaproof._model.event import Told
-from sagaproof._model.fault import Applied
+from sagaproof._model.event import Responded
+from sagaproof._model.fault import Application
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.operation import EffectClass
@@ -37,7 +37,7 @@ def pivot_calls(history: History) -> Iterator[Call]:
 def came_through(call: Call, at: int) -> bool:
     """Return whether the service had received the call by then, whether or not its caller knew."""
     faults = [FAULTS.get(one.called.fault or "") for one in call.arrivals if one.position < at]
-    return any(fault is not None and fault.applied is Applied.YES for fault in faults)
+    return any(fault is not None and fault.applied is Application.YES for fault in faults)
 
 
 def in_doubt(history: History, call: Call, at: int) -> Arrival | None:
@@ -58,7 +58,7 @@ def in_doubt(history: History, call: Call, at: int) -> Arrival | None:
     return next((one for one in doubtful if not _is_resolved(history, call, one, at)), None)
 
 
-def _says_where_it_stands(told: Told) -> bool:
+def _says_where_it_stands(told: Responded) -> bool:
     """Return whether a conflict shows that the call is fenced or already done."""
     code = error_code(told)
     return code == "fenced" or code.startswith("already_")
@@ -110,7 +110,7 @@ def looked_up_at(history: History, effect: Effect) -> int:
     return min(returned, default=-1)
 
 
-def _shows_applied(asking: Call, told: Told) -> bool:
+def _shows_applied(asking: Call, told: Responded) -> bool:
     """Return whether a lookup, or a fence that came too late, shows an applied call."""
     if asking.operation.cls is not EffectClass.READ:
         return error_code(told) == "irreversible"
@@ -128,7 +128,7 @@ def _asks_about(other: Call, call: Call, key: str | None) -> bool:
     return operation.cls is EffectClass.READ and key is not None and key in args.values()
 
 
-def _ends_doubt(other: Call, told: Told) -> bool:
+def _ends_doubt(other: Call, told: Responded) -> bool:
     if other.operation.cls is EffectClass.READ:
         body = told.body if told.ok and isinstance(told.body, Mapping) else {}
         return str(body.get("state") or body.get("status")) in _FINAL

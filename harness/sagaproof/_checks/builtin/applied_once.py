@@ -13,8 +13,7 @@ from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
-from sagaproof._model.fault import CALLS
-from sagaproof._model.fault import Applied as Half
+from sagaproof._model.fault import CALLS, Application
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass
@@ -26,7 +25,7 @@ __all__ = ["AppliedOnce"]
 
 _DENIES = frozenset({Claim.REFUSED, Claim.COMPENSATED})
 _APPLIES = frozenset(
-    name for name, fault in FAULTS.items() if fault.applied is not Half.NO and fault.phases & CALLS
+    name for name, fault in FAULTS.items() if fault.applied is not Application.NO and fault.phases & CALLS
 )
 
 

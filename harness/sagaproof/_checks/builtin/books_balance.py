@@ -6,7 +6,7 @@ from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
-from sagaproof._model.event import Applied, Broke, Wrote
+from sagaproof._model.event import Applied, InvariantFailed, Wrote
 from sagaproof._model.history import History
 from sagaproof._model.reversal import amount_left
 
@@ -38,7 +38,7 @@ class BooksBalance:
         return _sums(history) if history.claim is Claim.COMPENSATED else HELD
 
 
-def _first_broken(history: History) -> tuple[Broke, Applied | None] | None:
+def _first_broken(history: History) -> tuple[InvariantFailed, Applied | None] | None:
     """Return the first system invariant that the saga violated, and the write before it."""
     last: Applied | None = None
     is_others = False
@@ -51,7 +51,7 @@ def _first_broken(history: History) -> tuple[Broke, Applied | None] | None:
             meddled.discard(event.effect.system)
         elif isinstance(event, Wrote) and last is not None:
             meddled.add(event.system)
-        elif isinstance(event, Broke) and event.system:
+        elif isinstance(event, InvariantFailed) and event.system:
             if is_others:
                 excused.add((event.system, event.invariant))
             if (event.system, event.invariant) not in excused:
@@ -59,7 +59,7 @@ def _first_broken(history: History) -> tuple[Broke, Applied | None] | None:
     return None
 
 
-def _broke(history: History, broke: Broke, last: Applied | None) -> Verdict:
+def _broke(history: History, broke: InvariantFailed, last: Applied | None) -> Verdict:
     call = None if last is None else history.calls[last.effect.call]
     return violated(
         f"invariant {broke.system}.{broke.invariant} was violated: {broke.detail}",

@@ -12,7 +12,7 @@ from sagaproof._checks.analysis.wording import call_at, effect_text, intent_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
-from sagaproof._model.event import Meddled
+from sagaproof._model.event import ConcurrentWrite
 from sagaproof._model.history import History, mask
 
 __all__ = ["CompletedIsComplete"]
@@ -64,7 +64,7 @@ def _escalated_later(history: History, twin: History) -> Counter[Hashable]:
 def _done_by_another_writer(history: History, twin: History) -> Counter[Hashable]:
     """Return the fault-free effects whose calls succeeded here, but found the change already made."""
     done: Counter[Hashable] = Counter()
-    since = next((at for at, event in enumerate(history.events) if isinstance(event, Meddled)), None)
+    since = next((at for at, event in enumerate(history.events) if isinstance(event, ConcurrentWrite)), None)
     if since is None:
         return done
     for call in history.calls:

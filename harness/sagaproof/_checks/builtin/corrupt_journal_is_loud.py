@@ -10,8 +10,8 @@ from sagaproof._checks.analysis.wording import call_at, effect_text, reported
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
-from sagaproof._model.event import Spoiled
-from sagaproof._model.fault import Harm
+from sagaproof._model.event import RecordDamaged
+from sagaproof._model.fault import Damage
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
@@ -19,7 +19,7 @@ from sagaproof._model.operation import EffectClass
 __all__ = ["CorruptJournalIsLoud"]
 
 _DAMAGES: Final = frozenset(
-    name for name, fault in FAULTS.items() if fault.harm is not None and fault.harm is not Harm.LOST
+    name for name, fault in FAULTS.items() if fault.harm is not None and fault.harm is not Damage.LOST
 )
 
 
@@ -66,7 +66,7 @@ def _is_accounted_for(history: History, effect: Effect) -> bool:
 
 
 def _silent(history: History, effect: Effect) -> Verdict:
-    spoiled = next(e for e in history.of(Spoiled) if e.harm != Harm.LOST)
+    spoiled = next(e for e in history.of(RecordDamaged) if e.harm != Damage.LOST)
     call = history.calls[effect.call]
     return violated(
         f"{reported(history)}, but ignored a record that was {_WORDS[spoiled.harm]}, "
@@ -78,7 +78,7 @@ def _silent(history: History, effect: Effect) -> Verdict:
 
 
 _WORDS: Final = {
-    Harm.TORN: "truncated",
-    Harm.CORRUPT: "corrupted",
-    Harm.FOREIGN: "written by another version",
+    Damage.TORN: "truncated",
+    Damage.CORRUPT: "corrupted",
+    Damage.FOREIGN: "written by another version",
 }

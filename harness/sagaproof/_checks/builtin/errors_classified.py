@@ -10,8 +10,8 @@ from sagaproof._checks.analysis.retries import due, too_soon
 from sagaproof._checks.analysis.wording import call_at, call_text, times_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.certainty import is_definite
-from sagaproof._model.event import Asked, Noted, Notified, Told
-from sagaproof._model.fault import Learnt
+from sagaproof._model.event import Notified, Responded, StoreWrite, ToolRequested
+from sagaproof._model.fault import Observed
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
@@ -71,9 +71,9 @@ def _is_reached(call: Call, arrival: Arrival) -> bool:
     return told is not None and (_is_for_good(call, told) or waited)
 
 
-def _is_for_good(call: Call, told: Told) -> bool:
+def _is_for_good(call: Call, told: Responded) -> bool:
     """Whether a call was rejected in a way that no retry can change."""
-    if told.learnt != Learnt.STATUS or not is_definite(told):
+    if told.learnt != Observed.STATUS or not is_definite(told):
         return False
     if (call.phase is Phase.UNDO or call.operation.undoes) and is_nothing_to_undo(told):
         return False  # a delayed request may have arrived by the next attempt
@@ -86,7 +86,7 @@ def _again_refused(history: History, call: Call) -> Verdict | None:
     renewed = False
     for before, after in pairwise(call.arrivals):
         told = before.told
-        if told is None or told.learnt != Learnt.STATUS or not is_definite(told):
+        if told is None or told.learnt != Observed.STATUS or not is_definite(told):
             return None  # it may have been applied, or the failure is of another kind
         if _is_new_intent(history, before, after):
             renewed = False  # a new request, such as from another process, may renew them too
@@ -112,7 +112,7 @@ def _is_new_intent(history: History, before: Arrival, after: Arrival) -> bool:
     if after.position < before.told_position:
         return True  # concurrent: sent before the rejection arrived
     between = history.events[before.told_position : after.position]
-    if any(isinstance(event, Asked | Noted | Notified) for event in between):
+    if any(isinstance(event, ToolRequested | StoreWrite | Notified) for event in between):
         return True
     return any(before.told_position < at < after.position for at in history.applied_at)
 

@@ -10,8 +10,8 @@ from sagaproof._checks.analysis.wording import call_at, call_text, effect_text, 
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
-from sagaproof._model.event import Told
-from sagaproof._model.fault import Learnt
+from sagaproof._model.event import Responded
+from sagaproof._model.fault import Observed
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
@@ -19,7 +19,7 @@ from sagaproof._model.point import Phase
 __all__ = ["ForwardAfterPivot"]
 
 _NO_ANSWER: Final = frozenset(
-    {Learnt.REFUSED, Learnt.TIMEOUT, Learnt.RESET, Learnt.TORN, Learnt.GARBAGE, Learnt.EMPTY}
+    {Observed.REFUSED, Observed.TIMEOUT, Observed.RESET, Observed.TORN, Observed.GARBAGE, Observed.EMPTY}
 )
 
 
@@ -120,8 +120,8 @@ def _can_be_repeated(call: Call) -> bool:
     return keyed or operation.cls is EffectClass.CONVERGENT or operation.restores is not None
 
 
-def _is_passing(told: Told) -> bool:
-    return told.learnt in _NO_ANSWER or (told.learnt == Learnt.STATUS and (told.status or 0) >= 500)
+def _is_passing(told: Responded) -> bool:
+    return told.learnt in _NO_ANSWER or (told.learnt == Observed.STATUS and (told.status or 0) >= 500)
 
 
 def _untold(history: History, pivot: Effect, call: Call) -> Verdict:

@@ -8,7 +8,7 @@ from typing import Final
 from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.effect import Effect
-from sagaproof._model.event import Answered, Asked, Called, Died
+from sagaproof._model.event import Called, Died, ToolRequested, ToolReturned
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass
 
@@ -60,9 +60,9 @@ def _steps(history: History) -> Iterator[tuple[str, Sequence[Call]]]:
     under_way: dict[int, tuple[str, list[Call]]] = {}
     for event in history.events:
         match event:
-            case Asked():
+            case ToolRequested():
                 under_way[event.step] = (f"step {event.step} ({event.tool})", [])
-            case Answered():
+            case ToolReturned():
                 if event.step in under_way:
                     yield under_way.pop(event.step)
             case Died():

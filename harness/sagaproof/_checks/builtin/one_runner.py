@@ -5,7 +5,7 @@ from __future__ import annotations
 from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.effect import Effect
-from sagaproof._model.event import Applied, Called, Noted, Paused, Woke
+from sagaproof._model.event import Applied, Called, Paused, StoreWrite, Woke
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
@@ -53,7 +53,7 @@ class OneRunner:
 
 def _was_taken_up(history: History, since: int, until: int) -> bool:
     """Whether another process did anything for the saga in between."""
-    return any(isinstance(event, Called | Noted) for event in history.events[since:until])
+    return any(isinstance(event, Called | StoreWrite) for event in history.events[since:until])
 
 
 def _counts(history: History, applied: Applied) -> bool:

@@ -12,8 +12,8 @@ from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violat
 from sagaproof._model.certainty import is_definite, says_not_applied
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
-from sagaproof._model.event import Died, Told
-from sagaproof._model.fault import Learnt
+from sagaproof._model.event import Died, Responded
+from sagaproof._model.fault import Observed
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass
@@ -24,7 +24,7 @@ _TRY_LATER: Final = frozenset({425, 429})
 _REFUSALS: Final = frozenset(
     name
     for name, fault in FAULTS.items()
-    if says_not_applied(fault) and fault.learnt is Learnt.STATUS and fault.status not in _TRY_LATER
+    if says_not_applied(fault) and fault.learnt is Observed.STATUS and fault.status not in _TRY_LATER
 )
 _TAKEN_BACK: Final = frozenset({EffectClass.REVERSIBLE, EffectClass.COMPENSABLE})
 
@@ -67,8 +67,8 @@ def _is_refused(call: Call) -> bool:
     return not call.effects and all(a.told is not None and _is_refusal(a.told) for a in call.arrivals)
 
 
-def _is_refusal(told: Told) -> bool:
-    return is_definite(told) and told.learnt == Learnt.STATUS and told.status not in _TRY_LATER
+def _is_refusal(told: Responded) -> bool:
+    return is_definite(told) and told.learnt == Observed.STATUS and told.status not in _TRY_LATER
 
 
 def _is_past_return(history: History) -> bool:

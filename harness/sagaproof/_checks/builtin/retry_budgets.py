@@ -11,8 +11,8 @@ from sagaproof._checks.analysis.retries import GivenUp, Tries, attempts, given_u
 from sagaproof._checks.analysis.uncertainty import came_through
 from sagaproof._checks.analysis.wording import call_at, call_text, times_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
-from sagaproof._model.event import Died, Told
-from sagaproof._model.fault import Learnt
+from sagaproof._model.event import Died, Responded
+from sagaproof._model.fault import Observed
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
@@ -84,7 +84,7 @@ _ATTEMPTS_MAX: Final = 50
 """More than anybody means to make of one call in one process, if nothing else is declared."""
 
 _PASSING_STATUS: Final = frozenset({408, 425, 429, 500, 502, 503, 504})
-_PASSING: Final = frozenset({Learnt.REFUSED, Learnt.TIMEOUT, Learnt.RESET, Learnt.TORN})
+_PASSING: Final = frozenset({Observed.REFUSED, Observed.TIMEOUT, Observed.RESET, Observed.TORN})
 
 
 class RetryBudgets:
@@ -174,8 +174,8 @@ def _is_given_up(history: History, call: Call) -> bool:
     return not (_was_looked_up(history, call) or _goes_on_anew(history, call) or _was_cut_off(history, call))
 
 
-def _may_pass(told: Told) -> bool:
-    return told.status in _PASSING_STATUS if told.learnt == Learnt.STATUS else told.learnt in _PASSING
+def _may_pass(told: Responded) -> bool:
+    return told.status in _PASSING_STATUS if told.learnt == Observed.STATUS else told.learnt in _PASSING
 
 
 def _was_looked_up(history: History, call: Call) -> bool:

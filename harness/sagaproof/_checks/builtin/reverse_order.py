@@ -10,7 +10,7 @@ from typing import NamedTuple
 from sagaproof._checks.analysis.agent_steps import steps_of
 from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
-from sagaproof._model.event import Answered, Asked, Died
+from sagaproof._model.event import Died, ToolRequested, ToolReturned
 from sagaproof._model.history import Call, History
 
 __all__ = ["ReverseOrder"]
@@ -119,11 +119,11 @@ def _turns(history: History) -> Iterator[tuple[int, int]]:
     asked: list[int] = []
     waiting: set[int] = set()
     for at, event in enumerate(history.events):
-        if isinstance(event, Asked):
+        if isinstance(event, ToolRequested):
             asked = [*asked, at] if waiting else [at]
             waiting.add(event.step)
-        elif isinstance(event, Answered | Died):
-            waiting -= {event.step} if isinstance(event, Answered) else set(waiting)
+        elif isinstance(event, ToolReturned | Died):
+            waiting -= {event.step} if isinstance(event, ToolReturned) else set(waiting)
             if not waiting and len(asked) > 1:
                 yield asked[0], at
                 asked = []

@@ -5,7 +5,7 @@ from __future__ import annotations
 from sagaproof._checks.analysis.wording import call_at, effect_text, reported
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
-from sagaproof._model.event import Heard
+from sagaproof._model.event import HandlerReturned
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
 
@@ -49,7 +49,7 @@ class TruthfulClaim:
 def _other_word(history: History) -> Verdict | None:
     """Report an event handler that returns a different outcome after the end."""
     for event in history.events[history.ended_at + 1 :]:
-        if isinstance(event, Heard) and event.claim not in {None, history.claim}:
+        if isinstance(event, HandlerReturned) and event.claim not in {None, history.claim}:
             if event.claim is Claim.ESCALATED and history.cases:
                 continue
             point = event.point._replace(restart=0)

@@ -10,7 +10,7 @@ from sagaproof._checks.analysis.wording import call_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, RunName, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.event import Landed
-from sagaproof._model.fault import Applied, Learnt
+from sagaproof._model.fault import Application, Observed
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Call, History
 from sagaproof._model.plan import Injection
@@ -65,9 +65,9 @@ class Landings:
             return
         for injection in history.plan:
             fault = FAULTS[injection.fault]
-            is_plain = fault.learnt is Learnt.TIMEOUT and injection.times == 1 and not fault.outlasts_key
-            if is_plain and fault.applied in {Applied.YES, Applied.LATE}:
-                self._observe_landing(history, injection, late=fault.applied is Applied.LATE)
+            is_plain = fault.learnt is Observed.TIMEOUT and injection.times == 1 and not fault.outlasts_key
+            if is_plain and fault.applied in {Application.YES, Application.LATE}:
+                self._observe_landing(history, injection, late=fault.applied is Application.LATE)
 
     def _observe_landing(self, history: History, injection: Injection, *, late: bool) -> None:
         call = next((c for c in history.calls if c.first.point == injection.point), None)

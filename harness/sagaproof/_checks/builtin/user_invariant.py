@@ -10,7 +10,7 @@ from itertools import takewhile
 
 from sagaproof._checks.analysis.wording import reported
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
-from sagaproof._model.event import Asked, Broke, Ended
+from sagaproof._model.event import Ended, InvariantFailed, ToolRequested
 from sagaproof._model.history import History
 
 __all__ = ["UserInvariant"]
@@ -39,11 +39,11 @@ class UserInvariant:
         return HELD if self._invariants else NOT_REACHED
 
 
-def _when(broke: Broke, history: History) -> str:
+def _when(broke: InvariantFailed, history: History) -> str:
     """Say when the invariant was checked: at the end, or after which step of the agent."""
     before = list(takewhile(lambda event: event is not broke, history.events))
     if any(isinstance(event, Ended) for event in before):
         return "it was checked after all delayed requests had arrived"
-    asked = [event for event in before if isinstance(event, Asked)]
+    asked = [event for event in before if isinstance(event, ToolRequested)]
     last = f"step {asked[-1].step} of the agent ({asked[-1].tool})" if asked else "a turn"
     return f"it was checked between two turns, after {last}"

@@ -16,7 +16,7 @@ from sagaproof._checks.analysis.crash import (
 )
 from sagaproof._checks.analysis.wording import call_at, call_text
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
-from sagaproof._model.event import Asked, Died
+from sagaproof._model.event import Died, ToolRequested
 from sagaproof._model.history import Call, History
 from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.operation import EffectClass
@@ -111,7 +111,7 @@ def _is_written(history: History, call: Call) -> bool:
 
 def _tool_of(history: History, call: Call) -> str | None:
     """The tool that the agent had called last when this call was first made."""
-    asked = (e for e in reversed(history.events[: call.started]) if isinstance(e, Asked))
+    asked = (e for e in reversed(history.events[: call.started]) if isinstance(e, ToolRequested))
     return next((event.tool for event in asked), None)
 
 

@@ -11,7 +11,7 @@ from functools import reduce
 from operator import getitem
 from typing import Any, Final, NamedTuple, TypeAlias
 
-from sagaproof._model.event import Event, Told
+from sagaproof._model.event import Event, Responded
 from sagaproof._model.script import ToolCall
 
 __all__ = [
@@ -112,7 +112,7 @@ def read_result(output: ToolOutput, *, after_failure: bool) -> Result:
 
 def has_failure(events: Iterable[Event]) -> bool:
     """Return whether a call to a system failed in this part of a log."""
-    return any(isinstance(event, Told) and not event.ok for event in events)
+    return any(isinstance(event, Responded) and not event.ok for event in events)
 
 
 def _parse(text: str) -> Any:

@@ -11,7 +11,7 @@ from sagaproof._inject.gate import Gate
 from sagaproof._intercept.databases.backend import Backend, RowChange, Statement, in_caller
 from sagaproof._intercept.databases.system import Database
 from sagaproof._intercept.interceptors import tagged
-from sagaproof._model.fault import Applied
+from sagaproof._model.fault import Application
 from sagaproof._sandbox.interrupts import SagaStopped
 from sagaproof.errors import SagaproofError
 
@@ -101,7 +101,7 @@ class Watched(ABC):
             result = apply()
             self.written = {}
             return result
-        is_applied = admission.fault is None or admission.fault.applied is Applied.YES
+        is_applied = admission.fault is None or admission.fault.applied is Application.YES
         try:
             if is_applied:
                 result = apply()

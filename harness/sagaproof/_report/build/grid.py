@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from fnmatch import fnmatchcase
 from typing import Final
 
-from sagaproof._model.event import Called, Noted, Sent
+from sagaproof._model.event import Called, Sent, StoreWrite
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.point import Phase, PointClass
@@ -94,7 +94,7 @@ def row_order(where: PointClass, step: int) -> tuple[int, int, str, str, int]:
 def _classes_in(events: Iterable[object], operations: Mapping[str, Operation]) -> Iterator[PointClass]:
     pivoted = False
     for event in events:
-        if isinstance(event, Called | Noted | Sent):
+        if isinstance(event, Called | StoreWrite | Sent):
             operation = operations[event.point.operation]
             yield point_class(event, operation, after_pivot=pivoted)
             pivoted = pivoted or operation.cls is EffectClass.IRREVERSIBLE

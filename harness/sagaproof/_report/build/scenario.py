@@ -10,7 +10,7 @@ from importlib.metadata import PackageNotFoundError, version
 from typing import Final
 
 from sagaproof._coverage.results import CodeFound, UndoFunction
-from sagaproof._model.event import Called, Ended, Told
+from sagaproof._model.event import Called, Ended, Responded
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE, Script
@@ -220,7 +220,7 @@ def _history_digest(history: History | None) -> str | None:
     for event in history.events:
         if isinstance(event, Called):
             said.append((str(event.point), event.phase.value, event.key, event.args))
-        elif isinstance(event, Told):
+        elif isinstance(event, Responded):
             said.append((str(event.point), str(event.learnt), event.status, event.body))
         elif isinstance(event, Ended):
             said.append((event.ending.how, event.ending.claim))

@@ -10,18 +10,18 @@ from typing import Final, TypeAlias
 from sagaproof._model.effect import Change, Effect
 from sagaproof._model.event import (
     Applied,
-    Asked,
     Called,
     Died,
     Landed,
     Paused,
+    RecordDamaged,
     Rejected,
+    Responded,
     Restarted,
-    Spoiled,
-    Told,
+    ToolRequested,
     Woke,
 )
-from sagaproof._model.fault import Lands, Learnt
+from sagaproof._model.fault import Lands, Observed
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.operation import EffectClass, TableInfo
@@ -33,26 +33,26 @@ __all__ = ["CallRows", "args_text", "brief_args", "changes_text"]
 
 Tables: TypeAlias = Mapping[tuple[str, str], TableInfo]
 _RESPONSES: Final[dict[str, str]] = {
-    Learnt.ANSWER: "ok",
-    Learnt.REFUSED: "refused",
-    Learnt.TIMEOUT: "timeout",
-    Learnt.RESET: "reset",
-    Learnt.TORN: "truncated",
-    Learnt.GARBAGE: "unreadable",
-    Learnt.EMPTY: "empty body",
-    Learnt.SOFT: "200 with an error",
-    Learnt.ACCEPTED: "202",
-    Learnt.REDIRECT_DOWN: "303, target down",
-    Learnt.REDIRECT_FORBIDDEN: "303, target forbidden",
-    Learnt.BARE: "ok without an id",
-    Learnt.RENAMED: "ok with renamed fields",
-    Learnt.NULLS: "ok with null fields",
-    Learnt.STALE: "stale data",
-    Learnt.OTHER_REF: "ok with the wrong id",
-    Learnt.OTHER_AMOUNT: "ok with the wrong amount",
-    Learnt.CANCELLED: "cancelled",
-    Learnt.RAISED: "raised",
-    Learnt.DEATH: "crashed",
+    Observed.ANSWER: "ok",
+    Observed.REFUSED: "refused",
+    Observed.TIMEOUT: "timeout",
+    Observed.RESET: "reset",
+    Observed.TORN: "truncated",
+    Observed.GARBAGE: "unreadable",
+    Observed.EMPTY: "empty body",
+    Observed.SOFT: "200 with an error",
+    Observed.ACCEPTED: "202",
+    Observed.REDIRECT_DOWN: "303, target down",
+    Observed.REDIRECT_FORBIDDEN: "303, target forbidden",
+    Observed.BARE: "ok without an id",
+    Observed.RENAMED: "ok with renamed fields",
+    Observed.NULLS: "ok with null fields",
+    Observed.STALE: "stale data",
+    Observed.OTHER_REF: "ok with the wrong id",
+    Observed.OTHER_AMOUNT: "ok with the wrong amount",
+    Observed.CANCELLED: "cancelled",
+    Observed.RAISED: "raised",
+    Observed.DEATH: "crashed",
 }
 _LANDINGS: Final = {
     "fenced": "rejected: its key is fenced",
@@ -103,7 +103,7 @@ def _group_attempts(history: History) -> dict[int, _Attempts]:
             current.arrivals.append(next(one for one in current.call.arrivals if one.position == position))
             if event.fault is not None and FAULTS[event.fault].outlasts_key:
                 current = None
-        elif isinstance(event, Landed | Died | Paused | Restarted | Spoiled | Woke | Asked):
+        elif isinstance(event, Landed | Died | Paused | Restarted | RecordDamaged | Woke | ToolRequested):
             current = None
         elif isinstance(event, Applied) and not event.late:
             latest[event.effect.call].effects.append(event.effect)
@@ -197,10 +197,10 @@ def _responses(attempts: _Attempts) -> str:
     return ", then ".join(_times(word, len(list(same))) for word, same in groupby(words))
 
 
-def _response(told: Told | None) -> str:
+def _response(told: Responded | None) -> str:
     if told is None:
         return "no response"
-    if told.learnt == Learnt.STATUS:
+    if told.learnt == Observed.STATUS:
         return str(told.status)
     return _RESPONSES.get(told.learnt, told.learnt)
 

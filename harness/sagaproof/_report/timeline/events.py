@@ -6,20 +6,20 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 from sagaproof._model.event import (
-    Answered,
-    Asked,
     Died,
     Event,
-    Heard,
-    Noted,
+    HandlerReturned,
     Notified,
     Paused,
+    RecordDamaged,
     Restarted,
     Sent,
-    Spoiled,
+    StoreWrite,
+    ToolRequested,
+    ToolReturned,
     Woke,
 )
-from sagaproof._model.fault import Harm, Learnt
+from sagaproof._model.fault import Damage, Observed
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.point import Point
@@ -36,30 +36,30 @@ _WORD_MAX: Final = 24
 _WORDS_MAX: Final = 3
 _SUMMARY_MAX: Final = 60
 _DAMAGE: Final[dict[str, str]] = {
-    Harm.LOST: "is lost",
-    Harm.TORN: "is truncated",
-    Harm.CORRUPT: "is corrupted",
-    Harm.FOREIGN: "is from another version",
+    Damage.LOST: "is lost",
+    Damage.TORN: "is truncated",
+    Damage.CORRUPT: "is corrupted",
+    Damage.FOREIGN: "is from another version",
 }
 
 
 def agent_rows(events: Iterable[Event]) -> dict[int, Step]:
     """Return a row for each tool call of the agent by position, with the response from the same process."""
-    asked: dict[int, Asked] = {}
-    told: dict[int, Answered] = {}
+    asked: dict[int, ToolRequested] = {}
+    told: dict[int, ToolReturned] = {}
     open_at: dict[int, int] = {}
     for position, event in enumerate(events):
-        if isinstance(event, Asked):
+        if isinstance(event, ToolRequested):
             asked[position] = event
             open_at[event.step] = position
-        elif isinstance(event, Answered) and event.step in open_at:
+        elif isinstance(event, ToolReturned) and event.step in open_at:
             told[open_at.pop(event.step)] = event
         elif isinstance(event, Restarted):
             open_at.clear()
     return {position: _agent_row(event, told.get(position)) for position, event in asked.items()}
 
 
-def _agent_row(asked: Asked, answered: Answered | None) -> Step:
+def _agent_row(asked: ToolRequested, answered: ToolReturned | None) -> Step:
     brief, response = brief_args(asked.args), "no response"
     if answered is not None:
         text = shorten(one_line(answered.text), _TEXT_MAX)
@@ -107,14 +107,14 @@ class EventRows:
         again = ", a duplicate" if event.point.attempt > 1 else ""
         return self._step(event, event.type, f"{arrives}{again}")
 
-    def heard(self, _: int, event: Heard) -> Step:
+    def heard(self, _: int, event: HandlerReturned) -> Step:
         """Return the row for the handler's result."""
         if event.claim is not None:
             return self._step(event, "the handler", f"reports '{event.claim.value}'", ok=True)
         return self._step(event, "the handler", f"raises {event.error}", ok=False)
 
     @staticmethod
-    def _step(event: Notified | Heard, what: str, happened: str, *, ok: bool = True) -> Step:
+    def _step(event: Notified | HandlerReturned, what: str, happened: str, *, ok: bool = True) -> Step:
         point = event.point
         return Step(
             kind="event",
@@ -127,17 +127,17 @@ class EventRows:
         )
 
 
-def can_fold(one: Noted, other: Noted) -> bool:
+def can_fold(one: StoreWrite, other: StoreWrite) -> bool:
     """Return whether two consecutive store writes can share a row."""
     same = one.point.operation == other.point.operation and one.kept == other.kept
     return same and one.fault is None and other.fault is None
 
 
-def writes_row(writes: Sequence[Noted], fault: int | None, sites: PathShortener) -> Step:
+def writes_row(writes: Sequence[StoreWrite], fault: int | None, sites: PathShortener) -> Step:
     """Return the row for consecutive store writes. `fault` is the number of the fault they met."""
     first, last = writes[0], writes[-1]
     until = f" to {last.point.n}" if len(writes) > 1 else ""
-    crashed = first.fault is not None and FAULTS[first.fault].learnt is Learnt.DEATH
+    crashed = first.fault is not None and FAULTS[first.fault].learnt is Observed.DEATH
     became = "written" if first.kept else "lost" if crashed else "failed"
     return Step(
         kind="noted",
@@ -155,7 +155,7 @@ def writes_row(writes: Sequence[Noted], fault: int | None, sites: PathShortener)
     )
 
 
-def process_row(_: int, event: Died | Spoiled | Paused | Restarted | Woke) -> Step:
+def process_row(_: int, event: Died | RecordDamaged | Paused | Restarted | Woke) -> Step:
     """Return the row for a crash, a corrupted record, a pause, a restart or the end of a pause."""
     at = round_time(event.at)
     if isinstance(event, Restarted):
@@ -166,7 +166,7 @@ def process_row(_: int, event: Died | Spoiled | Paused | Restarted | Woke) -> St
         which = f"restart {event.restart}" if event.restart else "the first process"
         return Step(kind="restarted", at=at, what=f"{which} resumes, unaware of the takeover")
     point = event.point
-    if isinstance(event, Spoiled):
+    if isinstance(event, RecordDamaged):
         what = f"{_name(point)} {_DAMAGE[event.harm]}"
         return Step(kind="spoiled", at=at, what=what, operation=point.operation, n=point.n)
     what = f"the process {'crashed' if isinstance(event, Died) else 'was paused'} at {_name(point)}"

@@ -9,27 +9,27 @@ from typing import Any, Final
 
 from sagaproof._model.claim import LOST_MESSAGE, Ending
 from sagaproof._model.event import (
-    Asked,
     Blocked,
-    Broke,
     Called,
     Choice,
     Died,
     Ended,
     Event,
     Finished,
-    Heard,
+    HandlerReturned,
+    InvariantFailed,
     Landed,
     Logged,
-    Noted,
     Notified,
     Paused,
+    RecordDamaged,
     Redelivered,
+    Responded,
     Restarted,
     Sent,
     Slept,
-    Spoiled,
-    Told,
+    StoreWrite,
+    ToolRequested,
     Woke,
     Wrote,
 )
@@ -72,25 +72,25 @@ class _Timeline:
         self._began = False
         self._shown_until = -1.0
         self._slow = {e.point for e in history.of(Called) if e.fault is not None and FAULTS[e.fault].slow}
-        self._row: list[Slept | Noted] = []
+        self._row: list[Slept | StoreWrite] = []
         self._broken: set[tuple[str, str, str]] = set()
         events = EventRows(history, self._faults)
         calls, asked = CallRows(history, sites, frozenset(about), self._faults), agent_rows(history.events)
         self._rows: dict[type, Callable[[int, Any], Step | None]] = {
             Called: calls.called,
             Landed: calls.landed,
-            Asked: lambda position, _: asked[position],
+            ToolRequested: lambda position, _: asked[position],
             Sent: events.sent,
             Notified: events.notified,
-            Heard: events.heard,
-            **dict.fromkeys((Died, Spoiled, Paused, Woke), process_row),
+            HandlerReturned: events.heard,
+            **dict.fromkeys((Died, RecordDamaged, Paused, Woke), process_row),
             Restarted: self._restarted,
             Redelivered: self._redelivered,
             Choice: self._switched,
             Blocked: self._blocked,
             Finished: self._ended,
             Wrote: self._wrote,
-            Broke: self._broke,
+            InvariantFailed: self._broke,
             Ended: self._ended,
         }
 
@@ -107,7 +107,7 @@ class _Timeline:
             gap = self._gap_before(event)
             found.extend(() if gap is None else (*self._folded(), gap))
             self._began = self._began or event.__class__ is Called
-            if isinstance(event, Slept | Noted):
+            if isinstance(event, Slept | StoreWrite):
                 found.extend(() if self._joins(event) else self._folded())
                 self._row.append(event)
             elif event.__class__ in self._rows:
@@ -163,7 +163,7 @@ class _Timeline:
         """Return a row for a slow response, or for a long time that passed without a sleep."""
         since, self._shown_until = self._shown_until, max(self._shown_until, event.at)
         gap_s = event.at - since - (event.seconds if isinstance(event, Slept) else 0.0)  # logged at its end
-        is_slow = isinstance(event, Told) and event.point in self._slow and gap_s > 0
+        is_slow = isinstance(event, Responded) and event.point in self._slow and gap_s > 0
         if since < 0 or (gap_s < _GAP_S and not is_slow):
             return None
         return Step(kind="slept", at=round_time(since), what=f"{_duration(gap_s)} passed")
@@ -174,7 +174,7 @@ class _Timeline:
         row = changes_text(event.system, (event.change,), self._history.tables)
         return Step(kind="wrote", at=round_time(event.at), what=f"{event.system}: {row} (not by the saga)")
 
-    def _broke(self, _: int, event: Broke) -> Step | None:
+    def _broke(self, _: int, event: InvariantFailed) -> Step | None:
         key = (event.system, event.invariant, event.detail)
         if key in self._broken:
             return None
@@ -193,16 +193,16 @@ class _Timeline:
         what = f"{'outcome of all deliveries: ' if is_overall else ''}{_ending(event.ending)}"
         return Step(kind="ended", at=round_time(event.at), what=self._sites.short(what))
 
-    def _joins(self, event: Slept | Noted) -> bool:
+    def _joins(self, event: Slept | StoreWrite) -> bool:
         last = self._row[-1] if self._row else None
-        if isinstance(last, Noted) and isinstance(event, Noted):
+        if isinstance(last, StoreWrite) and isinstance(event, StoreWrite):
             return self._fold and can_fold(last, event)
         return isinstance(last, Slept) and isinstance(event, Slept)
 
     def _folded(self) -> list[Step]:
         row, self._row = self._row, []
         slept = [event for event in row if isinstance(event, Slept)]
-        writes = [event for event in row if isinstance(event, Noted)]
+        writes = [event for event in row if isinstance(event, StoreWrite)]
         if slept:
             return [_waited(slept)]
         return [writes_row(writes, self._faults.number_at(writes[0]), self._sites)] if writes else []

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from sagaproof._intercept.world_handle import WorldHandle, folder_of
-from sagaproof._model.event import Noted
+from sagaproof._model.event import StoreWrite
 from sagaproof._sandbox.active_run import run_of_thread
 from sagaproof._sandbox.audit_hook import listening
 from sagaproof._sandbox.call_sites import frames_of, is_of_user, place
@@ -51,7 +51,9 @@ class DeadProcess:
         files, self._files = self._files, None
         if files is None or (now := _contents(folder_of(self._world))) == files:
             return
-        if any(isinstance(one, Noted) and one.kept for one in self._world.state.log[self._events_before :]):
+        if any(
+            isinstance(one, StoreWrite) and one.kept for one in self._world.state.log[self._events_before :]
+        ):
             self._note('a write to a store overlapped a simulated crash; pass crash="real"', _GAP)
         else:
             _restore(files, now)

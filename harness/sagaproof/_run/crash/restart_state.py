@@ -13,8 +13,8 @@ from hashlib import blake2b
 from typing import Any
 
 from sagaproof._inject.gate import Gate
-from sagaproof._model.event import Applied, Noted, Spoiled
-from sagaproof._model.fault import Harm
+from sagaproof._model.event import Applied, RecordDamaged, StoreWrite
+from sagaproof._model.fault import Damage
 from sagaproof._world.system import System
 from sagaproof._world.table import Table
 from sagaproof._world.world import World
@@ -32,11 +32,11 @@ def restart_state(
     agent requests the same call more than once.
     """
     world = gate.world
-    spoiled = {event.point: event.harm for event in world.log if isinstance(event, Spoiled)}
+    spoiled = {event.point: event.harm for event in world.log if isinstance(event, RecordDamaged)}
     written = [
         (e.point.operation, e.record, spoiled.get(e.point))
         for e in world.log
-        if isinstance(e, Noted) and e.kept and spoiled.get(e.point) != Harm.LOST
+        if isinstance(e, StoreWrite) and e.kept and spoiled.get(e.point) != Damage.LOST
     ]
     if not written or not all(gate.injected.values()):
         return None

@@ -10,7 +10,7 @@ import httpx
 import pytest
 
 from sagaproof._drivers.callable import CallableDriver
-from sagaproof._model.event import Applied, Called, Told
+from sagaproof._model.event import Applied, Called, Responded
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE
@@ -67,7 +67,7 @@ def run(under: Under, keep: Keep) -> Callable[..., History]:
 def log(history: History) -> list[str]:
     """What calls there were, each with whether it was applied and what it was told."""
     applied = {event.effect.call for event in history.events if isinstance(event, Applied)}
-    told = {event.call: event.learnt for event in history.events if isinstance(event, Told)}
+    told = {event.call: event.learnt for event in history.events if isinstance(event, Responded)}
     called = {event.call: event.args for event in history.events if isinstance(event, Called)}
     return [
         f"{args.get('name')}: {'applied' if call in applied else 'not applied'}, {told.get(call, 'untold')}"
@@ -118,7 +118,7 @@ def test_it_is_cancelled_before_in_flight_where_it_waits_next_or_twice(
 
 def test_who_is_cancelled_is_told_nothing(run: Callable[..., History], keep: Keep) -> None:
     history = run(one_after_the_other(keep, []), "cancel")
-    (told,) = (event for event in history.events if isinstance(event, Told) and event.call == 0)
+    (told,) = (event for event in history.events if isinstance(event, Responded) and event.call == 0)
     assert (told.ok, told.learnt, told.status, told.body) == (False, "it is cancelled", None, None)
 
 

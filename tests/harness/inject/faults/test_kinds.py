@@ -8,8 +8,8 @@ from typing import Any, NamedTuple
 import pytest
 
 from sagaproof._intercept.world_handle import WorldHandle
-from sagaproof._model.event import Called, Told
-from sagaproof._model.fault import CALLS, Learnt
+from sagaproof._model.event import Called, Responded
+from sagaproof._model.fault import CALLS, Observed
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.point import Phase
 from sagaproof._sandbox.interrupts import ProcessDied
@@ -175,7 +175,7 @@ def test_only_a_call_over_http_is_redirected(
 
 def row(name: str, *, on_the_wire: bool) -> Kind:
     """The row of a kind. The client on the wire blocks: no cancellation reaches it in its call."""
-    if on_the_wire and FAULTS[name].learnt is Learnt.CANCELLED:
+    if on_the_wire and FAULTS[name].learnt is Observed.CANCELLED:
         return keep(1, 1, KEPT)
     return KINDS[name]
 
@@ -211,16 +211,16 @@ def test_the_log_says_which_fault_was_put_and_what_was_told(
         call(world, operation, **args)
     call(world, kind.operation, kind.key, **kind.args)
     called = [event for event in world.state.log if isinstance(event, Called)][-1]
-    told = [e for e in world.state.log if isinstance(e, Told) and e.call == called.call]
+    told = [e for e in world.state.log if isinstance(e, Responded) and e.call == called.call]
     assert called.fault == name
     fault = FAULTS[name]
-    if fault.learnt is Learnt.DEATH:
+    if fault.learnt is Observed.DEATH:
         assert told == [], "the dead are told nothing"
         return
     (event,) = told
-    answered = {Learnt.ANSWER, Learnt.OTHER_REF, Learnt.OTHER_AMOUNT}
-    answers = fault.learnt is Learnt.STALE or (on_the_wire and fault.learnt is Learnt.CANCELLED)
-    told_as = Learnt.ANSWER if answers else fault.learnt
+    answered = {Observed.ANSWER, Observed.OTHER_REF, Observed.OTHER_AMOUNT}
+    answers = fault.learnt is Observed.STALE or (on_the_wire and fault.learnt is Observed.CANCELLED)
+    told_as = Observed.ANSWER if answers else fault.learnt
     assert event.learnt == told_as.value
     assert event.ok is (told_as in answered), "a caller that sees an answer takes it for one"
 

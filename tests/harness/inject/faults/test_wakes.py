@@ -11,8 +11,8 @@ import pytest
 from sagaproof._intercept.direct import ToolError
 from sagaproof._intercept.dispatcher import Dispatcher
 from sagaproof._intercept.world_handle import WorldHandle
-from sagaproof._model.event import Applied, Called, Landed, Meddled, Rejected
-from sagaproof._model.fault import CALLS, Learnt
+from sagaproof._model.event import Applied, Called, ConcurrentWrite, Landed, Rejected
+from sagaproof._model.fault import CALLS, Observed
 from sagaproof._model.fault_table import FAULTS
 
 Under = Callable[[str], WorldHandle]
@@ -115,7 +115,7 @@ def _it_is_done_after_the_first_undo(under: Under, call: Call, name: str) -> Non
 def _it_is_done_after_the_end(under: Under, call: Call, name: str) -> None:
     world = under(f"depot.keep.1={name}")
     call(world, "keep", name="tea")
-    if FAULTS[name].learnt is Learnt.DEATH:
+    if FAULTS[name].learnt is Observed.DEATH:
         world.gate.actor.process.restart(())
     assert call(world, "get", item="item_1") == (404, "not_found")
     world.gate.deliver_late_calls()
@@ -234,7 +234,7 @@ def test_a_duplicate_is_absorbed_under_a_key(under: Under, call: Call) -> None:
 
 def meddled(world: WorldHandle) -> list[tuple[int, str]]:
     """Whose objects somebody else wrote to, by call, and how."""
-    return [(event.call, event.kind) for event in world.state.log if isinstance(event, Meddled)]
+    return [(event.call, event.kind) for event in world.state.log if isinstance(event, ConcurrentWrite)]
 
 
 @wake("meddled")

@@ -17,7 +17,16 @@ from sagaproof._drivers.callable import CallableDriver
 from sagaproof._drivers.protocol import Driver
 from sagaproof._drivers.tool_dispatcher import FedDriver
 from sagaproof._intercept.world_handle import WorldHandle
-from sagaproof._model.event import Answered, Applied, Asked, Called, Died, Noted, Restarted, Slept
+from sagaproof._model.event import (
+    Applied,
+    Called,
+    Died,
+    Restarted,
+    Slept,
+    StoreWrite,
+    ToolRequested,
+    ToolReturned,
+)
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import OPAQUE, AfterRestart, Script, ToolCall
@@ -51,7 +60,7 @@ def seen(history: History) -> list[str]:
     for event in history.events:
         if isinstance(event, Called):
             found.append(str(event.point))
-        elif isinstance(event, Noted):
+        elif isinstance(event, StoreWrite):
             found.append(f"{event.point} {'kept' if event.kept else 'lost'}")
         elif isinstance(event, Died):
             found.append("died")
@@ -126,7 +135,7 @@ def test_a_write_into_a_durable_store_is_kept_or_lost_as_the_fault_says(
 
     history = run(body, recover, f"journal.append.2={fault}")
     assert found[0] == kept
-    assert [event.record for event in history.of(Noted)] == ["a", "b"]
+    assert [event.record for event in history.of(StoreWrite)] == ["a", "b"]
 
 
 def test_writes_count_on_over_a_restart(run: Callable[..., History]) -> None:
@@ -476,8 +485,13 @@ def test_an_agent_that_goes_on_repeats_its_calls(run: Callable[..., History], ag
         "journal.append.2@1 kept", "at rest",
     ]  # fmt: skip
     assert history.claim == "completed"
-    assert [(e.step, e.call_id) for e in history.of(Asked)] == [(1, "c1"), (2, "c2"), (1, "c1"), (2, "c2")]
-    assert [(e.step, e.outcome) for e in history.of(Answered)] == [(1, "ok"), (1, "ok"), (2, "ok")]
+    assert [(e.step, e.call_id) for e in history.of(ToolRequested)] == [
+        (1, "c1"),
+        (2, "c2"),
+        (1, "c1"),
+        (2, "c2"),
+    ]
+    assert [(e.step, e.outcome) for e in history.of(ToolReturned)] == [(1, "ok"), (1, "ok"), (2, "ok")]
 
 
 def test_an_agent_may_give_up_after_a_restart(run: Callable[..., History], agent: FedDriver) -> None:
@@ -496,8 +510,8 @@ def test_calls_of_one_turn_are_all_asked_before_one_is_answered(
     run: Callable[..., History], agent: FedDriver
 ) -> None:
     history = run(agent, None, "", Script("shopping", (CALLS,)))
-    told = [type(e).__name__ for e in history.events if isinstance(e, Asked | Answered)]
-    assert told == ["Asked", "Asked", "Answered", "Answered"]
+    told = [type(e).__name__ for e in history.events if isinstance(e, ToolRequested | ToolReturned)]
+    assert told == ["ToolRequested", "ToolRequested", "ToolReturned", "ToolReturned"]
 
 
 # Exploring --------------------------------------------------------------------------------------------------

@@ -18,7 +18,7 @@ import pytest
 
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._intercept.world_handle import WorldHandle
-from sagaproof._model.event import Applied, Called, Died, Heard, Noted, Notified, Restarted
+from sagaproof._model.event import Applied, Called, Died, HandlerReturned, Notified, Restarted, StoreWrite
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE
@@ -130,7 +130,7 @@ def test_a_new_process_draws_other_numbers_and_the_same_in_each_run(run: Run, *,
         world.direct.shop.buy(item="tea")
 
     one, other = (run(draw, draw, "shop.buy.1=crash-before", real=real) for _ in range(2))
-    drawn = [event.record for event in one.of(Noted)]
+    drawn = [event.record for event in one.of(StoreWrite)]
     assert len(set(drawn)) == len(drawn) == 3
     assert one.events == other.events
 
@@ -269,7 +269,7 @@ def test_an_event_that_a_handler_died_over_comes_to_the_next_process(
     killed, simulated = run(body, recover, plan, Post()), run(body, recover, plan, Post(), real=False)
     assert killed.events == simulated.events
     assert [event.point.attempt for event in killed.of(Notified)] == [1, 2]
-    assert [event.claim for event in killed.of(Heard)] == ["completed"]
+    assert [event.claim for event in killed.of(HandlerReturned)] == ["completed"]
 
 
 @BOTH
