@@ -18,4 +18,4 @@ def test_nothing_that_release_0_1_0_offered_is_broken(tmp_path: Path) -> None:
     done = subprocess.run([sys.executable, CHECK], cwd=tmp_path, capture_output=True, text=True, check=False)
 
     assert done.returncode == 0, done.stdout + done.stderr
-    assert re.search(r"^compatibility with 0\.1\.0: 0 broken of \d{4,}$", done.stdout, re.MULTILINE)
+    assert re.search(r"^compatibility: 0 broken of \d{4,}$", done.stdout, re.MULTILINE)

@@ -15,6 +15,7 @@ from sagaproof.errors import UsageError
 __all__ = ["as_json", "from_json", "json_schema"]
 
 _FAMILY: Final = "sagaproof-report/"
+_PREVIOUS_SCHEMA: Final = "sagaproof-report/2"
 _PREFIX: Final = f'{{"schema":"{_FAMILY}'
 _LITERALS: Final = ("true", "false", "null")
 _PARTIAL_NUMBER: Final = re.compile(r"-|\.|[eE][+-]?")
@@ -40,10 +41,11 @@ def from_json(text: str, *, where: str = "") -> Report:
     except ValueError as error:
         raise _syntax_error(text, error, where) from error
     schema = found.get("schema") if isinstance(found, dict) else None
-    if schema != SCHEMA:
+    if schema not in (SCHEMA, _PREVIOUS_SCHEMA):
         raise _schema_error(schema, SCHEMA, where)
     try:
-        return Report.model_validate(found)
+        # Version 2 was written both with and without problems and levels. All that it lacks has a default.
+        return Report.model_validate({**found, "schema": SCHEMA})
     except ValidationError as error:
         first = error.errors()[0]
         place = ".".join(map(str, first["loc"]))

@@ -49,7 +49,7 @@ __all__ = [
 ]
 
 
-SCHEMA: Final = "sagaproof-report/2"
+SCHEMA: Final = "sagaproof-report/3"
 CheckState = Literal["held", "violated", "not reached", "not applicable"]
 
 
@@ -619,7 +619,7 @@ class Report(Part):
 
     model_config = ConfigDict(frozen=True, extra="forbid", populate_by_name=True)
 
-    schema_: Literal["sagaproof-report/2"] = Field(default=SCHEMA, alias="schema")
+    schema_: Literal["sagaproof-report/3"] = Field(default=SCHEMA, alias="schema")
     version: str | None = None
     scenarios: tuple[ScenarioPart, ...] = ()
     problems: tuple[str, ...] = ()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from pathlib import Path
 
 import pytest
 
@@ -10,13 +11,39 @@ from sagaproof._report.json_file import as_json, from_json
 from sagaproof._report.schema import Report
 from sagaproof.errors import UsageError
 
+RELEASED = Path(__file__).parents[2] / "compat" / "v0_1_0" / "data"
+
 
 def test_a_report_comes_back_as_it_was(report: Report) -> None:
     assert from_json(as_json(report)) == report
 
 
 def test_the_schema_is_named_first(report: Report) -> None:
-    assert next(iter(json.loads(as_json(report)))) == "schema"
+    assert next(iter(json.loads(as_json(report)).items())) == ("schema", "sagaproof-report/3")
+
+
+def assert_contains(written, stored):
+    """Assert that `written` has every value of `stored`. Its objects may have more keys."""
+    if isinstance(stored, dict):
+        for key, value in stored.items():
+            assert_contains(written[key], value)
+    elif isinstance(stored, list):
+        for written_item, stored_item in zip(written, stored, strict=True):
+            assert_contains(written_item, stored_item)
+    else:
+        assert written == stored
+
+
+@pytest.mark.parametrize("folder", ["project", "06c6c12"], ids=["without problems", "with problems"])
+def test_version_2_is_read_and_written_as_version_3_without_loss(folder):
+    text = (RELEASED / folder / "saved" / "report.json").read_text(encoding="utf-8")
+    stored = json.loads(text)
+    assert stored.pop("schema") == "sagaproof-report/2"
+
+    written = json.loads(as_json(from_json(text)))
+
+    assert written["schema"] == "sagaproof-report/3"
+    assert_contains(written, stored)
 
 
 @pytest.mark.parametrize(
