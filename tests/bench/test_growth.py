@@ -20,7 +20,6 @@ SMALL = [
 ]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("shape", SMALL, ids=str)
 @pytest.mark.parametrize("reduce", [False, True], ids=["all", "reduced"])
 def test_a_campaign_counts_as_many_plans_as_the_formula_and_finds_nothing(shape: Shape, reduce: bool) -> None:

@@ -12,7 +12,6 @@ import pytest
 CHECK = Path(__file__).with_name("v0_1_0") / "check.py"
 
 
-@pytest.mark.slow
 def test_nothing_that_release_0_1_0_offered_is_broken(tmp_path: Path) -> None:
     # A subprocess, because the script changes sys.path and the environment.
     done = subprocess.run([sys.executable, CHECK], cwd=tmp_path, capture_output=True, text=True, check=False)

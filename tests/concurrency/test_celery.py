@@ -408,7 +408,6 @@ def test_a_unique_row_makes_a_database_write_safe_to_repeat(app, tmp_path, dedup
     assert plans == set() if dedupes else plans >= {AGAIN, "db.commit.1=crash-after"}
 
 
-@pytest.mark.slow
 def test_an_existing_test_with_fixtures_and_a_mock_runs_under_pytest(pytester):
     pytester.makepyfile("""
         import celery, httpx, pytest, respx
@@ -440,7 +439,6 @@ def test_an_existing_test_with_fixtures_and_a_mock_runs_under_pytest(pytester):
     result.stdout.fnmatch_lines(["*duplicate-write*", "FAILED*test_ship?False?*"])
 
 
-@pytest.mark.slow
 def test_celery_is_not_imported_for_another_saga():
     code = "import sys, sagaproof; sagaproof.explore(saga=lambda: 0); print('celery' in sys.modules)"
     assert subprocess.check_output([sys.executable, "-c", code], text=True) == "False\n"

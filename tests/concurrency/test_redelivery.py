@@ -107,7 +107,7 @@ def test_recover_runs_after_a_crash_if_it_is_given():
     assert (len(recovered), [*history.of(Redelivered)]) == (2, [])
 
 
-@pytest.mark.parametrize("crash", ["simulated", pytest.param("real", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("crash", ["simulated", "real"])
 def test_a_test_without_saga_passes_a_function(crash):
     @explore(systems=["billing"], level="basic", redeliver=lambda _: charge(), crash=crash, faults=1)
     def test(world):

@@ -259,7 +259,6 @@ def test_a_budget_counts_the_remaining_schedules_as_skipped():
     assert (campaign.levels[0].run, campaign.levels[0].skipped) == (2, 2)
 
 
-@pytest.mark.slow
 def test_workers_and_shards_make_the_same_runs():
     whole = explored(paying_once())
     assert found(explored(paying_once(workers=2))) == found(whole)

@@ -182,7 +182,6 @@ STATEMENTS = st.one_of(
 )
 
 
-@pytest.mark.slow
 def test_the_effects_of_any_statements_add_up_to_the_final_rows(sqlite_file):
     @seed(0)
     @settings(max_examples=60, deadline=None, database=None)

@@ -147,7 +147,6 @@ def test_workers_do_not_share_a_database(sqlite_file):
     assert (campaign.runs, stock(sqlite_file)) == (2, 5)
 
 
-@pytest.mark.slow
 def test_workers_run_in_parallel_if_each_run_has_its_own_database():
     @explore(systems=[database(lambda world: world.path / "shop.db")], workers=2, level="standard")
     def test(world):
@@ -160,7 +159,6 @@ def test_workers_run_in_parallel_if_each_run_has_its_own_database():
     assert [str(one.plan) for one in campaign.findings] == ["db.commit.1=commit-lost"]
 
 
-@pytest.mark.slow
 def test_a_misspelt_fixture_is_not_blamed_on_observed(pytester):
     pytester.makepyfile("""
         from sagaproof import database, explore

@@ -165,7 +165,6 @@ def test_a_package_adds_a_dialect_by_entry_point(tmp_path, monkeypatch):
     assert sent == [{"MessageID": name} for name in world.mail.messages]
 
 
-@pytest.mark.slow
 def test_the_plain_world_takes_the_projects_dialects(pytester):
     pytester.makepyprojecttoml('[tool.sagaproof]\ndialects = { billing = "stripe" }')
     pytester.makepyfile("""
@@ -194,7 +193,6 @@ def test_the_plain_world_takes_the_projects_dialects(pytester):
     result.stdout.fnmatch_lines(["*the Stripe dialect does not model POST /v1/coupons*"])
 
 
-@pytest.mark.slow
 def test_a_machine_takes_dialects():
     class Cashier:
         def call(self, tool, args, call_id):  # noqa: ARG002
@@ -224,7 +222,6 @@ def test_a_machine_takes_dialects():
         run_state_machine_as_test(Machine, settings=quick)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("options", [{"crash": "real"}, {"workers": 2}])
 def test_forks_find_the_same(options):
     def saga():
@@ -236,7 +233,6 @@ def test_forks_find_the_same(options):
     assert found(campaign(**options)) == found(campaign()) != set()
 
 
-@pytest.mark.slow
 def test_a_machine_makes_up_no_requests_to_a_vendor():
     class Reader:
         def call(self, tool, args, call_id):  # noqa: ARG002

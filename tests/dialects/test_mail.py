@@ -78,7 +78,6 @@ def test_aiosmtplib(tls):
     assert sent(world) == [RECEIPT]
 
 
-@pytest.mark.slow
 def test_djangos_backend():
     script = """if True:
         from django.conf import settings

@@ -125,7 +125,6 @@ def requests_of(name):
     return st.lists(request(), min_size=4, max_size=12)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", [name for name in dialects() if name != "smtp"])
 def test_any_request_gets_a_response_or_a_usage_error(name):
     system = dialects()[name].speaks_for.name
@@ -218,7 +217,6 @@ def replies(data, size):
     return bytes(session.output), len(world.mail.messages)
 
 
-@pytest.mark.slow
 @property_settings(150)
 @given(st.lists(COMMANDS | COMMANDS | MESSAGE_LINES | st.binary(max_size=8), max_size=15), st.integers(1, 9))
 def test_any_session_gets_valid_replies_however_its_bytes_arrive(lines, size):

@@ -13,7 +13,6 @@ from tests.snapshot import require_kept
 from sagaproof import AfterRestart
 
 integration = pytest.mark.integration
-slow = pytest.mark.slow
 
 MY_AGENT = '''
 """A desk with two tools, that takes no answer for nothing done."""
@@ -55,10 +54,10 @@ def last_version(page, name):
         "guides/existing-tests",
         pytest.param("guides/services", marks=integration),
         pytest.param("guides/dialects", marks=integration),
-        pytest.param("guides/events", marks=slow),
+        "guides/events",
         pytest.param("guides/crashes", marks=integration),
-        pytest.param("guides/databases", marks=slow),
-        pytest.param("guides/concurrency", marks=slow),
+        "guides/databases",
+        "guides/concurrency",
         "guides/agents",
         pytest.param("guides/engines", marks=integration),
         pytest.param("runtime/guide", marks=integration),

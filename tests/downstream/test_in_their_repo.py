@@ -17,8 +17,6 @@ REPO = Path(__file__).parents[2]
 ROOTS = ("harness", "fake_systems", "scenarios")
 OLDEST = (3, 11)
 
-pytestmark = pytest.mark.slow
-
 
 def pythons() -> dict[str, Path]:
     """A Python of each release from 3.11 on: on the path, or kept by pyenv, of which shims are no use."""

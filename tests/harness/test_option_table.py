@@ -97,7 +97,6 @@ assert seen == [7, 2, 1, 2, 3, 3, 4, 4, 5], seen
 """
 
 
-@pytest.mark.slow
 def test_a_new_row_reaches_the_settings_from_every_source(tmp_path):
     table = Path(_sagaproof_options.__file__).read_text(encoding="utf-8")
     extended = table.replace("\n\nclass ExploreOptions", f"{NEW_ROW}\n\nclass ExploreOptions")

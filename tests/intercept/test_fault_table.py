@@ -416,7 +416,6 @@ def test_a_private_method_that_has_moved_is_an_error(monkeypatch, seam):
         pass
 
 
-@pytest.mark.slow
 def test_a_client_is_intercepted_when_it_is_imported_and_no_other_is_loaded():
     script = """
 import sys

@@ -450,7 +450,6 @@ def aws():
         yield SimpleNamespace(s3=s3, sqs=sqs, queue=sqs.create_queue(QueueName="jobs")["QueueUrl"])
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("plan", "fixed", "checks", "messages", "raised"),
     [

@@ -51,8 +51,6 @@ TESTS = """
 CRASHES = TESTS.replace('["outage", "lost answer"]', '["crash"], recover=recover, crash="real"')
 NOT_REACHED = "undo code not reached: saga.py:14"
 
-pytestmark = pytest.mark.slow
-
 
 def code(ran: Any) -> dict[str, Any]:
     (scenario,) = json.loads(ran.text("out/report.json"))["scenarios"]

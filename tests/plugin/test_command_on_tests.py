@@ -7,8 +7,6 @@ from typing import Any
 
 import pytest
 
-pytestmark = pytest.mark.slow
-
 TESTS = """
     from sagaproof import explore
     from shop import Shop, read_only, two_orders

@@ -14,8 +14,6 @@ from tests.plugin.recorded_projects import SHOP
 
 from sagaproof._cli import main as cli
 
-pytestmark = pytest.mark.slow
-
 HOLD = 'write("POST /holds", ref="data.hold", undo="DELETE /holds/{hold_id}")'
 
 

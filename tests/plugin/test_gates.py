@@ -92,7 +92,6 @@ def test_gates_without_an_explored_test_prove_nothing(example: Any) -> None:
     made.run("--saga-fail-under=1").came_to(1, passed=1).says("gate not passed: no explored test finished")
 
 
-@pytest.mark.slow
 def test_a_baseline_is_written_needs_reasons_and_then_lets_pass(made: Any) -> None:
     written = made.run("--saga-write-baseline=known.toml", *WRONG)
     written.came_to(1, failed=1, deselected=1).shows(r"baseline: \d+ new, 0 kept in .*give each a reason")

@@ -30,7 +30,6 @@ def scenarios(ran: Any) -> list[tuple[str, str]]:
     return [(scenario["name"], scenario["status"]) for scenario in found["scenarios"]]
 
 
-@pytest.mark.slow
 def test_workers_of_xdist_hand_findings_and_parts_to_the_first_process(example: Any) -> None:
     ran = example({"test_it": TESTS}).run("-n2", "--saga-report=out", "-v", apart=True, all_plugins=True)
 
@@ -128,7 +127,6 @@ def test_routes_of_the_users_own_respx_answer_for_foreign_hosts(example: Any) ->
     example({"test_it": text}).run().came_to(0, passed=2)
 
 
-@pytest.mark.slow
 def test_folders_of_the_user_with_our_names_do_no_harm(example: Any) -> None:
     files = {
         "harness/__init__.py": "",
@@ -151,7 +149,6 @@ def test_folders_of_the_user_with_our_names_do_no_harm(example: Any) -> None:
     example(files).run(apart=True, all_plugins=True).came_to(0, passed=1)
 
 
-@pytest.mark.slow
 def test_without_the_plugin_an_explored_test_does_not_pass(example: Any) -> None:
     head = "from sagaproof import explore\nfrom shop import *\n"
     text = head + "@explore(systems=[Shop])\ndef test_it(world):\n    pass\n"
@@ -171,7 +168,6 @@ LIGHT = """
 """
 
 
-@pytest.mark.slow
 def test_a_session_that_explores_nothing_loads_the_thin_module_alone(example: Any) -> None:
     made = example({"test_it": LIGHT})
     made.pytester.plugins = []
@@ -199,7 +195,6 @@ print(time.perf_counter() - began)
 """
 
 
-@pytest.mark.slow
 def test_loading_the_plugin_takes_no_time_to_speak_of() -> None:
     command = [sys.executable, "-c", LOADING]
     times = [float(subprocess.run(command, check=True, capture_output=True).stdout) for _ in range(3)]
@@ -226,7 +221,6 @@ INTERRUPTED = """
 """
 
 
-@pytest.mark.slow
 @pytest.mark.usefixtures("default_sigint")
 def test_an_interruption_keeps_what_was_found_and_ends_the_session(example: Any) -> None:
     ran = example({"test_it": INTERRUPTED}).run("--saga-report=out", apart=True)

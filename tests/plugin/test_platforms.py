@@ -54,7 +54,6 @@ with Watchdog(0.05) as watchdog:
 """
 
 
-@pytest.mark.slow
 def test_without_alarm_and_fork():
     done = subprocess.run(
         [sys.executable, "-c", SCRIPT], capture_output=True, text=True, check=False, timeout=120

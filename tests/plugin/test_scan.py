@@ -7,8 +7,6 @@ from typing import Any
 import pytest
 from tests.plugin.recorded_projects import RESPONSES, SHOP
 
-pytestmark = pytest.mark.slow
-
 
 def test_lists_writes_and_a_quoted_command(example: Any) -> None:
     test = """

@@ -113,7 +113,6 @@ def make(world: WorldHandle, call: tuple[str, dict[str, Any], str | None]) -> No
         pass
 
 
-@pytest.mark.slow
 @property_settings(80)
 @given(st.lists(calls, max_size=15), plans())
 def test_the_state_is_the_sum_of_all_changes(sequence: list[Any], plan: Plan) -> None:
@@ -143,7 +142,6 @@ def assert_sums(world: WorldHandle) -> None:
     assert state == {(table.name, key): table[key] for table in world.bank.tables for key in table}
 
 
-@pytest.mark.slow
 @property_settings(80)
 @given(st.lists(calls, max_size=12), plans())
 def test_each_arrival_is_told_something_exactly_once(sequence: list[Any], plan: Plan) -> None:

@@ -25,14 +25,12 @@ plans = st.lists(injections, max_size=6, unique_by=lambda injection: injection.p
 )
 
 
-@pytest.mark.slow
 @property_settings(80)
 @given(plans)
 def test_the_text_of_a_plan_gives_the_plan_back(plan: Plan) -> None:
     assert Plan.parse(str(plan)) == plan
 
 
-@pytest.mark.slow
 @property_settings(80)
 @given(plans, st.randoms())
 def test_the_order_of_its_parts_does_not_matter(plan: Plan, random: object) -> None:
@@ -41,7 +39,6 @@ def test_the_order_of_its_parts_does_not_matter(plan: Plan, random: object) -> N
     assert str(Plan.parse(", ".join(parts))) == str(plan)
 
 
-@pytest.mark.slow
 @property_settings(80)
 @given(plans)
 def test_the_text_is_one_word_to_a_shell(plan: Plan) -> None:

@@ -103,7 +103,6 @@ def logging(store: Store, log: list[Event]) -> None:
     store.on_outside_write = applied
 
 
-@pytest.mark.slow
 @property_settings(80)
 @given(st.lists(writes, max_size=10), st.lists(writes, max_size=15))
 def test_the_fold_of_all_changes_is_the_difference_of_the_whole_states(
@@ -119,7 +118,6 @@ def test_the_fold_of_all_changes_is_the_difference_of_the_whole_states(
     assert fold(store, log) == naive(before, whole(store))
 
 
-@pytest.mark.slow
 @property_settings(80)
 @given(st.lists(writes, max_size=10), st.lists(st.tuples(st.booleans(), writes), max_size=20))
 def test_what_only_another_writer_touched_or_took_away_is_no_difference(

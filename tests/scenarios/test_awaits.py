@@ -52,7 +52,6 @@ def planned(runner: Runner, script: Script, twin: History) -> set[Hashable]:
     return {runner.run(script, Plan.of(one), twin).crash_state for one in candidates.of(twin)}
 
 
-@pytest.mark.slow
 def test_a_death_at_an_await_leaves_what_a_planned_one_leaves(monkeypatch: pytest.MonkeyPatch) -> None:
     subject = subject_of_scenario(scenario("goodwill-parallel"))
     deaths = 0

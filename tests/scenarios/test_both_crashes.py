@@ -113,7 +113,6 @@ def verdicts(subject: Subject, history: History) -> dict[str, object]:
     return {check.slug: check.judge(history) for check in subject.checks if isinstance(check, RunCheck)}
 
 
-@pytest.mark.slow
 @pytest.mark.seeded
 @pytest.mark.parametrize(
     ("name", "size"),
@@ -131,7 +130,6 @@ def test_the_sagas_on_the_runtime_are_killed_alike(name: str, size: int) -> None
     compare(subject_of_scenario(one), one.settings, size, name)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["crash-before", "crash-after", "crash-late"])
 def test_a_retry_of_an_undo_is_killed_alike_and_undone_once(fault: str) -> None:
     subject = subject_of_scenario(scenario("credit-runtime"))
@@ -152,7 +150,6 @@ def test_a_retry_of_an_undo_is_killed_alike_and_undone_once(fault: str) -> None:
             assert not violated(subject, history)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("deaths", [2, 3, 4])
 def test_recoveries_of_the_runtime_are_killed_one_after_the_other(deaths: int) -> None:
     subject = subject_of_scenario(scenario("order-runtime"))
@@ -259,7 +256,6 @@ async def again(call: Callable[[], Awaitable[None]]) -> None:
         await call()
 
 
-@pytest.mark.slow
 @pytest.mark.seeded
 @pytest.mark.parametrize(
     ("body", "recover"), [(by_direct_calls, go_on_directly), (over_httpx, go_on_over_httpx)]

@@ -31,13 +31,11 @@ def test_there_are_at_least_twelve_and_each_says_what_it_expects() -> None:
         assert scenario.expected.is_file()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", sorted(BUNDLED.keys() - ON_ENGINES - {*ON_RUNTIME, "goodwill-decided"}))
 def test_single_faults_give_the_findings_that_need_only_one(name: str) -> None:
     require_expected_of_single_faults(name)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "name",
     [

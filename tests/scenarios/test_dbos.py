@@ -39,7 +39,6 @@ def test_a_step_without_a_key_is_done_twice_and_the_card_says_where_it_was_run_a
     assert ("no-silent-residue", "dbos.step.2=crash-before") not in findings
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "plan",
     [

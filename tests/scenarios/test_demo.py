@@ -19,7 +19,6 @@ def test_the_demo_stays_within_its_budget_of_runs(tmp_path: Path) -> None:
     assert sum(one["runs"] for one in scenarios) <= 5_000
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("expected", "code"), [("findings", 0), ("clean", 1)])
 def test_the_demo_shows_one_bug_and_fails_on_an_unexpected_status(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], expected: str, code: int

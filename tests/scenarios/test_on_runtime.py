@@ -40,7 +40,6 @@ def test_every_check_is_reached_on_the_runtime_and_none_finds_anything() -> None
     assert {check.slug for check in ALL} - held == of_the_user | not_done | not_declared
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", [pytest.param("goodwill-parallel", marks=pytest.mark.soak), "order-runtime"])
 def test_single_faults_find_nothing(name: str) -> None:
     campaign = campaign_of(name)
@@ -48,12 +47,10 @@ def test_single_faults_find_nothing(name: str) -> None:
     assert [level.complete for level in campaign.levels[:2]] == [True, True]
 
 
-@pytest.mark.slow
 def test_single_faults_find_nothing_after_the_pivot() -> None:
     require_expected_of_single_faults("reply-runtime")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "name",
     [pytest.param(name, marks=() if name == "order-runtime" else pytest.mark.soak) for name in ON_RUNTIME],

@@ -124,7 +124,6 @@ def test_a_bug_that_needs_two_faults_shows_under_its_known_plan(name: str) -> No
     assert {finding.check for campaign in campaigns for finding in campaign.findings} & set(one.expect)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "name",
     [

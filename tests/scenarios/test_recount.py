@@ -18,8 +18,6 @@ from sagaproof._search.expected_findings import Outcome
 from sagaproof._search.explorer import explore
 from sagaproof._search.settings import Settings
 
-pytestmark = pytest.mark.slow
-
 PAIRS: Final = Settings(faults=2, families=("lost answer",), audit=0)
 CASES: Final = {
     "order-undo-once": PAIRS,

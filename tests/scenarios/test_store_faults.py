@@ -14,8 +14,6 @@ from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.plan import Plan
 from sagaproof._search.explorer import explore, replay
 
-pytestmark = pytest.mark.slow
-
 ONE = "order-runtime"
 HARMED = [
     "journal.append.2=lost-record,billing.issue_credit.1=crash-after",

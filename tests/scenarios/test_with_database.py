@@ -9,8 +9,6 @@ from tests.scenarios.expected import campaign_of
 from sagaproof._api.registry import scenario
 from sagaproof._cli import main as cli
 
-pytestmark = pytest.mark.slow
-
 
 def test_the_dual_write_loses_its_mail_when_the_request_is_delivered_again():
     campaign = campaign_of("dual-write-naive")

@@ -205,7 +205,6 @@ def test_a_queue_worker_does_the_work_that_is_ready():
     assert [effect.operation for effect in explored(saga, faults=0).baseline.effects] == ["issue_credit"]
 
 
-@pytest.mark.slow
 def test_a_slow_call_ends_although_the_loop_waits_for_a_job_that_is_queued_behind_it():
     async def saga(world):
         world.billing.add_customer("c")

@@ -151,7 +151,6 @@ def found(campaign: Campaign, check: str) -> set[str]:
     return {f"{finding.plan}" for finding in campaign.findings if finding.check == check}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("faults", [1, pytest.param(2, marks=pytest.mark.soak)])
 def test_the_runtime_is_right_through_any_crashes(systems: Any, faults: int) -> None:
     campaign = explored(systems(), lambda journal: journal, faults)

@@ -143,7 +143,6 @@ def assert_example_has_findings(repository: Repository) -> None:
     assert "harness error" not in output
 
 
-@pytest.mark.slow
 def test_example_runs_in_a_project_with_its_own_world_fixture(repository: Repository) -> None:
     conftest = """
         import pytest
@@ -161,7 +160,6 @@ def test_example_runs_in_a_project_with_its_own_world_fixture(repository: Reposi
     assert_example_has_findings(repository)
 
 
-@pytest.mark.slow
 def test_example_runs_in_an_empty_repository(repository: Repository) -> None:
     said = repository.init()
 
@@ -175,7 +173,6 @@ def test_example_runs_in_an_empty_repository(repository: Repository) -> None:
     assert_example_has_findings(repository)
 
 
-@pytest.mark.slow
 def test_example_runs_despite_unimportable_code_and_existing_settings(repository: Repository) -> None:
     settings = """
         [tool.sagaproof]
@@ -190,7 +187,6 @@ def test_example_runs_despite_unimportable_code_and_existing_settings(repository
     assert_example_has_findings(repository)
 
 
-@pytest.mark.slow
 def test_file_for_a_named_saga_is_skipped(repository: Repository) -> None:
     repository.add({"money.py": "import missing\n" + textwrap.dedent(REFUND)}).init("--saga", "refund")
 

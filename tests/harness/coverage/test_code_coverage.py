@@ -341,7 +341,6 @@ def test_another_coverage_inside_is_said_to_be_one() -> None:
         collector_of(cast("Any", SimpleNamespace(_collector=object())))
 
 
-@pytest.mark.slow
 def test_nothing_of_coverage_is_loaded_where_nobody_asks() -> None:
     code = (
         "import sagaproof._plugin.session\n"

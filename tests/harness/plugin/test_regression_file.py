@@ -54,7 +54,6 @@ def test_a_file_that_is_no_python_is_left_alone(tmp_path: Path) -> None:
     assert file.read_text() == "not python at all"
 
 
-@pytest.mark.slow
 def test_a_plan_of_a_scenario_is_kept_and_fails(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     file = tmp_path / "test_kept.py"
     line = ["keep", "credit-mail-first", "--plan", "crm.set_ticket_status.1=503"]

@@ -14,8 +14,6 @@ from sagaproof_scenarios.planted.stories import BOOKING, CUSTOMER, FULL, MAIL, M
 
 RECORDED = json.loads(Path(RESULTS).read_text(encoding="utf-8"))
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.mark.parametrize(
     ("name", "problem"),

@@ -53,7 +53,6 @@ def support():
     return report_of(support_test(level="strict"))
 
 
-@pytest.mark.slow
 def test_the_support_saga_has_a_few_problems_in_the_order_of_their_harm(support):
     assert len(support.findings) > 40
     assert [(problem.severity, problem.id) for problem in support.problems] == [
@@ -66,13 +65,11 @@ def test_the_support_saga_has_a_few_problems_in_the_order_of_their_harm(support)
     ]
 
 
-@pytest.mark.slow
 def test_each_finding_belongs_to_a_problem(support):
     grouped = {key for problem in support.problems for key in problem.findings}
     assert grouped == set(map(finding_key, support.findings))
 
 
-@pytest.mark.slow
 def test_one_mistake_at_three_calls_has_three_locations_outside_the_helper(support):
     locations = by_id(support)["unknown-outcome"].locations
     assert sorted((Path(one.file).name, one.line, one.operation) for one in locations) == [
@@ -83,7 +80,6 @@ def test_one_mistake_at_three_calls_has_three_locations_outside_the_helper(suppo
     assert all("send(http, " in one.source for one in locations)
 
 
-@pytest.mark.slow
 def test_the_plan_of_each_problem_replays_it(support):
     for problem in support.problems:
         assert problem.id in by_id(report_of(support_test(level="strict"), problem.plan))

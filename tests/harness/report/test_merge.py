@@ -117,7 +117,6 @@ def test_ten_merged_shards_equal_one_whole_run(ten: list[Source], whole: Report)
     assert whole.scenarios[0].tally[2].pruned
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("case", [name for name in CASES if name != "reduced"])
 def test_three_merged_shards_equal_one_whole_run(explored: Explored, case: str) -> None:
     whole = reported(explored(**{"settings": SETTINGS} | CASES[case]))
@@ -202,7 +201,6 @@ def test_a_shard_alone_does_not_complain_of_what_others_may_reach(ten: list[Sour
     assert any(gap.about == "only-after-two" for part in parts for gap in part.gaps)
 
 
-@pytest.mark.slow
 def test_what_no_shard_has_reached_is_missing_of_the_whole(explored: Explored) -> None:
     class Never(OnlyAfterTwo):
         slug = "never"
@@ -340,7 +338,6 @@ def test_other_settings_are_told_with_both_values(explored: Explored, whole: Rep
     assert merged.scenarios[0].tally == whole.scenarios[0].tally
 
 
-@pytest.mark.slow
 def test_shards_of_two_divisions_are_told(explored: Explored, ten: list[Source]) -> None:
     half = shards(explored, 2, CASES["reduced"])[0]
     assert any(one.what == "shards" for one in merge([half, ten[0]]).conflicts)

@@ -156,7 +156,6 @@ def test_beside_the_alarm_of_somebody_else_a_busy_loop_is_still_stopped() -> Non
     assert 0 < signal.getitimer(signal.ITIMER_REAL)[0] <= LONG_S
 
 
-@pytest.mark.slow
 @pytest.mark.usefixtures("others_alarm")
 def test_a_stop_that_is_swallowed_comes_again_from_a_thread_too() -> None:
     with Watchdog(LIMIT_S) as watchdog:
@@ -170,7 +169,6 @@ def swallow_once() -> None:
         spin()
 
 
-@pytest.mark.slow
 def test_a_wait_that_swallows_every_stop_is_ended_all_the_same(watchdog: Watchdog) -> None:
     swallowed = []
 
@@ -185,7 +183,6 @@ def test_a_wait_that_swallows_every_stop_is_ended_all_the_same(watchdog: Watchdo
     assert swallowed
 
 
-@pytest.mark.slow
 def test_a_bare_except_in_two_loops_is_no_way_out(watchdog: Watchdog) -> None:
     def inner() -> None:
         while True:
@@ -204,7 +201,6 @@ def test_a_bare_except_in_two_loops_is_no_way_out(watchdog: Watchdog) -> None:
     guarded(saga, watchdog)
 
 
-@pytest.mark.slow
 def test_who_was_tracing_traces_again_after_it(watchdog: Watchdog) -> None:
     def trace(*_: object) -> None:
         return None
@@ -319,7 +315,6 @@ def test_a_loop_that_never_rests_is_stopped(watchdog: Watchdog) -> None:
     assert "hung for" in guarded(lambda: run_async(main, Clock(), lambda _: None), watchdog).why
 
 
-@pytest.mark.slow
 def test_a_task_that_swallows_every_stop_and_every_cancellation_is_ended(watchdog: Watchdog) -> None:
     let_go = threading.Event()
 

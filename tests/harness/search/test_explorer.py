@@ -176,7 +176,6 @@ def all_plans(subject: Subject, settings: Settings) -> set[Plan]:
 
 
 @a_saga
-@pytest.mark.slow
 def test_every_reachable_plan_is_run_and_each_once(subject: Callable[..., Subject], saga: Saga) -> None:
     expected = all_plans(subject(saga, ()), FEW)
     campaign, plans = watched(subject(saga, ()), FEW)
@@ -186,7 +185,6 @@ def test_every_reachable_plan_is_run_and_each_once(subject: Callable[..., Subjec
     assert campaign.runs == len(expected)
 
 
-@pytest.mark.slow
 def test_every_kind_of_fault_is_put_wherever_it_applies(subject: Callable[..., Subject]) -> None:
     settings = Settings(reduce=False, faults=1)
 
@@ -345,7 +343,6 @@ def test_what_is_run_after_the_audit_is_explored_further(subject: Callable[..., 
 
 
 @a_saga
-@pytest.mark.slow
 def test_plans_left_out_are_counted_at_every_size(subject: Callable[..., Subject], saga: Saga) -> None:
     families = ("lost answer",)
     full = explore(subject(saga, ()), Settings(faults=3, reduce=False, families=families))

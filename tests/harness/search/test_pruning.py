@@ -210,7 +210,6 @@ def test_faults_that_differ_only_after_a_restart_are_not_merged(
     assert campaign.levels[2].mismatched == 0
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("bug", "faults"),
     [

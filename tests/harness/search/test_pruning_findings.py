@@ -83,7 +83,6 @@ def soak(*values):
     return pytest.param(*values, marks=pytest.mark.soak)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "families"),
     [
@@ -106,7 +105,6 @@ def test_a_correct_saga_is_clean_without_pruning_too(name):
     assert assert_same_findings(scenario(name), ("crash", "outage", "slow")).findings == []
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("bug", "families"), [("M28", ("outage", "rejection")), soak("M12", ("outage", "lost answer"))]
 )

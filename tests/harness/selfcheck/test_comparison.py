@@ -280,7 +280,6 @@ def test_a_number_that_draws_nothing_is_wrong_use(option: str, capsys: pytest.Ca
 # Hypothesis ---------------------------------------------------------------------------------------------
 
 
-@pytest.mark.slow
 def test_hypothesis_is_only_loaded_when_it_is_needed_and_leaves_no_files(tmp_path: Path) -> None:
     code = (
         "import sys; from sagaproof._cli import main as cli; assert 'hypothesis' not in sys.modules; "

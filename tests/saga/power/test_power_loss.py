@@ -8,8 +8,6 @@ import pytest
 from tests.saga.power.losses import ALL, STEPS, kept, lose, lose_power, runtime, service_of, work
 from tests.saga.power.machine import Machine
 
-pytestmark = pytest.mark.slow
-
 
 def test_a_hundred_power_losses_lose_nothing_that_was_kept_and_double_nothing() -> None:
     tally = lose(100)

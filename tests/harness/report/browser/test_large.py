@@ -38,7 +38,6 @@ def opened_within_ms(opened: Opened) -> float:
     return min(found)
 
 
-@pytest.mark.slow
 def test_it_is_small_and_opens_at_once(open_page: Open, large: Report) -> None:
     opened = open_page(large)
     assert opened.path.stat().st_size < BYTES_MAX

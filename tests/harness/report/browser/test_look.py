@@ -29,7 +29,6 @@ def paper(page: Page) -> str:
     return str(page.evaluate("getComputedStyle(document.body).backgroundColor"))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("scheme", ["light", "dark"])
 def test_axe_finds_nothing_serious(open_page: Open, scheme: Literal["light", "dark"]) -> None:
     page = open_page(SMALL, color_scheme=scheme).page

@@ -45,7 +45,6 @@ def report(campaign: Campaign) -> str:
     return as_json(build([Outcome(campaign)], stable=True))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "name", ["credit-late-push", pytest.param("order-undo-once", marks=pytest.mark.integration)]
 )
@@ -78,7 +77,6 @@ class LastRun:
         return HELD
 
 
-@pytest.mark.slow
 def test_a_check_that_cannot_be_joined_sees_the_same_runs_in_the_same_order() -> None:
     seen = []
     for workers in (1, 2):
@@ -114,7 +112,6 @@ def killed() -> None:
     os.kill(os.getpid(), signal.SIGKILL)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("deed", "how"),
     [(killed, "SIGKILL"), pytest.param(lambda: os._exit(7), "exit code 7", marks=pytest.mark.integration)],
@@ -132,7 +129,6 @@ def test_what_a_dead_worker_had_in_hand_is_run_again_and_it_is_named(
     assert report(crew) == report(alone)
 
 
-@pytest.mark.slow
 def test_a_plan_that_kills_each_worker_is_an_error_with_its_name() -> None:
     campaign = explore(dying(killed, None), Settings(faults=1, statuses="all", workers=2))
     assert campaign.status is Status.ERROR
@@ -140,7 +136,6 @@ def test_a_plan_that_kills_each_worker_is_an_error_with_its_name() -> None:
     require_kept("errors/worker-died", re.sub(r"worker \d", "worker N", campaign.errors[0]))
 
 
-@pytest.mark.slow
 def test_an_interruption_ends_the_workers_and_keeps_what_was_found() -> None:
     def interrupt(progress: Progress) -> None:
         if progress.runs >= 200:
@@ -155,7 +150,6 @@ def test_an_interruption_ends_the_workers_and_keeps_what_was_found() -> None:
     assert not multiprocessing.active_children()
 
 
-@pytest.mark.slow
 def test_workers_are_asked_for_on_the_command_line(capsys: pytest.CaptureFixture[str]) -> None:
     said = []
     for workers in ("1", "2"):
