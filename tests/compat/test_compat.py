@@ -7,8 +7,6 @@ import subprocess
 import sys
 from pathlib import Path
 
-import pytest
-
 CHECK = Path(__file__).with_name("v0_1_0") / "check.py"
 
 

@@ -75,7 +75,6 @@ def test_transcripts_and_their_run_counts(page, walk, name):
     require_kept(f"docs/{name}", "\n".join(walk.transcript))
 
 
-@slow
 def test_readme(page, walk):
     walk.write(page("docs/tutorial.md").of("python")[0])
     walk.take(page("README.md"))
@@ -89,7 +88,6 @@ def test_every_python_block_of_a_guide_is_a_file(page):
         assert [block.text for block in page(f"docs/{name}.md").of("python") if not block.name] == []
 
 
-@slow
 def test_custom_checks(page, walk):
     guide = page("docs/guides/custom-checks.md")
     walk.write(last_version(page("docs/guides/services.md"), "refund.py"))
@@ -107,7 +105,6 @@ def test_sometimes_property(page, walk):
     assert " ".join(guide.of("text")[-1].text.split()) in " ".join(walk.pytest("-q").split())
 
 
-@slow
 def test_pyproject(page, walk):
     walk.take(page("docs/reference/options.md"))
     test = "from sagaproof import explore\n\n@explore\ndef test_it(world):\n"
@@ -137,7 +134,6 @@ def test_machine_and_recorded_run(page, walk):
     budget.stdout.fnmatch_lines(["*state.within_budget()*"])
 
 
-@slow
 def test_runtime_deployment(page, walk, monkeypatch):
     for block in page("docs/runtime/guide.md").of("python"):
         walk.write(block)
