@@ -21,13 +21,13 @@ from _sagaproof_options import CAMPAIGN_OPTIONS, PYPROJECT, PYTEST, SESSION_OPTI
 from sagaproof import explore
 from sagaproof._api.registry import dialects, planted, systems
 from sagaproof._checks.analysis.responses import RESULTS
+from sagaproof._checks.mistakes import Mistake, severity_text, title_of
 from sagaproof._cli.explain import explanation_page
 from sagaproof._cli.main import app
 from sagaproof._model.fault import Application, Damage, Fault, Lands, Observed
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import STORE_HOOKS
 from sagaproof._model.point import Phase
-from sagaproof._problems.mistakes import Mistake, severity_text, title_of
 from sagaproof._report.check_docs import error_pages, explanations
 from sagaproof._sometimes.catalogue import sometimes
 from sagaproof._world.operation import Declared

@@ -14,11 +14,11 @@ from rich.table import Table
 from rich.text import Text
 
 from sagaproof._api.registry import planted
+from sagaproof._checks.mistakes import Mistake, severity_text, title_of
 from sagaproof._cli.common import Output
 from sagaproof._cli.listing import fault_data
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._problems.advice import general_advice
-from sagaproof._problems.mistakes import Mistake, severity_text, title_of
 from sagaproof._report.check_docs import Explanation, error_pages, explanations
 from sagaproof.errors import UsageError, suggest
 

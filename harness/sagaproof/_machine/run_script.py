@@ -10,6 +10,7 @@ from functools import cache, cached_property
 from itertools import groupby
 from typing import ClassVar, NamedTuple
 
+from sagaproof._checks.mistakes import harm_order
 from sagaproof._checks.protocol import Verdict
 from sagaproof._model.event import Called, Sent, StoreWrite
 from sagaproof._model.fault import Fault, Observed
@@ -20,7 +21,6 @@ from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.point import Point, PointClass
 from sagaproof._model.script import Script
 from sagaproof._problems.diagnosis import Cause
-from sagaproof._problems.mistakes import harm_order
 from sagaproof._run.runner import Runner
 from sagaproof._search.campaign import Campaign, SometimesCount
 from sagaproof._search.candidates import point_class

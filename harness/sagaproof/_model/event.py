@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, Literal, NamedTuple, TypeAlias
 
 from sagaproof._model.claim import Claim, Ending, ErrorLink
 from sagaproof._model.effect import Binding, Change, Effect, Record
@@ -50,6 +50,10 @@ class Called(NamedTuple):
 
     `overtaken` marks a retry by the thread or task of the previous attempt, after another one made a call.
     `uncommitted` names the tables, as `db.orders`, in which the saga had uncommitted writes at that moment.
+
+    If an attempt repeats an earlier request, `retried_by` says which library repeated it: an `sdk` by its own
+    default, a `transport` or SDK that the user configured to retry, or a `framework` that ran the user's code
+    again. It is empty if the user's own code did, or if that is unknown.
     """
 
     at: float
@@ -64,6 +68,7 @@ class Called(NamedTuple):
     over_http: bool = False
     overtaken: bool = False
     uncommitted: tuple[str, ...] = ()
+    retried_by: Literal["", "sdk", "transport", "framework"] = ""
 
 
 class Applied(NamedTuple):

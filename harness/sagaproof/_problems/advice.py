@@ -6,10 +6,10 @@ import re
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final, TypeAlias
 
+from sagaproof._checks.mistakes import Mistake
 from sagaproof._model.fault import CALLABLE
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._problems.diagnosis import Cause
-from sagaproof._problems.mistakes import Mistake
 
 __all__ = ["OPERATIONS", "advice_for", "general_advice"]
 

@@ -15,6 +15,7 @@ from sagaproof._checks.analysis.responses import POOR, is_nothing_to_undo
 from sagaproof._checks.analysis.retries import too_soon
 from sagaproof._checks.analysis.uncertainty import in_doubt, is_found, pivot_calls
 from sagaproof._checks.catalogue import ALL
+from sagaproof._checks.mistakes import Mistake, Severity, severity_of
 from sagaproof._checks.protocol import Verdict
 from sagaproof._checks.surfaced import Leftover, Surfaced, leftover_of
 from sagaproof._model.claim import LOST_MESSAGE, Claim
@@ -26,7 +27,6 @@ from sagaproof._model.history import Call, History, cached
 from sagaproof._model.interleaving import DEADLOCK, is_preempted
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.point import Phase
-from sagaproof._problems.mistakes import Mistake, Severity, severity_of
 
 __all__ = ["Cause", "diagnose"]
 

@@ -8,8 +8,8 @@ from difflib import get_close_matches
 from fnmatch import fnmatchcase
 from typing import Any, NamedTuple
 
+from sagaproof._checks.mistakes import Mistake
 from sagaproof._model.plan import Plan
-from sagaproof._problems.mistakes import Mistake
 from sagaproof._report.findings import exit_code, finding_key
 from sagaproof._report.problems import problems_of, reason_of_findings
 from sagaproof._report.schema import FindingPart, GatePart, ProblemPart, Report, ScenarioPart

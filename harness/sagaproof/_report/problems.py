@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from math import inf
 
+from sagaproof._checks.mistakes import SEVERITIES, harm_order, severity_of, title_of
 from sagaproof._model.plan import Plan
 from sagaproof._problems.advice import OPERATIONS
-from sagaproof._problems.mistakes import SEVERITIES, harm_order, severity_of, title_of
 from sagaproof._report.findings import finding_key, is_new
 from sagaproof._report.schema import FindingPart, OccurrencePart, ProblemPart, ScenarioPart
 from sagaproof._search.collector import example_order

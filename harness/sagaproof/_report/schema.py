@@ -6,7 +6,7 @@ from typing import Final, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, JsonValue
 
-from sagaproof._problems.mistakes import Severity
+from sagaproof._checks.mistakes import Severity
 
 __all__ = [
     "SCHEMA",

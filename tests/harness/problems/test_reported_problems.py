@@ -11,9 +11,9 @@ import respx
 from sagaproof import HELD, ToolError, explore, observed, violated, write
 from sagaproof._api.campaigns import campaign_of_call
 from sagaproof._api.explored_test import exploration_of
+from sagaproof._checks.mistakes import Mistake
 from sagaproof._cli.explain import explanation_page
 from sagaproof._model.fault_table import FAULTS
-from sagaproof._problems.mistakes import Mistake
 from sagaproof._report.build.scenario import build_scenario
 from sagaproof._report.check_docs import error_pages, explanations
 from sagaproof._report.findings import finding_key

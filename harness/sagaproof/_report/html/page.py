@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from markupsafe import Markup
 
-from sagaproof._problems.mistakes import SEVERITIES
+from sagaproof._checks.mistakes import SEVERITIES
 from sagaproof._report.build.cells import GLYPHS
 from sagaproof._report.check_docs import effect_of
 from sagaproof._report.formatting import group_by_message, plural

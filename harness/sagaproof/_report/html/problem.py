@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from sagaproof._problems.mistakes import harm_order
+from sagaproof._checks.mistakes import harm_order
 from sagaproof._report.findings import finding_key
 from sagaproof._report.html.finding import CardView, Lanes, short_timeline
 from sagaproof._report.problems import findings_of, new_problems, problems_of

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
-from sagaproof._problems.mistakes import SEVERITIES
+from sagaproof._checks.mistakes import SEVERITIES
 from sagaproof._report.findings import unmet_expectations
 from sagaproof._report.formatting import plural
 from sagaproof._report.problems import new_problems, problems_of
