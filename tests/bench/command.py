@@ -11,6 +11,7 @@ from tests.bench import crashes, floor, kill_cost, memory, ours, plugin, recover
 from tests.bench.figures import figures, table, with_table
 from tests.bench.markdown import PAGE
 from tests.bench.plain_respx import plain_respx
+from tests.bench.provenance import stamp
 from tests.bench.rounds import Benchmark, measure
 
 RESULTS = Path(__file__).parent / "results" / "bench.json"
@@ -55,6 +56,7 @@ def main():
     if options.keep:
         RESULTS.write_text(text + "\n", encoding="utf-8")
         PAGE.write_text(with_table(PAGE.read_text(encoding="utf-8"), found), encoding="utf-8")
+        stamp(PAGE, "bench")
     print(text if options.json else table(found))
 
 

@@ -13,6 +13,7 @@ from collections import Counter
 
 from tests.bench import ours
 from tests.bench.markdown import PAGE, table_of, with_part
+from tests.bench.provenance import stamp
 
 from sagaproof._sandbox.call_sites import frames_of
 
@@ -79,6 +80,7 @@ def main():
     text = table(options.seconds)
     if options.keep:
         PAGE.write_text(with_part(PAGE.read_text(encoding="utf-8"), "components", text), encoding="utf-8")
+        stamp(PAGE, "components")
     print(text)
 
 

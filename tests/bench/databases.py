@@ -16,6 +16,7 @@ from tempfile import TemporaryDirectory
 import httpx
 from tests.bench import existing_tests, ours
 from tests.bench.markdown import PAGE, table_of, with_part
+from tests.bench.provenance import stamp
 from tests.bench.rounds import Benchmark, measure
 from tests.bench.saga import set_up, systems
 from tests.campaigns import explored
@@ -166,4 +167,5 @@ if __name__ == "__main__":
     results = measured(rounds=9)
     RESULTS.write_text(json.dumps(results, indent=1) + "\n", encoding="utf-8")
     PAGE.write_text(filled(PAGE.read_text(encoding="utf-8"), results), encoding="utf-8")
+    stamp(PAGE, "databases")
     print(f"{PAGE} is up to date again")

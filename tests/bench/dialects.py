@@ -12,6 +12,7 @@ from pathlib import Path
 import responses
 from tests.bench import ours
 from tests.bench.markdown import PAGE, table_of, with_part
+from tests.bench.provenance import stamp
 from tests.bench.rounds import Benchmark, measure
 from tests.dialects.support import CARD, billing, formance, hubspot
 
@@ -140,4 +141,5 @@ if __name__ == "__main__":
     results = measured(rounds=101)
     RESULTS.write_text(json.dumps(results, indent=1) + "\n", encoding="utf-8")
     PAGE.write_text(filled(PAGE.read_text(encoding="utf-8"), results), encoding="utf-8")
+    stamp(PAGE, "dialects")
     print(f"{PAGE} is up to date again")

@@ -17,6 +17,7 @@ from statistics import median
 from typing import Any, Final
 
 from tests.bench.growth_page import PAGE, PLOT, filled, plot
+from tests.bench.provenance import stamp
 from tests.bench.steps import Shape, settings, subject
 
 from sagaproof._model.plan import EMPTY
@@ -102,6 +103,7 @@ def main() -> None:
     if names is not None:
         found |= measured(names or [*_SERIES])
         RESULTS.write_text(json.dumps(found, indent=1) + "\n", encoding="utf-8")
+        stamp(PAGE, "growth: steps, k=2, every fault", partly=bool(names))
     PLOT.write_text(plot(found), encoding="utf-8")
     PAGE.write_text(filled(PAGE.read_text(encoding="utf-8"), found), encoding="utf-8")
     print(f"{PAGE} and {PLOT.name} are up to date again")

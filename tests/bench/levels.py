@@ -21,6 +21,7 @@ from statistics import median
 from tests.bench import steps
 from tests.bench.growth import plain_seconds
 from tests.bench.markdown import PAGE, table_of, with_part
+from tests.bench.provenance import stamp
 
 from sagaproof._api.registry import systems
 from sagaproof._checks.catalogue import checks
@@ -163,6 +164,7 @@ def main():
     found = json.loads(RESULTS.read_text(encoding="utf-8")) | new
     RESULTS.write_text(json.dumps(found, indent=1) + "\n", encoding="utf-8")
     PAGE.write_text(filled(PAGE.read_text(encoding="utf-8"), found), encoding="utf-8")
+    stamp(PAGE, *(f"levels: {name}" for name in new))
     print(f"{PAGE} is up to date again")
 
 

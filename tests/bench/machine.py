@@ -24,6 +24,7 @@ import httpx
 from hypothesis import seed, settings
 from tests.bench import plain_models
 from tests.bench.markdown import PAGE, table_of, with_part
+from tests.bench.provenance import stamp
 from tests.bench.rounds import Benchmark, measure
 from tests.frameworks.example_agents import EXAMPLES, FRAMEWORKS, behind_adapter
 
@@ -230,6 +231,7 @@ def main():
     found = json.loads(RESULTS.read_text(encoding="utf-8")) | new
     RESULTS.write_text(json.dumps(found, indent=1) + "\n", encoding="utf-8")
     PAGE.write_text(filled(PAGE.read_text(encoding="utf-8"), found), encoding="utf-8")
+    stamp(PAGE, "machine: cost", "machine: phases", partly=bool(options.frameworks))
     print(f"{PAGE} is up to date again")
 
 

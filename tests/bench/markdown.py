@@ -18,5 +18,5 @@ def with_part(page, name, text):
     """Return the page with `text` between `<!-- name -->` and the next `<!-- end -->`."""
     pattern = re.compile(rf"(<!-- {re.escape(name)} -->\n).*?(<!-- end -->)", re.DOTALL)
     if not pattern.search(page):
-        raise LookupError(f"{PAGE.name} has no part <!-- {name} -->")
+        raise LookupError(f"the page has no part <!-- {name} -->")
     return pattern.sub(lambda part: f"{part[1]}\n{text}\n\n{part[2]}", page)

@@ -1,16 +1,19 @@
 """Count the problems of each planted bug at each level: `python -m tests.bench.problems [BUG ...]`.
 
-It updates the results and the benchmark page. Without names it explores all bugs, which takes half an hour.
+It updates the results, the benchmark page and the README. Without names it explores all bugs, which takes
+half an hour.
 """
 
 from __future__ import annotations
 
 import json
-import re
 import sys
 from concurrent.futures import ProcessPoolExecutor
 from dataclasses import replace
 from pathlib import Path
+
+from tests.bench.markdown import PAGE, with_part
+from tests.bench.provenance import REPO, stamp
 
 from sagaproof._api.options import Options, merge_settings
 from sagaproof._api.subjects import subject_of_scenario
@@ -22,15 +25,13 @@ from sagaproof._selfcheck.comparison import shows_in_a_run
 from sagaproof._selfcheck.trials import settings_of
 from sagaproof_scenarios.planted import PLANTED
 
-PAGE = Path(__file__).parents[2] / "docs" / "internals" / "benchmarks.md"
+README = REPO / "README.md"
 RESULTS = Path(__file__).with_name("results") / "problems.json"
 BUGS = {
     one.id: one
     for one in PLANTED
     if not one.is_control and shows_in_a_run(one, subject_of_scenario(one.scenario))
 }
-
-_PART = re.compile(r"(<!-- problems -->\n).*?(<!-- end -->)", re.DOTALL)
 
 
 def problem_ids(scenario, settings):
@@ -65,8 +66,14 @@ def table(found):
     return "\n".join(lines)
 
 
-def filled(text, found):
-    return _PART.sub(lambda part: f"{part[1]}\n{table(found)}\n\n{part[2]}", text)
+def sentence(found):
+    """Return the summary for the README."""
+    basic, standard, strict = (sum(bool(levels[level]) for levels in found.values()) for level in LEVELS)
+    single = sum(len(levels["strict"]) == 1 for levels in found.values())
+    return (
+        f"Level `basic` finds {basic} of {len(found)} planted bugs, `standard` {standard} and `strict` "
+        f"{strict}; at `strict`, {single} are exactly one problem."
+    )
 
 
 def main(names):
@@ -77,7 +84,9 @@ def main(names):
     rows = ",\n".join(f" {json.dumps(name)}: {json.dumps(levels)}" for name, levels in found.items())
     sys.stdout.write(f"{table(found)}\n")
     RESULTS.write_text(f"{{\n{rows}\n}}\n", encoding="utf-8")
-    PAGE.write_text(filled(PAGE.read_text(encoding="utf-8"), found), encoding="utf-8")
+    for path, text in ((PAGE, table(found)), (README, sentence(found))):
+        path.write_text(with_part(path.read_text(encoding="utf-8"), "problems", text), encoding="utf-8")
+        stamp(path, "problems", partly=bool(names))
 
 
 if __name__ == "__main__":

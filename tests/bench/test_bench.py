@@ -1,4 +1,4 @@
-"""The benchmarks run, and the manual shows the stored results. No test here depends on speed."""
+"""The benchmarks run. No test here depends on speed."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from pathlib import Path
 import pytest
 from tests.bench import components, ours
 from tests.bench.figures import RATES, RATIOS, table
-from tests.bench.markdown import PAGE
+
+pytestmark = pytest.mark.soak
 
 HERE = Path(__file__).parent
 
 
-@pytest.mark.integration
 def test_the_json_has_every_figure():
     command = [sys.executable, str(HERE / "main.py"), "--json", "--quick"]
     done = subprocess.run(command, check=False, capture_output=True, text=True)
@@ -23,16 +23,11 @@ def test_the_json_has_every_figure():
     assert done.returncode == 0, done.stderr
     found = json.loads(done.stdout)
     assert {kind: [*named] for kind, named in found.items()} == {"ratios": [*RATIOS], "rates": [*RATES]}
+    assert len(table(found).splitlines()) == 2 + len(RATIOS) + len(RATES)
     differences = {"plugin_start_ms", "campaign_mb_per_10000_runs"}  # noise can make them negative
     assert all(
         value > 0 for name, value in (found["rates"] | found["ratios"]).items() if name not in differences
     )
-
-
-def test_the_page_shows_the_stored_figures():
-    stored = json.loads((HERE / "results" / "bench.json").read_text(encoding="utf-8"))
-
-    assert table(stored) in PAGE.read_text(encoding="utf-8")
 
 
 @pytest.mark.parametrize(
@@ -48,7 +43,6 @@ def test_a_sample_belongs_to_the_innermost_component(stack, component):
     assert components.component_of(stack) == component
 
 
-@pytest.mark.integration
 def test_the_shares_of_the_components_add_up():
     with ours.campaign() as campaign:
         assert sum(components.shares(campaign, 0).values()) == pytest.approx(1)

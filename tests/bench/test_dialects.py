@@ -1,21 +1,15 @@
-"""The benchmark of dialects runs, and the manual shows its results."""
-
-import json
+"""The benchmark of dialects runs."""
 
 import pytest
 from tests.bench import dialects
-from tests.bench.markdown import PAGE
+
+pytestmark = pytest.mark.soak
 
 
-def test_the_page_shows_the_stored_figures():
-    text = PAGE.read_text(encoding="utf-8")
-
-    assert text == dialects.filled(text, json.loads(dialects.RESULTS.read_text(encoding="utf-8")))
-
-
-@pytest.mark.integration
 def test_the_benchmark_runs():
-    seconds = [value for one in dialects.measured(rounds=1).values() for value in one.values()]
+    found = dialects.measured(rounds=1)
 
+    seconds = [value for vendor in found.values() for value in vendor.values()]
     assert len(seconds) == 7
     assert min(seconds) > 0
+    assert "| Stripe, canned" in dialects.filled("<!-- dialects -->\n<!-- end -->", found)

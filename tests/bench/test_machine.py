@@ -1,13 +1,12 @@
-"""The benchmark of `AgentMachine` compares runs that do the same work, and the manual shows its results."""
-
-import json
+"""The benchmark of `AgentMachine` compares runs that do the same work."""
 
 import pytest
 from tests.bench import machine
-from tests.bench.markdown import PAGE
 from tests.frameworks.example_agents import EXAMPLES, FRAMEWORKS
 
 from sagaproof import Script, ToolCall
+
+pytestmark = pytest.mark.soak
 
 
 @pytest.fixture(autouse=True)
@@ -15,24 +14,16 @@ def examples(monkeypatch):
     monkeypatch.syspath_prepend(EXAMPLES)
 
 
-def test_the_page_shows_the_stored_figures():
-    stored = json.loads(machine.RESULTS.read_text(encoding="utf-8"))
-    text = PAGE.read_text(encoding="utf-8")
-
-    assert list(stored) == FRAMEWORKS
-    assert text == machine.filled(text, stored)
-
-
-@pytest.mark.integration
 @pytest.mark.parametrize("framework", FRAMEWORKS)
 def test_the_benchmark_runs(framework):
     found = machine.compare(framework, examples=6, rounds=1)
 
     assert found["starts"] >= found["runs"] > 1
     assert min(found["calls"], found["example"], found["plain"], *found["phases"].values()) > 0
+    empty = "<!-- machine: cost -->\n<!-- end -->\n<!-- machine: phases -->\n<!-- end -->"
+    assert f"| {machine.NAMES[framework]} |" in machine.filled(empty, {framework: found})
 
 
-@pytest.mark.integration
 def test_a_plain_run_that_omits_a_request_is_an_error():
     script = Script("credit", (ToolCall("issue_credit", {"customer": "cus_7", "amount": 100}, "c1"),), 1)
     with machine.machine_of("mcp")._trials() as trials:

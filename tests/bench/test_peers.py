@@ -1,4 +1,4 @@
-"""The comparison with other tools: its sagas are as they say, and its page has what was measured."""
+"""The comparison with other tools: its sagas behave as described, and its measurements run."""
 
 from __future__ import annotations
 
@@ -11,14 +11,15 @@ from typing import Any
 
 import pytest
 from tests.bench.peers import first, services
-from tests.bench.peers.compare import REPO, RESULTS, SCRIPTS, measured, requirements
-from tests.bench.peers.page import PAGE, filled
+from tests.bench.peers.compare import REPO, SCRIPTS, measured, requirements
+from tests.bench.peers.page import filled
 from tests.bench.peers.toy import BUGS, Saga, drive
 from tests.bench.peers.with_sagaproof import explored
 
 from sagaproof._search.settings import Settings
 
-KEPT = json.loads(RESULTS.read_text(encoding="utf-8"))
+pytestmark = pytest.mark.soak
+
 SHOWN_BY_ONE = {
     "new-key-each-try",
     "only-answered",
@@ -29,20 +30,6 @@ SHOWN_BY_ONE = {
 }
 
 
-def test_the_page_has_what_was_measured_last() -> None:
-    text = PAGE.read_text(encoding="utf-8")
-    assert text == filled(text, KEPT), (
-        "out of date. Run: ./dev exec python -m tests.bench.peers.compare (with --measure if a saga changed)"
-    )
-
-
-def test_what_was_measured_is_of_these_sagas_and_versions() -> None:
-    assert [*KEPT] == ["sagaproof", *requirements()]
-    assert {requirement.partition("==")[0] for requirement in requirements()} == {*SCRIPTS}
-    assert all([*told["bugs"]] == [*BUGS] for told in KEPT.values() if not told["problem"])
-
-
-@pytest.mark.soak
 @pytest.mark.parametrize("bug", BUGS)
 def test_sagaproof_complains_of_what_one_fault_shows_and_of_nothing_else(bug: str) -> None:
     campaign = explored(BUGS[bug].saga, Settings(faults=1, families=_plain(bug)))
@@ -54,11 +41,6 @@ def test_sagaproof_complains_of_what_one_fault_shows_and_of_nothing_else(bug: st
 def _plain(bug: str) -> tuple[str, ...]:
     """Without other writers and forgotten keys, which alone make an undo fail."""
     return () if bug in SHOWN_BY_ONE else ("asynchronous", "crash", "lost answer", "rejection", "store")
-
-
-def test_what_is_measured_of_sagaproof_is_still_so() -> None:
-    found = {bug for bug, told in KEPT["sagaproof"]["bugs"].items() if told["found"]}
-    assert found == {*BUGS} - {"right"}
 
 
 class _Struck(services.Outside):
@@ -120,23 +102,16 @@ def test_a_peer_that_cannot_be_tried_is_named_on_the_page_with_the_reason(failin
         return subprocess.CompletedProcess(command, int(failing in command), "{}", stderr)
 
     told = measured("ordeal==9", run, tmp_path)
-    page = filled("<!-- peers: verdicts -->\n<!-- end -->", KEPT | {"ordeal==9": told})
+    page = filled("<!-- peers: verdicts -->\n<!-- end -->", {"ordeal==9": told})
 
     assert told == {"problem": said}
     assert f"`ordeal==9`: {said}." in page
 
 
-def test_no_peer_is_in_the_environment_of_the_tests() -> None:
+def test_each_peer_has_a_script_and_is_not_in_the_environment_of_the_tests() -> None:
+    assert {requirement.partition("==")[0] for requirement in requirements()} == {*SCRIPTS}
     lock = Path(__file__).parents[2] / "requirements.lock"
     assert not [name for name in SCRIPTS if f"\n{name}==" in lock.read_text(encoding="utf-8")]
-
-
-def test_the_page_has_the_times_that_were_measured_last():
-    times = json.loads(first.RESULTS.read_text(encoding="utf-8"))
-    text = PAGE.read_text(encoding="utf-8")
-
-    assert [*times["bugs"]] == [bug for bug in BUGS if bug != "right"]
-    assert text == first.filled(text, times)
 
 
 def test_a_seed_that_misses_counts_as_slow_and_the_ratio_uses_the_lowest_level():
@@ -159,7 +134,6 @@ def test_a_seed_that_misses_counts_as_slow_and_the_ratio_uses_the_lowest_level()
     ]
 
 
-@pytest.mark.integration
 def test_sagaproof_stops_at_its_first_problem():
     command = [sys.executable, "-m", "tests.bench.peers.with_sagaproof", "new-key-each-try", "basic"]
     done = subprocess.run(command, cwd=REPO, check=True, capture_output=True, text=True)
@@ -168,7 +142,6 @@ def test_sagaproof_stops_at_its_first_problem():
     assert 1 < json.loads(done.stdout)["runs"] < complete.runs
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("level", ["basic", "standard"])
 def test_the_lower_levels_do_not_complain_of_the_right_saga(level):
     campaign = explored(Saga, Settings(level=level))

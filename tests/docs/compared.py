@@ -1,7 +1,6 @@
 """Compare search strategies on the planted bugs: `./dev exec python tests/docs/compared.py`.
 
-It takes some minutes, and what Hypothesis draws is another thing with another version of it. So the figures
-are not measured again in each run of the tests, which look at their form, and at which bugs there are.
+It takes some minutes, and the figures depend on the version of Hypothesis.
 """
 
 from __future__ import annotations
@@ -12,6 +11,10 @@ import textwrap
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final
+
+sys.path.insert(0, str(Path(__file__).parents[2]))
+
+from tests.bench.provenance import stamp
 
 from sagaproof._cli.common import Output
 from sagaproof._cli.selfcheck import EXAMPLES, SEEDS, compare_methods, run_selfcheck
@@ -26,7 +29,6 @@ from sagaproof._selfcheck.text_output import (
 REPO: Final = Path(__file__).parents[2]
 PAGE: Final = REPO / "tests" / "bench" / "results" / "strategies.md"
 README: Final = REPO / "README.md"
-COMMAND: Final = "./dev exec python tests/docs/compared.py"
 
 PART: Final = re.compile(
     r"(?P<begin>^ *<!-- compared -->\n)(?P<text>.*?)(?P<end>^ *<!-- end -->)", re.DOTALL | re.MULTILINE
@@ -74,4 +76,5 @@ if __name__ == "__main__":
     measured = compare_methods(run_selfcheck((), output, with_ablation=False), EXAMPLES, SEEDS, output)
     for path, fill in ((PAGE, with_table), (README, with_sentence)):
         path.write_text(fill(path.read_text(encoding="utf-8"), measured), encoding="utf-8")
+        stamp(path, "compared")
         sys.stdout.write(f"{path} is up to date again\n")

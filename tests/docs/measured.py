@@ -1,7 +1,6 @@
 """Update the self-check results in the manual: `./dev exec python tests/docs/measured.py`.
 
-This takes minutes, so it is not part of `generate.py`. The test of the planted bugs, which runs them all
-anyway, fails when the page is out of date.
+This takes minutes, so it is not part of `generate.py`.
 """
 
 from __future__ import annotations
@@ -12,13 +11,16 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final
 
+sys.path.insert(0, str(Path(__file__).parents[2]))
+
+from tests.bench.provenance import stamp
+
 from sagaproof._cli.common import Output
 from sagaproof._cli.selfcheck import run_selfcheck
 from sagaproof._selfcheck.text_output import summary
 from sagaproof._selfcheck.trials import SelfCheck, TrialStatus
 
 PAGE: Final = Path(__file__).parents[2] / "docs" / "internals" / "benchmarks.md"
-COMMAND: Final = "./dev exec python tests/docs/measured.py"
 
 _PART = re.compile(r"(<!-- selfcheck -->\n).*?(<!-- end -->)", re.DOTALL)
 
@@ -43,4 +45,5 @@ if __name__ == "__main__":
     PAGE.write_text(
         filled(PAGE.read_text(encoding="utf-8"), run_selfcheck((), Output(as_json=True))), encoding="utf-8"
     )
+    stamp(PAGE, "selfcheck")
     sys.stdout.write(f"{PAGE} is up to date again\n")

@@ -17,6 +17,7 @@ from typing import Final
 
 sys.path.insert(0, str(Path(__file__).parents[2]))
 
+from tests.bench.provenance import stamp
 from tests.harness.machine.playing import play
 
 from sagaproof._api.registry import planted, scenario
@@ -80,6 +81,7 @@ def main() -> None:
     for part in wanted.parts or PARTS:
         lines = list(PARTS[part](wanted.examples, wanted.seeds))
         PAGE.write_text(filled(PAGE.read_text(encoding="utf-8"), part, lines), encoding="utf-8")
+        stamp(PAGE, f"played: {part}")
         sys.stdout.write(f"{part}: {PAGE} is up to date again\n")
 
 

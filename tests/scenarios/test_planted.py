@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import runpy
 from collections.abc import Mapping
 from dataclasses import replace
 from functools import cache
-from pathlib import Path
 
 import pytest
 
@@ -60,8 +58,6 @@ STEPS = (
     MAIL_EARLY,
     PAID,
 )
-
-MEASURED = Path(__file__).parents[1] / "docs" / "measured.py"
 
 
 @cache
@@ -183,14 +179,6 @@ def test_without_any_death_of_the_process_what_a_new_one_does_wrong_is_missed(na
         run_trial(one, subject_of_scenario(one.scenario), families=tuple(harmless)).fate
         is not TrialStatus.KILLED
     )
-
-
-@pytest.mark.soak
-def test_the_page_says_what_it_comes_to() -> None:
-    measured = runpy.run_path(str(MEASURED))
-    text = measured["PAGE"].read_text(encoding="utf-8")
-
-    assert measured["filled"](text, whole()) == text, f"out of date. Run: {measured['COMMAND']}"
 
 
 @pytest.mark.parametrize(

@@ -24,6 +24,7 @@ from tests.bench.peers import first
 from tests.bench.peers.first import OURS
 from tests.bench.peers.found import SEEDS
 from tests.bench.peers.page import PAGE, filled
+from tests.bench.provenance import stamp
 
 __all__ = ["RESULTS", "SCRIPTS", "measured", "requirements"]
 
@@ -123,9 +124,11 @@ def main() -> None:
             found |= {tools[name]: measured(tools[name], _run, venvs) for name in options.measure or tools}
             found = {tool: found[tool] for tool in tools.values()}
             RESULTS.write_text(json.dumps(found, indent=1) + "\n", encoding="utf-8")
+            stamp(PAGE, "peers: verdicts", partly=bool(options.measure))
         if options.first:
             times = _first_problems(found, venvs, SEEDS[: 1 if options.quick else None])
             first.RESULTS.write_text(json.dumps(times, indent=1) + "\n", encoding="utf-8")
+            stamp(PAGE, "first: cpu", "first: wall", "first: phases")
     times = json.loads(first.RESULTS.read_text(encoding="utf-8"))
     PAGE.write_text(first.filled(filled(PAGE.read_text(encoding="utf-8"), found), times), encoding="utf-8")
     print(f"{PAGE} is up to date again")

@@ -1,18 +1,13 @@
 """One mistake is one problem, and two mistakes are two."""
 
-import json
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
-from tests.bench.problems import BUGS, PAGE, RESULTS, filled, problem_ids, problems_at
+from tests.bench.problems import BUGS, problem_ids, problems_at
 
-from sagaproof._search.levels import LEVELS
 from sagaproof._search.settings import Settings
 from sagaproof_scenarios.planted import keys, pivots, registering, telling, undoing
 from sagaproof_scenarios.planted.stories import BOOKING, CUSTOMER, FULL, MAIL, MAIL_EARLY, saga
-
-RECORDED = json.loads(Path(RESULTS).read_text(encoding="utf-8"))
 
 
 @pytest.mark.parametrize(
@@ -80,27 +75,19 @@ def test_two_unrelated_bugs_are_two_problems(one, other, steps, problems):
     assert sorted(problem_ids(scenario, replace(Settings(), faults=1))) == sorted(problems)
 
 
-def test_nine_in_ten_planted_bugs_are_exactly_one_problem():
-    assert RECORDED.keys() == BUGS.keys()
-    assert sum(len(levels["strict"]) == 1 for levels in RECORDED.values()) >= 0.9 * len(BUGS)
+@pytest.mark.soak
+def test_nine_in_ten_bugs_that_need_at_most_one_fault_are_exactly_one_problem():
+    # Complete searches of pairs at strict take minutes each, and are left to the benchmark command.
+    found = {name: problems_at(name, "strict") for name, bug in BUGS.items() if bug.faults < 2}
 
-
-def test_the_manual_shows_the_recorded_results():
-    text = PAGE.read_text(encoding="utf-8")
-    assert "| basic |" in text
-    assert filled(text, RECORDED) == text
-    basic, standard, strict = (sum(bool(one[level]) for one in RECORDED.values()) for level in LEVELS)
-    single = sum(len(one["strict"]) == 1 for one in RECORDED.values())
-    assert (
-        f"{basic} of {strict} planted bugs, `standard` {standard} and `strict` all; at `strict`, {single} are"
-    ) in (PAGE.parents[2] / "README.md").read_text(encoding="utf-8")
+    assert [name for name, problems in found.items() if not problems] == []
+    split = {name: problems for name, problems in found.items() if len(problems) > 1}
+    assert len(split) <= len(found) / 10, split
 
 
 @pytest.mark.soak
 @pytest.mark.parametrize("name", BUGS)
-def test_the_recorded_results_are_current(name):
-    # Complete searches of pairs at strict take minutes, and are left to the benchmark command.
-    levels = ("basic", "standard", *(("strict",) if BUGS[name].faults < 2 else ()))
-    assert {level: problems_at(name, level) for level in levels} == {
-        one: RECORDED[name][one] for one in levels
-    }
+def test_a_bug_that_basic_finds_is_also_found_at_standard(name):
+    at_basic, at_standard = problems_at(name, "basic"), problems_at(name, "standard")
+
+    assert at_standard or not at_basic
