@@ -91,6 +91,7 @@ def option(
     name: str = "",
     accepts: Any = None,
     page: str = "",
+    kw_only: bool = False,
     **limits: Any,
 ) -> Any:
     """Declare a field of `CampaignOptions` as an option. See `Option` for the arguments.
@@ -98,7 +99,7 @@ def option(
     `name` and `accepts` are needed only if the option's name or type differs from that of the field.
     """
     row = Option(name, accepts, metavar, text, sources, default, limits=limits, page=page)
-    return field(default=default, metadata={"option": row})
+    return field(default=default, metadata={"option": row}, kw_only=kw_only)
 
 
 # ruff: noqa: RUF009  # option() returns a dataclass field
@@ -106,7 +107,8 @@ def option(
 class CampaignOptions:
     """The fields of `Settings`, which narrows those typed `Any`.
 
-    Their order is that of its public constructor, so new ones go at the end.
+    Their order is that of its public constructor, which continues with fields of its own. New ones therefore
+    go at the end and are keyword-only.
     """
 
     faults: int = option(2, "K", "Maximum number of faults per run (default 2).", ge=0, le=5)
@@ -213,6 +215,15 @@ class CampaignOptions:
         sources=(*_NO_FLAG, PYTEST),
         page="../guides/ci.md#get-a-fast-answer",
     )
+    delivery: tuple[tuple[str, str], ...] = option(
+        (),
+        "",
+        "For writes without an idempotency key, by glob: at-least-once or at-most-once.",
+        sources=_NO_FLAG,
+        accepts=dict[str, str],
+        page="#delivery",
+        kw_only=True,
+    )
 
 
 class ExploreOptions(TypedDict, total=False):
@@ -237,6 +248,7 @@ class ExploreOptions(TypedDict, total=False):
     level: str | None
     best_effort: Sequence[str] | None
     fail_fast: bool | None
+    delivery: Mapping[str, str] | None
 
 
 CAMPAIGN_OPTIONS: Final[tuple[Option, ...]] = tuple(

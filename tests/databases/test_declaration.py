@@ -138,7 +138,9 @@ def test_bad_arguments_are_refused_at_once(arguments):
 
 
 def test_real_crashes_are_refused(sqlite_file):
-    assert "does not work with database()" in error_of(declaring(database(sqlite_file), crash="real"))
+    assert "does not work with database()" in error_of(
+        declaring(database(sqlite_file), crash="real", recover=lambda: None)
+    )
 
 
 def test_workers_do_not_share_a_database(sqlite_file):

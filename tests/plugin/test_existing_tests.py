@@ -555,7 +555,7 @@ def test_a_broken_fixture_fails_with_its_own_error(project):
         ('saga="checkout"', "neither a function nor a route"),
         ("saga=print", "is not a Python function"),
         ("saga=lambda: (yield)", "is a generator"),
-        ('saga=order, crash="real"', 'crash="real" does not work with saga='),
+        ('saga=order, redeliver=True, crash="real"', 'crash="real" does not work with saga='),
         ('saga=order, systems=[observed(fixture="nope", writes=WRITES)]', "names the fixture 'nope'"),
     ],
 )

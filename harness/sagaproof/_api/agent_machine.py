@@ -14,12 +14,13 @@ from unittest import SkipTest
 
 from hypothesis import settings
 
-from sagaproof._api.explored_test import Exploration
+from sagaproof._api.ineffective import require_matches
+from sagaproof._api.machine_declaration import exploration_of_machine, unused_attributes
 from sagaproof._api.machine_results import RESULTS, MachineResult, failure_report, regression_test
 from sagaproof._api.machine_settings import machine_settings, replay_settings
-from sagaproof._api.options import Options, read_project_options, validate
+from sagaproof._api.options import ProjectOptions, read_project_options
 from sagaproof._api.registry import SystemSpec
-from sagaproof._api.subjects import subject_of_scenario, subject_of_test, systems_of_test
+from sagaproof._api.subjects import subject_of_exploration, systems_of_test
 from sagaproof._checks.campaign_check import Check
 from sagaproof._drivers.tool_dispatcher import FedSaga
 from sagaproof._intercept.world_handle import WorldHandle
@@ -31,11 +32,13 @@ from sagaproof._machine.runner import failures_of
 from sagaproof._machine.session import SearchEnded, Session, Violation
 from sagaproof._machine.shrinking import shrunk
 from sagaproof._machine.vocabulary import discover
+from sagaproof._model.event import Called
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import Script
 from sagaproof._search.scenario import Scenario
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject, runner_of
+from sagaproof._sometimes.protocol import Sometimes
 from sagaproof._wire.vendor import DialectSpec
 from sagaproof.errors import NotInjected, SagaproofError, UsageError
 
@@ -96,10 +99,14 @@ class AgentMachine(AgentRules):
         independent: Steps whose compensations may run in any order, as in `@explore`.
         checks: Custom checks, in addition to the built-in ones.
         skip_checks: Built-in checks to omit, each with a reason.
-        options: The options of `@explore` that select faults (`exclude`, `families`, `statuses` and
-            `durations`), and `promote`: how many of the scripts that reached a new state are afterwards
-            explored with every single fault. It defaults to 40 in the `nightly` profile, and to 0 otherwise.
-        scenario: The scenario that supplies the agent and the world instead; see `of`.
+        attempts: The expected number of attempts of a call, as in `@explore`.
+        when: Restricts faults to some calls, as in `@explore`.
+        sometimes: Custom sometimes properties, as in `@explore`.
+        options: These options of `@explore`: `level`, `faults`, `statuses`, `durations`, `families`,
+            `exclude`, `best_effort`, `delivery`, `redact` and `fail_fast`. Also `promote`: how many of the
+            scripts that reached a new state are afterwards explored with every single fault. It defaults to
+            40 in the `nightly` profile, and to 0 otherwise.
+        scenario: The scenario that supplies whatever the class does not set; see `of`.
         TestCase: The `unittest.TestCase` that runs the machine. Its `settings` attribute takes Hypothesis
             settings.
     """
@@ -118,6 +125,9 @@ class AgentMachine(AgentRules):
     independent: ClassVar[Sequence[str | tuple[str, str]]] = ()
     checks: ClassVar[Sequence[Check]] = ()
     skip_checks: ClassVar[Mapping[str, str]] = {}
+    attempts: ClassVar[Mapping[str, int]] = {}
+    when: ClassVar[Mapping[str, Callable[[Called], bool]]] = {}
+    sometimes: ClassVar[Sequence[Sometimes]] = ()
     options: ClassVar[Mapping[str, Any]] = {}
     scenario: ClassVar[Scenario | None] = None
     TestCase = _TestCaseDescriptor()  # type: ignore[assignment]  # replaces the descriptor of Hypothesis
@@ -216,26 +226,25 @@ class AgentMachine(AgentRules):
             if failures:
                 raise failures[0]
             result.require_not_vacuous()
+            require_matches(session.trials.subject.patterns, session.trials.runner.world.state.operations)
             return result
 
     @classmethod
     @contextmanager
     def _new_session(cls) -> Iterator[Session]:
-        _check_tools(cls.__name__, cls.tools, cls.irreversible)
         with cls._trials() as trials:
-            for name in ("level", "faults"):
-                if isinstance(value := getattr(cls, name, None), str | int):
-                    trials.runner.note(
-                        f"{cls.__name__}.{name} has no effect. Write options = {{{name!r}: {value!r}}}",
-                        f"the setting {name}",
-                    )
+            for name in unused_attributes(cls, AgentMachine):
+                trials.runner.note(
+                    f"{cls.__name__}.{name} is not a setting of a machine, and none of its methods uses it",
+                    f"the setting {name}",
+                )
             for name in hidden_rules(cls):
                 trials.runner.note(
                     f"{cls.__name__}.{name} hides the built-in rule of that name, which therefore never "
                     f"runs. Rename it, or write {name} = None to disable the rule",
                     f"the rule {name}",
                 )
-            scripts = cls.scenario.scripts if cls.scenario is not None else tuple(cls.scripts)
+            scripts = [script for script in trials.subject.scripts if script.calls]
             session = Session(trials, discover(trials, cls.tools, cls.irreversible, scripts))
             try:
                 yield session
@@ -247,10 +256,6 @@ class AgentMachine(AgentRules):
         return int(cls.options.get("promote", promoted_at_most()))
 
     @classmethod
-    def _set_up_world(cls, world: WorldHandle) -> None:
-        _run_set_up(cls.__name__, cls.set_up, world)
-
-    @classmethod
     @contextmanager
     def _trials(cls, adjust: Callable[[Settings], Settings] = lambda how: how) -> Iterator[Trials]:
         close_unfinished_machine()
@@ -258,47 +263,24 @@ class AgentMachine(AgentRules):
         how = adjust(how)
         simulated = replace(how, crash="simulated")
         with runner_of(subject, simulated, world, turn_invariants=cls.world_invariants) as runner:
-            yield Trials(subject, how, runner)
+            if how.crash == "real" and subject.driver.restarts:  # set for many tests, so it is no error
+                runner.note(
+                    "crash=real does not apply to a machine: its crashes are simulated", "real crashes"
+                )
+            yield Trials(subject, simulated, runner)
 
     @classmethod
     def _subject(cls) -> tuple[Subject, Settings, WorldHandle]:
         """Return the subject, the settings and the world of the machine."""
-        file, options = read_project_options(Path.cwd()), _campaign_options(cls.__name__, cls.options)
-        if cls.scenario is not None:
-            subject = subject_of_scenario(cls.scenario, cls.skip_checks)
-            return (
-                subject,
-                machine_settings(file, options, cls.scenario.settings),
-                WorldHandle(subject.systems),
-            )
-        if cls.agent is None:
-            raise UsageError(
-                f"{cls.__name__} does not define an agent",
-                advice="Set agent = to the dispatcher factory, as in @explore(agent=...).",
-            )
-        if not _is_list(cls.independent):
-            raise UsageError(
-                f"independent = {cls.independent!r} is not valid", where=cls.__name__, advice="Give a list."
-            )
-        exploration = Exploration(
-            body=cls._set_up_world,
-            options=options,
-            claim=cls.claim,
-            invariants=tuple(cls.world_invariants),
-            independent=tuple(cls.independent),
-            checks=tuple(cls.checks),
-            skip_checks=cls.skip_checks,
-            systems=cls.systems,
-            hosts=dict(cls.hosts),
-            dialects=cls.dialects,
-            allow_hosts=tuple(cls.allow_hosts),
-            agent=cls.agent,
-            recover=cls.recover,
-            scripts=tuple(cls.scripts) or (Script("nothing"),),
+        exploration = exploration_of_machine(cls, AgentMachine)
+        project = read_project_options(Path.cwd())
+        # A scenario brings its own world.
+        name, defaults = (
+            (cls.__qualname__, project) if cls.scenario is None else (cls.scenario.name, ProjectOptions())
         )
-        world = WorldHandle(systems_of_test(exploration, file))
-        subject = subject_of_test(exploration, cls.__qualname__, {}, world, file)
-        return subject, machine_settings(file, options), world
+        world = WorldHandle(systems_of_test(exploration, defaults))
+        subject = subject_of_exploration(exploration, name, world, defaults)
+        return subject, machine_settings(project, exploration), world
 
 
 def _reported(failure: Exception, result: MachineResult) -> Exception:
@@ -339,53 +321,3 @@ def _case(machine: type[AgentMachine]) -> type[unittest.TestCase]:
         "sagaproof_machine": machine,
     }
     return type(f"{machine.__name__}TestCase", (unittest.TestCase,), body)
-
-
-_TOOLS_ADVICE = "Write tools = {name: {argument: [values]}}; values that you omit are inferred."
-
-
-def _check_tools(where: str, tools: Any, irreversible: Any) -> None:
-    """Raise `UsageError` unless `tools` and `irreversible` have the documented form."""
-    if not isinstance(tools, Mapping):
-        raise UsageError(f"tools = {tools!r} is not valid", where=where, advice=_TOOLS_ADVICE)
-    for tool, args in tools.items():
-        if not isinstance(args, Mapping):
-            raise UsageError(f"tools[{tool!r}] = {args!r} is not valid", where=where, advice=_TOOLS_ADVICE)
-        for name, values in args.items():
-            if not _is_list(values) or not values:
-                raise UsageError(
-                    f"tools[{tool!r}][{name!r}] = {values!r} is not a list of values",
-                    where=where,
-                    advice=_TOOLS_ADVICE,
-                )
-    if not _is_list(irreversible):
-        raise UsageError(
-            f"irreversible = {irreversible!r} is not valid",
-            where=where,
-            advice="Give a list of tool names.",
-        )
-
-
-def _campaign_options(where: str, options: Mapping[str, Any]) -> Options:
-    """Validate the options of a machine, except `promote`, which is not one of a campaign."""
-    given = {name: one for name, one in options.items() if name != "promote"}
-    found: Options = validate(given, f"{where}.options")
-    return found
-
-
-def _run_set_up(where: str, set_up: Callable[[WorldHandle], object], world: WorldHandle) -> None:
-    """Call `set_up`. Its exceptions become `UsageError`, so that they are not blamed on the saga."""
-    try:
-        set_up(world)
-    except SagaproofError:
-        raise
-    except Exception as error:
-        raise UsageError(
-            f"set_up raised {type(error).__name__}: {error}",
-            where=where,
-            advice="It takes only the world: write @staticmethod and def set_up(world).",
-        ) from error
-
-
-def _is_list(values: Any) -> bool:
-    return isinstance(values, Sequence | frozenset | set) and not isinstance(values, str | bytes)

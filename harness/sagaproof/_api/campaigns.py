@@ -11,6 +11,7 @@ from unittest import SkipTest
 
 from sagaproof._api.explored_test import Exploration, exploration_of
 from sagaproof._api.failure import CampaignFailed, failure_text
+from sagaproof._api.ineffective import require_matches
 from sagaproof._api.options import (
     Options,
     ProjectOptions,
@@ -98,6 +99,12 @@ def run_campaign(
         return failed_campaign(subject.name, settings, error)
     for text in user_check_errors(subject.checks):
         Collector(campaign).error(text)
+    if selection.script is None and not campaign.errors and not campaign.incomplete:
+        # Only now are all wrapped functions known: a test may wrap a compensation when it needs it.
+        try:
+            require_matches(subject.patterns, world.state.operations)
+        except UsageError as error:
+            Collector(campaign).error(f"{error.slug}: {error}")
     _require_injections(campaign)
     return campaign
 

@@ -8,13 +8,10 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, ParamSpec, Unpack, overload
 
 from _sagaproof_options import ExploreOptions
-from sagaproof._api.explored_test import MARK, Exploration
-from sagaproof._api.options import validate
+from sagaproof._api.explored_test import ARGUMENTS, MARK, Exploration, parse_arguments
 from sagaproof._api.pytest_compat import current_call
 from sagaproof._api.registry import SystemSpec
 from sagaproof._checks.campaign_check import Check
-from sagaproof._drivers.celery_task import task_of
-from sagaproof._drivers.saga_call import saga_of
 from sagaproof._drivers.tool_dispatcher import FedSaga
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Called
@@ -134,6 +131,9 @@ def explore(
             `saga`. The other options apply on top of it.
         best_effort: Globs of operations that may fail without failing the saga. They need no compensation
             and are no pivot, but must not be duplicated.
+        delivery: For writes without an idempotency key, by operation glob: `{"mail.send": "at-least-once"}`.
+            A failure between such a call and its record causes a duplicate or a loss. "at-least-once" accepts
+            the duplicate and "at-most-once" the loss. The first glob that matches applies.
         faults: The maximum number of faults per run, from 0 to 5. The default is 2.
         statuses: The HTTP statuses to inject: "representative" (the default) or "all".
         durations: How many attempts a fault lasts: any of "once", "twice" and "all".
@@ -154,40 +154,14 @@ def explore(
         redact: Additional field names whose values reports hide.
 
     Raises:
-        UsageError: If an argument is unknown or invalid.
+        UsageError: If an argument is unknown or invalid. One that has no effect fails the test.
     """
+    given = dict(locals())  # first, while the parameters are the only locals
     if body is not None:
         _check_body(body)
-    _check_lists(
-        systems=systems,
-        independent=independent,
-        best_effort=options.get("best_effort"),
-        allow_hosts=allow_hosts,
-        allow_fixtures=allow_fixtures,
-        require_sometimes=options.get("require_sometimes"),
+    arguments = parse_arguments(
+        {name: given[name] for name in ARGUMENTS}, options, "the arguments of @explore"
     )
-    given = {name: value for name, value in options.items() if value is not None}
-    arguments: dict[str, Any] = {
-        "saga": None if saga is None else task_of(saga) or saga_of(saga),
-        "options": validate(given, "the arguments of @explore"),
-        "claim": claim,
-        "invariants": tuple(invariants),
-        "independent": tuple(independent),
-        "attempts": dict(attempts or {}),
-        "checks": tuple(checks),
-        "sometimes": tuple(sometimes),
-        "skip_checks": dict(skip_checks or {}),
-        "systems": systems,
-        "hosts": dict(hosts or {}),
-        "dialects": dialects or {},
-        "allow_hosts": tuple(allow_hosts),
-        "allow_fixtures": allow_fixtures if isinstance(allow_fixtures, bool) else frozenset(allow_fixtures),
-        "when": dict(when or {}),
-        "agent": agent,
-        "recover": recover,
-        "scripts": tuple(scripts),
-        "redeliver": redeliver,
-    }
 
     def decorate(body: Callable[..., object]) -> Callable[..., None]:
         _check_body(body)
@@ -202,15 +176,6 @@ def _check_body(body: object) -> None:
             f"@explore was given {body!r}",
             advice="Put it on a test function, and pass options by keyword: @explore(faults=2).",
         )
-
-
-def _check_lists(**lists: object) -> None:
-    """Reject a string where a list is expected, because it would be read as a list of characters."""
-    for name, value in lists.items():
-        if isinstance(value, str):
-            raise UsageError(
-                f"{name}= must be a list, not the string {value!r}", advice=f"Write {name}=[{value!r}]."
-            )
 
 
 def _test_function(exploration: Exploration) -> Callable[..., None]:

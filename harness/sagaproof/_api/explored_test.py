@@ -1,30 +1,47 @@
-"""The test function and arguments that `@explore` stores on a test."""
+"""The declaration of a test. `@explore`, a `Scenario` and an `AgentMachine` each convert to one."""
 
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, fields, replace
 from types import FunctionType
-from typing import Any
+from typing import Any, Final
 
-from sagaproof._api.options import Options, ProjectOptions, merge_settings, override, parse_conditions
+from sagaproof._api.options import (
+    Options,
+    ProjectOptions,
+    merge_settings,
+    override,
+    parse_conditions,
+    validate,
+)
 from sagaproof._api.registry import SystemSpec
 from sagaproof._checks.builtin.retry_budgets import RetryBudgets
 from sagaproof._checks.campaign_check import CampaignCheck, Check
 from sagaproof._checks.protocol import RunCheck
-from sagaproof._drivers.celery_task import CeleryTask
+from sagaproof._drivers.celery_task import CeleryTask, task_of
+from sagaproof._drivers.saga_call import saga_of
 from sagaproof._drivers.tool_dispatcher import FedSaga
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Called
-from sagaproof._model.script import Script
+from sagaproof._model.script import OPAQUE, Script
+from sagaproof._search.scenario import Scenario
 from sagaproof._search.settings import Settings
 from sagaproof._sometimes.protocol import Sometimes
 from sagaproof._wire.declarations import Route
 from sagaproof._wire.vendor import DialectSpec
 from sagaproof.errors import UsageError
 
-__all__ = ["MARK", "Exploration", "exploration_of"]
+__all__ = [
+    "ARGUMENTS",
+    "MARK",
+    "Exploration",
+    "exploration_of",
+    "exploration_of_scenario",
+    "no_set_up",
+    "parse_arguments",
+]
 
 MARK = "sagaproof_exploration"
 """The attribute by which the plugin recognizes an explored test without importing sagaproof."""
@@ -32,11 +49,20 @@ MARK = "sagaproof_exploration"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Exploration:
-    """A test body and the arguments of `explore`, which documents them."""
+    """A test body and the arguments of `explore`, which documents them.
+
+    Attributes:
+        body: The saga, or with `agent` the set-up of each run.
+        label: The name in error messages, if that of the body would not help.
+        base: The settings of a scenario, on top of which the options apply.
+        options: The options of the campaign that the test itself sets.
+    """
 
     body: Callable[..., Any]
-    saga: FunctionType | Route | CeleryTask | None = None
+    label: str = ""
+    base: Settings | None = None
     options: Options = field(default_factory=Options)
+    saga: FunctionType | Route | CeleryTask | None = None
     claim: Callable[[Any], object] | None = None
     invariants: tuple[Callable[[WorldHandle], object], ...] = ()
     independent: tuple[str | tuple[str, str], ...] = ()
@@ -76,6 +102,11 @@ class Exploration:
                 where=self.name,
                 advice="Write it with `def`; the agent itself may be async.",
             )
+        self._check_entries()
+        self.settings()  # validates the options
+        RetryBudgets(self.attempts)
+
+    def _check_entries(self) -> None:
         for entry in self.independent:
             if not _is_glob_or_pair(entry):
                 raise UsageError(
@@ -91,6 +122,13 @@ class Exploration:
                     advice="A check has a slug, applies(facts) and judge(history); see sagaproof.RunCheck. "
                     "One that compares runs has begin() instead; see sagaproof.CampaignCheck.",
                 )
+        for invariant in self.invariants:
+            if not callable(invariant):
+                raise UsageError(
+                    f"invariants= contains {invariant!r}, which is not callable",
+                    where=self.name,
+                    advice="Give functions that take the world.",
+                )
         for one in self.sometimes:
             if not isinstance(one, Sometimes):
                 raise UsageError(
@@ -98,8 +136,6 @@ class Exploration:
                     where=self.name,
                     advice="Create it with sagaproof.sometimes.Sometimes.",
                 )
-        self.with_conditions(merge_settings([self.options]))  # validates the options
-        RetryBudgets(self.attempts)
 
     def _check_redelivery(self) -> None:
         if not (isinstance(self.redeliver, bool) or callable(self.redeliver)):
@@ -120,8 +156,8 @@ class Exploration:
 
     @property
     def name(self) -> str:
-        """The qualified name of the body."""
-        return f"{self.body.__module__}::{self.body.__qualname__}"
+        """The label, or else the qualified name of the body."""
+        return self.label or f"{self.body.__module__}::{self.body.__qualname__}"
 
     def settings(
         self, *, below: Sequence[Options | ProjectOptions] = (), above: Sequence[Options] = ()
@@ -135,8 +171,8 @@ class Exploration:
             cancels = any(name.endswith("cancel") for layer in layers for name in layer.families or ())
             exclude = {} if cancels else {"*=cancel*": 'pass families=["+cancel"] to cancel the saga'}
             layers.insert(0, Options(level="basic", exclude=exclude))
-        own = merge_settings(layers[: len(layers) - len(above)])
-        return self.with_conditions(override(merge_settings(layers), own))
+        own = merge_settings(layers[: len(layers) - len(above)], base=self.base)
+        return self.with_conditions(override(merge_settings(layers, base=self.base), own))
 
     def with_conditions(self, settings: Settings) -> Settings:
         """Return the settings with the conditions of `when=`."""
@@ -152,6 +188,75 @@ class Exploration:
         """The file and the 1-based line of the body."""
         code = self.body.__code__
         return code.co_filename, code.co_firstlineno
+
+
+ARGUMENTS: Final = tuple(
+    declared.name
+    for declared in fields(Exploration)
+    if declared.name not in {"body", "label", "base", "options"}
+)
+"""The arguments of `explore` that are not options of the campaign."""
+
+_LISTS: Final = frozenset({"invariants", "independent", "checks", "sometimes", "allow_hosts", "scripts"})
+_MAPPINGS: Final = frozenset({"attempts", "skip_checks", "hosts", "when"})
+_NEVER_STRINGS: Final = _LISTS | {"systems", "allow_fixtures", "best_effort", "require_sometimes"}
+
+
+def parse_arguments(arguments: Mapping[str, Any], options: Mapping[str, Any], where: str) -> dict[str, Any]:
+    """Convert what a user wrote to fields of `Exploration`. None leaves an argument or an option unset."""
+    for name, value in {**arguments, **options}.items():
+        if name in _NEVER_STRINGS and isinstance(value, str):  # it would be read as a list of characters
+            raise UsageError(
+                f"{name}= must be a list, not the string {value!r}",
+                advice=f"Write {name}=[{value!r}].",
+            )
+    parsed = {name: _parse(name, value, where) for name, value in arguments.items() if value is not None}
+    parsed["options"] = validate({name: value for name, value in options.items() if value is not None}, where)
+    return parsed
+
+
+def _parse(name: str, value: Any, where: str) -> Any:
+    if name == "saga":
+        return task_of(value) or saga_of(value)
+    if name == "allow_fixtures" and not isinstance(value, bool):
+        return frozenset(value)
+    if name in _LISTS:
+        if not isinstance(value, Iterable):
+            raise UsageError(f"{name}={value!r} is not a list", where=where, advice="Put it in a list.")
+        return tuple(value)
+    if name in _MAPPINGS:
+        try:
+            return dict(value)
+        except (TypeError, ValueError):
+            raise UsageError(
+                f"{name}={value!r} is not a mapping", where=where, advice="Give a dict."
+            ) from None
+    return value
+
+
+def no_set_up(world: WorldHandle) -> None:
+    """The body of an exploration whose agent sets up the world itself."""
+
+
+def exploration_of_scenario(scenario: Scenario) -> Exploration:
+    """Convert a scenario. Each of its fields that is named like an argument of `explore` is that argument."""
+    where = f"scenario {scenario.name!r}"
+    if (scenario.body is None) == (scenario.agent is None):
+        raise UsageError(f"{where} needs a body or an agent", advice="Give one of the two.")
+    if scenario.missing:
+        raise UsageError(
+            f"{where} needs {scenario.needs}, which is not installed",
+            advice=f"Install it: pip install {scenario.needs}",
+        )
+    arguments = {name: getattr(scenario, name, None) for name in ARGUMENTS}
+    if scenario.agent is None and tuple(scenario.scripts) == (OPAQUE,):
+        del arguments["scripts"]  # the default, which stands for the body
+    return Exploration(
+        body=scenario.body or no_set_up,
+        label=where,
+        base=scenario.settings,
+        **parse_arguments(arguments, {}, where),
+    )
 
 
 def _is_glob_or_pair(entry: object) -> bool:

@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import Final, NamedTuple
 
+from sagaproof._api.explored_test import Exploration
 from sagaproof._api.options import Options, ProjectOptions, merge_settings, validate
 from sagaproof._search.settings import Accepted, Settings
 
@@ -33,13 +34,14 @@ def invoked(invocation: Invocation) -> Iterator[None]:
         _ACTIVE.pop()
 
 
-def machine_settings(project: ProjectOptions, own: Options, base: Settings | None = None) -> Settings:
-    """Return the settings of a machine. The command line overrides its `own` options, and those the project.
+def machine_settings(project: ProjectOptions, exploration: Exploration) -> Settings:
+    """Return the settings of a machine. The command line overrides its own options, and those the project.
 
-    `base` are the settings of its scenario. A machine runs whole, in one process and without line coverage.
+    A machine runs whole, in one process and without line coverage.
     """
     options, accepted = _ACTIVE[-1]
-    settings = merge_settings([project, own, options], base=base)
+    settings = merge_settings([project, exploration.options, options], base=exploration.base)
+    settings = exploration.with_conditions(settings)
     return replace(settings, shard=None, workers=1, coverage=False, accepted=accepted)
 
 

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
+from fnmatch import fnmatchcase
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
 from pydantic import ConfigDict, Field, ValidationError, create_model
 
@@ -28,8 +28,6 @@ __all__ = [
     "read_project_options",
     "validate",
 ]
-
-_GLOB: Final = re.compile(r"[*?\[]")
 
 
 def _model(options: Iterable[Option]) -> Any:
@@ -91,16 +89,20 @@ def read_project_options(folder: Path) -> ProjectOptions:
 
 
 def merge_settings(layers: Iterable[Options | ProjectOptions], *, base: Settings | None = None) -> Settings:
-    """Apply layers of options to `base`. Later layers win, except that exclusions accumulate."""
+    """Apply layers of options to `base`. Later layers win, but `exclude` and `delivery` accumulate."""
     base = Settings() if base is None else base
     values: dict[str, Any] = {}
     exclude = list(base.exclude)
+    delivery = dict(base.delivery)
     for layer in layers:
         for option in CAMPAIGN_OPTIONS:
             if (value := getattr(layer, option.name, None)) is not None:
                 values[option.setting] = Shard.parse(value) if option.name == "shard" else value
         exclude += [_exclusion(pattern, reason) for pattern, reason in values.pop("exclude", {}).items()]
-    return replace(base, **values, exclude=tuple(exclude))
+        # The first glob that matches applies, so those of a later layer go first.
+        given = values.pop("delivery", {})
+        delivery = given | {pattern: value for pattern, value in delivery.items() if pattern not in given}
+    return replace(base, **values, exclude=tuple(exclude), delivery=tuple(delivery.items()))
 
 
 def override(settings: Settings, own: Settings) -> Settings:
@@ -158,6 +160,6 @@ def _exclusion(pattern: str, reason: str) -> Exclusion:
 def _split_pattern(pattern: str, complaint: str) -> tuple[str, str]:
     """Return the operation glob and the fault glob of `mail.send=503`, `mail.send` or `*=503`."""
     operation, _, fault = map(str.strip, pattern.partition("="))
-    if fault and fault not in FAULTS and not _GLOB.search(fault):
+    if fault and not any(fnmatchcase(name, fault) for name in FAULTS):
         raise UsageError(f"{pattern!r} {complaint}", advice=suggest(fault, FAULTS))
     return operation or "*", fault or "*"

@@ -1,15 +1,19 @@
-"""Build the `Subject` of a campaign from an explored test or a scenario."""
+"""Build the `Subject` of a campaign from an `Exploration`."""
 
 from __future__ import annotations
 
 import functools
 import inspect
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from fnmatch import fnmatchcase
-from types import MappingProxyType
 from typing import Any
 
-from sagaproof._api.explored_test import Exploration
+from sagaproof._api.explored_test import Exploration, exploration_of_scenario, no_set_up
+from sagaproof._api.ineffective import (
+    early_patterns,
+    patterns_of,
+    require_effective_settings,
+    require_matches,
+)
 from sagaproof._api.options import ProjectOptions, merge_hosts
 from sagaproof._api.registry import systems
 from sagaproof._checks import catalogue
@@ -33,6 +37,7 @@ from sagaproof.errors import UsageError, suggest
 
 __all__ = [
     "guard_user_check",
+    "subject_of_exploration",
     "subject_of_scenario",
     "subject_of_test",
     "systems_of_test",
@@ -76,14 +81,45 @@ def subject_of_test(
         hosting = HostedTask if isinstance(saga, CeleryTask) else HostedSaga
         host = hosting(body, runs, saga, claim, _recovery(exploration), redeliver=redeliver)
         driver, claim = host.driver, host.claim
+    return _subject(exploration, name, driver, world, options, claim=claim, host=host)
+
+
+def subject_of_scenario(scenario: Scenario) -> Subject:
+    """Return the subject of a scenario. The options of the project do not apply to it."""
+    exploration, options = exploration_of_scenario(scenario), ProjectOptions()
+    world = WorldHandle(systems_of_test(exploration, options))
+    return subject_of_exploration(exploration, scenario.name, world, options)
+
+
+def subject_of_exploration(
+    exploration: Exploration, name: str, world: WorldHandle, options: ProjectOptions
+) -> Subject:
+    """Return the subject of an exploration that has no fixtures: its body takes only the world."""
+    driver = _driver(exploration, exploration.body)
+    return _subject(exploration, name, driver, world, options, claim=exploration.claim)
+
+
+def _subject(
+    exploration: Exploration,
+    name: str,
+    driver: Driver,
+    world: WorldHandle,
+    options: ProjectOptions,
+    *,
+    claim: Callable[[Any], object] | None,
+    host: HostedTest | None = None,
+) -> Subject:
     known = world.state.systems
+    checks = _checks(exploration)
     _check_hosts(exploration, known)
-    _check_patterns(exploration, world)
+    require_effective_settings(exploration, checks, options, restarts=driver.restarts)
+    patterns = patterns_of(exploration)
+    require_matches(early_patterns(patterns, known, restarts=driver.restarts), world.state.operations)
     return Subject(
         name,
         driver,
         {system: known[system] for system in known if system != "tools"},
-        _checks(exploration),
+        checks,
         scripts=exploration.scripts or (OPAQUE,),
         claim=claim,
         invariants=exploration.invariants,
@@ -91,44 +127,8 @@ def subject_of_test(
         allow_hosts=(*options.allow_hosts, *exploration.allow_hosts),
         sometimes=_sometimes(exploration.sometimes, exploration.scripts),
         host=host,
+        patterns=patterns,
     )
-
-
-def subject_of_scenario(scenario: Scenario, skip_checks: Mapping[str, str] = MappingProxyType({})) -> Subject:
-    """Return the subject of a scenario. `skip_checks` maps built-in checks to the reasons to omit them."""
-    if (scenario.body is None) == (scenario.agent is None):
-        raise UsageError(
-            f"scenario {scenario.name!r} needs a body or an agent", advice="Give one of the two."
-        )
-    if scenario.missing:
-        raise UsageError(
-            f"scenario {scenario.name!r} needs {scenario.needs}, which is not installed",
-            advice=f"Install it: pip install {scenario.needs}",
-        )
-    driver = _driver_of_scenario(scenario)
-    builtin = catalogue.checks(
-        invariants=len(scenario.invariants), independent=scenario.independent, attempts=scenario.attempts
-    )
-    return Subject(
-        scenario.name,
-        driver,
-        systems(scenario.systems, scenario.dialects),
-        (*_without_skipped(skip_checks, builtin), *map(guard_user_check, scenario.checks)),
-        scripts=scenario.scripts,
-        claim=scenario.claim,
-        invariants=scenario.invariants,
-        sometimes=_sometimes(scenario.sometimes, scenario.scripts),
-    )
-
-
-def _driver_of_scenario(scenario: Scenario) -> Driver:
-    _check_recovery(scenario.agent, scenario.recover, scenario.name)
-    if isinstance(scenario.agent, Factory):
-        return _framework_driver(scenario.agent, scenario.recover, None)
-    if scenario.agent is not None:
-        return FedDriver(scenario.agent, scenario.recover)
-    assert scenario.body is not None
-    return CallableDriver(scenario.body, scenario.recover, scenario.redeliver)
 
 
 def _framework_driver(
@@ -166,28 +166,6 @@ def _check_hosts(exploration: Exploration, known: Mapping[str, System]) -> None:
             )
 
 
-def _check_patterns(exploration: Exploration, world: WorldHandle) -> None:
-    """Reject a pattern that matches no operation, because it would silently have no effect."""
-    known = world.state.operations
-    patterns_of = {
-        "exclude": [cell.partition("=")[0] or "*" for cell in exploration.options.exclude or ()],
-        "when": [cell.partition("=")[0] or "*" for cell in exploration.when],
-        "attempts": list(exploration.attempts),
-        "best_effort": list(exploration.options.best_effort or ()),
-        # Pairs have always been allowed to name operations that do not exist.
-        "independent": [one for one in exploration.independent if isinstance(one, str)],
-    }
-    for option, patterns in patterns_of.items():
-        for pattern in patterns:
-            fits = pattern == "*" or any(fnmatchcase(name, pattern) for name in known)
-            if not fits and not pattern.startswith("tools."):
-                raise UsageError(
-                    f"{option}= names {pattern!r}, which is not an operation of this test",
-                    where=exploration.name,
-                    advice=suggest(pattern, known),
-                )
-
-
 def _body(body: Callable[..., Any], arguments: Mapping[str, Any]) -> Callable[[WorldHandle], Any]:
     takes_world = "world" in inspect.signature(body).parameters
 
@@ -213,8 +191,10 @@ def _driver(exploration: Exploration, body: Callable[[WorldHandle], Any]) -> Dri
             )
 
     if isinstance(agent, Factory):
-        return _framework_driver(agent, _recovery(exploration), set_up)
+        return _framework_driver(agent, _recovery(exploration), None if body is no_set_up else set_up)
     takes_world = bool(inspect.signature(agent).parameters)
+    if takes_world and body is no_set_up:
+        return FedDriver(agent, _recovery(exploration))
 
     def make(world: WorldHandle) -> Any:
         set_up(world)

@@ -53,7 +53,7 @@ def failures_of(
     Hypothesis stops generating soon after its first failure. To find further problems and fill the fault
     matrix, it is started again with the known ones passed over.
     """
-    most = _FAILURES_MAX if how.report_multiple_bugs else 1
+    most = _FAILURES_MAX if how.report_multiple_bugs and not session.trials.settings.fail_fast else 1
     # The explain phase reruns hundreds of examples to annotate arguments; a problem has its own explanation.
     phases = [Phase.reuse] if is_saved_only() else [one for one in how.phases if one is not Phase.explain]
     count, database = 0, how.database

@@ -14,6 +14,7 @@ import pytest
 from sagaproof._api.campaigns import failed_campaign, plan_did_not_apply, run_campaign
 from sagaproof._api.explored_test import Exploration, exploration_of
 from sagaproof._api.failure import CampaignFailed, failure_text, first_line
+from sagaproof._api.ineffective import require_fixtures
 from sagaproof._api.machine_settings import invoked
 from sagaproof._api.options import merge_hosts
 from sagaproof._api.progress import ProgressLine
@@ -250,6 +251,7 @@ class PytestSession:
         try:
             options = self._valid_options
             settings = options.settings_for(exploration)
+            require_fixtures(exploration, item.fixturenames)
             if runs is not None and settings.executor:
                 raise UsageError(
                     "an executor cannot rebuild the fixtures of a test",

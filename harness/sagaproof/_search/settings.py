@@ -90,6 +90,9 @@ DURATIONS = {"once": 1, "twice": 2, "all": ALL}
 CRASHES = ("simulated", "real")
 """The crash modes: an exception after which the process cannot affect the world, or SIGKILL."""
 
+GUARANTEES = ("at-least-once", "at-most-once")
+"""The values of `delivery`."""
+
 
 @dataclass(frozen=True, slots=True)
 class Exclusion:
@@ -172,6 +175,9 @@ class Settings(CampaignOptions):
         level: "basic", "standard" or "strict". The other settings apply on top of it.
         best_effort: Globs of operations that may fail, need no compensation and are no pivot.
         fail_fast: Whether to stop at the first new problem. The remaining plans count as skipped.
+        delivery: Pairs of an operation glob and "at-least-once" or "at-most-once"; the first that matches
+            applies. For a write without an idempotency key, it accepts the duplicate or the loss that a
+            failure between the call and its record causes. A mapping is converted.
         has_baseline: Whether a baseline is read or written, so that a failing plan may be accepted.
         overrides_level: Whether `level` is not the saga's own, so that replay commands must name it.
         accepted: The problems at which an `AgentMachine` does not stop.
@@ -194,6 +200,7 @@ class Settings(CampaignOptions):
         if self.statuses not in {"representative", "all"}:
             raise UsageError(f"statuses={self.statuses!r}", advice="Use 'representative' or 'all'.")
         self._validate_coverage()
+        self._validate_declarations()
         if self.workers < 1:
             raise UsageError(
                 f"workers={self.workers}",
@@ -218,6 +225,28 @@ class Settings(CampaignOptions):
             )
         if isinstance(self.durations, _LevelDurations):
             object.__setattr__(self, "durations", _LevelDurations(self.profile.durations))
+
+    def _validate_declarations(self) -> None:
+        best_effort: object = self.best_effort
+        if isinstance(best_effort, str):
+            raise UsageError(
+                f"best_effort= must be a list, not the string {best_effort!r}",
+                advice=f"Write best_effort=[{best_effort!r}].",
+            )
+        try:
+            delivery = dict(self.delivery)
+        except (TypeError, ValueError):
+            raise UsageError(
+                f"delivery={self.delivery!r} is not a mapping",
+                advice='Write delivery={"mail.send": "at-least-once"}.',
+            ) from None
+        for pattern, guarantee in delivery.items():
+            if guarantee not in GUARANTEES:
+                raise UsageError(
+                    f"delivery= has {guarantee!r} for {pattern!r}",
+                    advice="Use 'at-least-once' to accept a duplicate, or 'at-most-once' to accept a loss.",
+                )
+        object.__setattr__(self, "delivery", tuple(delivery.items()))
 
     def _validate_coverage(self) -> None:
         if self.coverage and (self.workers > 1 or self.executor):

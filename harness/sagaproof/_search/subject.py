@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
 from sagaproof._checks.campaign_check import Check
 from sagaproof._coverage.results import CodeFound
@@ -18,12 +18,23 @@ from sagaproof._search.settings import Settings
 from sagaproof._sometimes.protocol import Sometimes
 from sagaproof._world.system import System
 
-__all__ = ["Subject", "code_of", "runner_of"]
+__all__ = ["Pattern", "Subject", "code_of", "runner_of"]
+
+
+class Pattern(NamedTuple):
+    """A glob of operations, the setting that has it, and the test that declares it."""
+
+    setting: str
+    glob: str
+    where: str
 
 
 @dataclass(frozen=True, slots=True)
 class Subject:
-    """A saga with its driver, systems and checks. `hosts` gives a system additional host names."""
+    """A saga with its driver, systems and checks.
+
+    `hosts` gives a system additional host names. Each of `patterns` must match an operation.
+    """
 
     name: str
     driver: Driver
@@ -36,6 +47,7 @@ class Subject:
     allow_hosts: tuple[str, ...] = ()
     sometimes: Sequence[Sometimes] = ()
     host: HostedTest | None = None
+    patterns: tuple[Pattern, ...] = ()
 
     def all_scripts(self) -> Iterator[Script]:
         """Each script, followed by its variants that are abandoned after each call."""

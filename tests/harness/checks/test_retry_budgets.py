@@ -348,9 +348,9 @@ def test_budgets_of_their_own_hold(systems: Systems) -> None:
 
 def test_explore_and_scenarios_take_numbers(systems: Systems) -> None:
     settings = Settings(faults=1, families=("outage",))
-    scenario = Scenario("toy", "A credit.", ("desk",), body=crediting(3), attempts=FOUR, settings=settings)
-    declared = subject_of_scenario(scenario)
-    subject = Subject("toy", declared.driver, systems(), declared.checks)
+    world = tuple(systems().values())
+    scenario = Scenario("toy", "A credit.", world, body=crediting(3), attempts=FOUR, settings=settings)
+    subject = subject_of_scenario(scenario)
 
     @explored(systems=list(systems().values()), attempts=FOUR, faults=1, families=["outage"])
     def agent(world: Any) -> str:

@@ -240,14 +240,14 @@ def test_the_database_replays_every_problem_first_and_forgets_fixed_ones():
     assert not any(values for key, values in database.data.items() if b"." not in key[-10:])
 
 
-def test_a_tool_that_never_succeeds_and_a_misplaced_option_are_gaps():
+def test_a_tool_that_never_succeeds_and_an_unknown_setting_are_gaps():
     class Blind(Shop):
         tools = {**Shop.tools, "look": {"sale": ["sale_0"]}}
-        faults = 1
+        patience = 1
 
     gaps = run(Blind).as_json()["unchecked"]
     assert "'sale_0'" in gaps["the tool look"]
-    assert "options = {'faults': 1}" in gaps["the setting faults"]
+    assert "Blind.patience is not a setting" in gaps["the setting patience"]
 
 
 def test_a_method_that_hides_a_built_in_rule_is_a_gap():
@@ -301,7 +301,7 @@ def test_independent_steps_may_be_compensated_in_any_order():
     Strict.independent = ["till.sell"]
     Strict.replay(script)
     Strict.independent = "till.sell"
-    with pytest.raises(UsageError, match="Give a list"):
+    with pytest.raises(UsageError, match="must be a list"):
         Strict.replay(script)
 
 

@@ -1,0 +1,213 @@
+"""A setting of a test either takes effect or is an error, at every entry point."""
+
+import inspect
+from dataclasses import fields
+from typing import get_overloads
+
+import pytest
+from hypothesis import settings
+from hypothesis.stateful import rule
+from tests.harness.machine.till import Seller, Till
+
+from sagaproof import AgentMachine, Script, ToolCall, explore
+from sagaproof._api.campaigns import campaign_of_call
+from sagaproof._api.explored_test import ARGUMENTS, exploration_of
+from sagaproof._api.options import Options, merge_settings, read_project_options
+from sagaproof._api.subjects import subject_of_scenario
+from sagaproof._search.scenario import Scenario
+from sagaproof._search.settings import Settings
+from sagaproof.errors import UsageError
+
+FEW = settings(max_examples=5, stateful_step_count=4, database=None, derandomize=True)
+SALE = Script("sale", (ToolCall("sell", {"amount": 5}, "c1"),))
+
+
+def reserve():
+    return {"id": "r1"}
+
+
+def release():
+    return {}
+
+
+def reserves(world):
+    try:
+        world.tool(reserve, effect="convergent")()
+    except Exception:  # noqa: BLE001
+        world.tool(release, effect="convergent")()
+        return "refused"
+    return "completed"
+
+
+def errors_of(**arguments):
+    test = explore(systems=["billing"], faults=1, families=["outage"], **arguments)(reserves)
+    return "\n".join(campaign_of_call(exploration_of(test), (), {}).errors)
+
+
+PATTERNS = {
+    "attempts": lambda glob: {glob: 1},
+    "exclude": lambda glob: {f"{glob}=lost": "a reason"},
+    "when": lambda glob: {f"{glob}=lost": bool},
+    "best_effort": lambda glob: [glob],
+    "delivery": lambda glob: {glob: "at-least-once"},
+    "independent": lambda glob: [("billing.*", glob)],
+}
+
+
+@pytest.mark.parametrize("setting", PATTERNS)
+@pytest.mark.parametrize("glob", ["tools.resreve", "*.resreve", "billing.chrage", "biling.*"])
+def test_a_glob_that_matches_nothing_is_an_error(setting, glob):
+    assert f"{setting}= names {glob!r}" in errors_of(**{setting: PATTERNS[setting](glob)})
+
+
+@pytest.mark.parametrize("setting", PATTERNS)
+@pytest.mark.parametrize("glob", ["tools.reserve", "*.reserve", "tools.release"])
+def test_a_glob_may_name_a_function_that_only_a_run_wraps(setting, glob):
+    assert errors_of(**{setting: PATTERNS[setting](glob)}) == ""
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        ({"attempts": {"tools.*": 1, "tools.reserve": 3}}, "an earlier glob matches all"),
+        ({"attempts": {"tools.*": 3}, "level": "basic"}, "no effect at level basic"),
+        ({"attempts": {"tools.*": 3}, "skip_checks": {"retry-budgets": "no"}}, "retry-budgets is skipped"),
+        ({"delivery": {"billing.get_*": "at-most-once"}}, "matches no write"),
+        ({"crash": "real"}, "no crash is injected"),
+    ],
+)
+def test_a_setting_that_others_make_pointless_is_an_error(arguments, message):
+    assert message in errors_of(**arguments)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        ({"exclude": {"*=5o*": "a reason"}}, "excludes no known fault"),
+        ({"delivery": {"mail.send": "exactly-once"}}, "'exactly-once' for 'mail.send'.*at-least-once"),
+        ({"delivery": ["mail.send"]}, "delivery = .* is not valid"),
+        ({"invariants": bool}, "is not a list"),
+        ({"invariants": [True]}, "not callable"),
+        ({"attempts": 3}, "is not a mapping"),
+    ],
+)
+def test_a_malformed_setting_is_rejected_by_the_decorator(arguments, message):
+    with pytest.raises(UsageError, match=message):
+        explore(**arguments)(reserves)
+
+
+def test_a_misspelt_fixture_is_an_error(pytester):
+    pytester.makeini("[pytest]\nasyncio_default_fixture_loop_scope = function")
+    pytester.makepyfile(
+        "from sagaproof import explore\n@explore(allow_fixtures=['tmp_pth'])\ndef test_it(tmp_path): pass"
+    )
+    pytester.runpytest_inprocess().stdout.fnmatch_lines(["*allow_fixtures= names 'tmp_pth'*"])
+
+
+def test_the_delivery_of_a_test_comes_before_that_of_its_project(tmp_path):
+    table = '[tool.sagaproof]\ndelivery = { "mail.*" = "at-most-once", "sms.send" = "at-most-once" }'
+    (tmp_path / "pyproject.toml").write_text(table)
+    own = Options(delivery={"mail.send": "at-least-once", "sms.send": "at-least-once"})
+    assert merge_settings([read_project_options(tmp_path), own]).delivery == (
+        ("mail.send", "at-least-once"),
+        ("sms.send", "at-least-once"),
+        ("mail.*", "at-most-once"),
+    )
+
+
+def test_each_listing_of_the_arguments_agrees_with_the_declaration():
+    for function in (explore, get_overloads(explore)[-1]):
+        parameters = inspect.signature(function).parameters.values()
+        assert {each.name for each in parameters if each.kind is each.KEYWORD_ONLY} == set(ARGUMENTS)
+    own = {field.name for field in fields(Scenario)} - set(ARGUMENTS)
+    assert own == {"name", "story", "body", "settings", "expected", "needs"}
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        ({"attempts": {"billing.chrage": 2}}, "attempts= names 'billing.chrage'"),
+        ({"settings": Settings(delivery={"mail.send": "at-most-once"})}, "delivery= names 'mail.send'"),
+        ({"body": None, "agent": Seller, "redeliver": reserves}, "cannot be combined"),
+        ({"scripts": (SALE,)}, "must be used together"),
+    ],
+)
+def test_a_scenario_is_checked_like_a_test(arguments, message):
+    with pytest.raises(UsageError, match=message):
+        subject_of_scenario(Scenario("shop", "", ("billing",), **{"body": reserves, **arguments}))
+
+
+class Shop(AgentMachine):
+    agent = Seller
+    systems = (Till,)
+    tools = {"sell": {"amount": [5]}}  # noqa: RUF012
+    options = {"level": "basic", "families": ["rejection"], "exclude": {"till.void=*": "it never fails"}}  # noqa: RUF012
+
+
+def shop(**attributes):
+    return type("Mine", (Shop,), attributes)
+
+
+@pytest.mark.parametrize(
+    ("attributes", "message"),
+    [
+        ({"invariants": [bool]}, "world_invariants"),
+        ({"irreversable": ["sell"]}, "Did you mean 'irreversible'"),
+        ({"setUp": staticmethod(bool)}, "Did you mean 'set_up'"),
+        ({"level": "basic"}, "Write options = {'level': 'basic'}"),
+        ({"crash": "real"}, "crashes of a machine are simulated"),
+        ({"redeliver": True}, "repeat_call"),
+        ({"max_examples": 10}, "TestCase.settings"),
+        ({"options": {"crash": "real"}}, "crashes of a machine are simulated"),
+        ({"options": {"workers": 2}}, "one process"),
+        ({"options": {"runs": 10}}, "max_examples"),
+        ({"options": {"independent": ["till.*"]}}, "Write independent = "),
+        ({"options": {"promote": "all"}}, "number of scripts"),
+        ({"options": {"delivery": {"till.sel": "at-least-once"}}}, "Did you mean 'till.sell'"),
+        ({"options": {**Shop.options, "best_effort": ["tools.sell"]}}, "best_effort= names 'tools.sell'"),
+        ({"allow_hosts": "localhost"}, "must be a list"),
+    ],
+)
+def test_a_machine_rejects_what_it_does_not_apply(attributes, message):
+    with pytest.raises(UsageError, match=message):
+        shop(**attributes).run(FEW)
+
+
+def test_a_machine_may_have_attributes_of_its_own():
+    class Counting(Shop):
+        runs = 0
+        LEVELS = (1, 2)
+
+        @rule()
+        def check(self):
+            Counting.runs += 1
+
+    assert not [gap for gap in Counting.run(FEW).as_json()["unchecked"] if "setting" in gap]
+
+
+def test_a_machine_applies_attempts():
+    strict = {"level": "strict"}
+    with pytest.raises(AssertionError, match="retry-budgets"):
+        shop(attempts={"till.sell": 3}, options=strict).replay(SALE, "till.sell.1=503")
+    shop(attempts={"till.sell": 1}, options=strict).replay(SALE, "till.sell.1=503")
+
+
+def test_a_machine_applies_when():
+    never = shop(when={"*": lambda _: False})
+    with pytest.raises(AssertionError, match="no fault was injected"):
+        never.run(FEW)
+
+
+def test_the_attributes_of_a_machine_apply_on_top_of_its_scenario():
+    machine = AgentMachine.of(Scenario("shop", "", (Till,), agent=Seller, scripts=(SALE,)))
+    machine.replay(SALE)
+    with pytest.raises(AssertionError, match="user-invariant"):
+        type("Mine", (machine,), {"world_invariants": [lambda _: False]}).replay(SALE)
+
+
+def test_the_options_of_a_project_need_not_matter_in_each_test(tmp_path, monkeypatch):
+    table = '[tool.sagaproof]\ncrash = "real"\nworkers = 2\ndelivery = { "sms.send" = "at-most-once" }'
+    (tmp_path / "pyproject.toml").write_text(table)
+    monkeypatch.chdir(tmp_path)
+    used = Shop.run(FEW).session.trials.settings
+    assert (used.crash, used.delivery) == ("simulated", (("sms.send", "at-most-once"),))
