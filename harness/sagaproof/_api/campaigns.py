@@ -27,13 +27,14 @@ from sagaproof._drivers.protocol import no_recovery
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.fault import applicable
 from sagaproof._model.fault_table import FAULTS
+from sagaproof._model.notice import Notice, harness_error
 from sagaproof._model.operation import STORE_HOOKS, durable_write
 from sagaproof._model.plan import Injection, Plan
 from sagaproof._model.point import Phase
 from sagaproof._model.script import OPAQUE, Script
 from sagaproof._printable import printable
 from sagaproof._report.build.scenario import build_scenario
-from sagaproof._search.campaign import Campaign, Gap
+from sagaproof._search.campaign import Campaign
 from sagaproof._search.collector import Collector
 from sagaproof._search.expected_findings import Outcome
 from sagaproof._search.explorer import Progress, explore
@@ -118,7 +119,7 @@ def _parse_beside(text: str, subject: Subject, script: Script, world: WorldHandl
 
 def failed_campaign(name: str, settings: Settings, error: SagaproofError) -> Campaign:
     """Return a campaign that an error prevented from starting."""
-    return Campaign(name, settings, (), errors=[f"{error.slug}: {error}"])
+    return Campaign(name, settings, (), notices=[harness_error(error)])
 
 
 def _require_injections(campaign: Campaign) -> None:
@@ -126,7 +127,7 @@ def _require_injections(campaign: Campaign) -> None:
     faults, made = campaign.settings.faults, sum(level.run for level in campaign.levels if level.k > 0)
     if faults and not made and not campaign.errors and not campaign.incomplete:
         text = "no fault was injected: every fault at every call is excluded or does not apply"
-        Collector(campaign).gap(Gap("idle", "", text, spoils=True))
+        Collector(campaign).add(Notice("idle", "", text, fails=True))
 
 
 def _find_script(subject: Subject, name: str) -> Script:
@@ -223,7 +224,7 @@ def _require_clean(campaign: Campaign) -> None:
 
 def plan_did_not_apply(campaign: Campaign) -> bool:
     """Return whether a replay failed only because the calls that its plan names were not made."""
-    return bool(campaign.errors) and all(one.startswith(f"{NotInjected.slug}:") for one in campaign.errors)
+    return {notice.subject for notice in campaign.notices if notice.kind == "error"} == {NotInjected.slug}
 
 
 def _replay_once(

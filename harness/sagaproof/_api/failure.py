@@ -34,18 +34,14 @@ def failure_text(
 
 def _details(part: ScenarioPart, first: str) -> Iterator[str]:
     texts = [f"harness error: {text}" for text in part.errors]
-    texts += [f"explain {command}" for command in dict.fromkeys(map(_explain_hint, part.errors)) if command]
+    slugs = dict.fromkeys(notice.subject for notice in part.notices if notice.kind == "error")
+    texts += [f"explain {command}" for command in map(explain_command, slugs) if command]
     # If an error prevented all runs, listing what was not reached adds nothing.
     texts += [f"incomplete: {text}" for text in part.incomplete if part.runs or not part.errors]
     texts += [f"note: {text}" for text in part.notes]
     yield from (f" {text}" for text in texts if text != first)
     if part.runs and (part.errors or part.incomplete) and f"({tally_line(part)})" not in first:
         yield f" covered: {tally_line(part)}"
-
-
-def _explain_hint(error: str) -> str:
-    """Return the command that explains an error message, which starts with its slug."""
-    return explain_command(error.partition(": ")[0])
 
 
 class CampaignFailed(AssertionError):

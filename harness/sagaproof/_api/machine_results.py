@@ -10,6 +10,7 @@ from sagaproof._machine.codegen import as_test, test_name
 from sagaproof._machine.run_script import Kind, Trial, Trials, kind_of
 from sagaproof._machine.session import Session
 from sagaproof._model.history import History
+from sagaproof._model.notice import incomplete
 from sagaproof._model.script import Answer, OtherWrite, Script, ToolCall
 from sagaproof._printable import printable
 from sagaproof._problems.diagnosis import Cause
@@ -46,7 +47,7 @@ class MachineResult:
         raised = self.session.vocabulary.raised
         if raised:
             why = f"Without any call it raises {self._redacted(raised)}. {why}"
-        why += "".join(f"\n{self._redacted(note)}" for note in self.session.trials.runner.gaps().values())
+        why += "".join(f"\n{self._redacted(gap.text)}" for gap in self.session.trials.runner.unchecked())
         if not tables.calls:
             raise VacuousMachine(
                 f"{self.name}: no call was intercepted in {tables.examples} examples, so nothing was "
@@ -61,7 +62,7 @@ class MachineResult:
         """Return the campaign of the finished machine under a name, with a test for each failing example."""
         trials, found = self.session.trials, self.session.found
         if trials.campaign is None or trials.campaign.sample is None:
-            return Campaign(name, trials.settings, (), incomplete=["the machine did not finish"])
+            return Campaign(name, trials.settings, (), notices=[incomplete("the machine did not finish")])
         shown = (*trials.campaign.findings, *(one.example for one in trials.campaign.occurrences))
         programs = {found[kind].history: program for kind, program in self.programs.items() if kind in found}
         tests = {
@@ -70,10 +71,11 @@ class MachineResult:
             if one.history is not None
         }
         sample = replace(trials.campaign.sample, examples=self.session.tables.examples, tests=tests)
-        campaign = replace(trials.campaign, name=name, sample=sample, notes=[], errors=[], incomplete=[])
+        notes = [notice for notice in trials.campaign.notices if not notice.fails]
+        campaign = replace(trials.campaign, name=name, sample=sample, notices=notes)
         skipped = getattr(self.machine, "skip_checks", {}).items()
         skips = (f"check {slug} is skipped: {reason}" for slug, reason in skipped)
-        Collector(campaign).note(*trials.campaign.notes, *self.session.notes, *skips)
+        Collector(campaign).note(*self.session.notes, *skips)
         return campaign
 
     def _program(self, history: History, name: str) -> str:
@@ -99,7 +101,7 @@ class MachineResult:
             "rules": {name: asdict(count) for name, count in sorted(tables.rules.items())},
             "never_went_through": self._blocked_rules(),
             "unchecked": {
-                gap: self._redacted(note) for gap, note in self.session.trials.runner.gaps().items()
+                gap.subject: self._redacted(gap.text) for gap in self.session.trials.runner.unchecked()
             },
             "steps": {name: asdict(count) for name, count in sorted(tables.steps.items())},
             "sometimes": {slug: count.count for slug, count in sometimes.items()},

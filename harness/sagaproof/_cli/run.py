@@ -21,6 +21,7 @@ from sagaproof._api.registry import scenarios
 from sagaproof._api.report_outputs import Publisher
 from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._cli.common import CommandExit, JsonFlag, Output, table_options
+from sagaproof._model.notice import harness_error
 from sagaproof._plugin.reports import SessionReport
 from sagaproof._plugin.session import session_of
 from sagaproof._report.build.scenario import build
@@ -149,16 +150,16 @@ def explore_scenarios(
     for number, scenario in enumerate(chosen, start=1):
         campaign, settings = _explore_scenario(scenario, options, output)
         rest = [later.name for later in chosen[number:]]
-        if "interrupted" in campaign.incomplete and rest:
+        if campaign.was_interrupted and rest:
             Collector(campaign).incomplete(f"{', '.join(rest)} came after it and did not run")
         try:
             if accept:
                 _accept(scenario, settings, campaign)
             outcomes.append(Outcome(campaign, _expectation(scenario, settings, campaign)))
         except SagaproofError as error:
-            Collector(campaign).error(f"{error.slug}: {error}")
+            Collector(campaign).add(harness_error(error))
             outcomes.append(Outcome(campaign))
-        if "interrupted" in campaign.incomplete:
+        if campaign.was_interrupted:
             break
     return outcomes
 
@@ -232,7 +233,7 @@ def _accept(scenario: Scenario, settings: Settings, campaign: Campaign) -> None:
 
 
 def _was_cut_short(campaign: Campaign) -> bool:
-    return "interrupted" in campaign.incomplete or any(level.unfinished for level in campaign.levels)
+    return campaign.was_interrupted or any(level.unfinished for level in campaign.levels)
 
 
 def _search_space(settings: Settings) -> tuple[object, ...]:

@@ -11,6 +11,7 @@ import pytest
 
 from sagaproof._api.pytest_compat import plain_failure
 from sagaproof._machine.run_script import Found
+from sagaproof._model.notice import harness_error
 from sagaproof._plugin.regression_file import append_tests
 from sagaproof._plugin.reports import CampaignSummary
 from sagaproof._report.check_docs import explain_command
@@ -107,7 +108,7 @@ def record_failure(campaign: Campaign, error: BaseException) -> None:
     """Add to a campaign whatever else failed its test, such as an invariant, so that it is not clean."""
     for one in _leaves(error):
         if isinstance(one, SagaproofError):
-            Collector(campaign).error(f"{one.slug}: {one}")
+            Collector(campaign).add(harness_error(one))
         elif not isinstance(one, Found):
             first_line = str(one).partition("\n")[0]
             Collector(campaign).incomplete(f"the test ended with {type(one).__name__}: {first_line}")

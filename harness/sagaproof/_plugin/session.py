@@ -298,7 +298,7 @@ class PytestSession:
                 listener(report)
         except SagaproofError as error:
             raise CampaignFailed(f"harness error: {error.slug}: {error}", campaign) from error
-        if "interrupted" in campaign.incomplete:
+        if campaign.was_interrupted:
             item.session.shouldstop = "interrupted while exploring"
         if part.exit_code:
             raise CampaignFailed(self._failure_text(part), campaign)

@@ -17,7 +17,6 @@ from sagaproof._printable import printable
 
 __all__ = [
     "PathShortener",
-    "collapse_errors",
     "group_by_message",
     "one_line",
     "plural",
@@ -36,7 +35,6 @@ _ROOTED: Final = re.compile(r"(?<![\w./:-])(?:[A-Za-z]:)?[/\\](?:[^:<>\"'\n]*[/\
 
 _FOLDERS: Final = re.compile(r"(?<![\w./-])(?:[A-Za-z]:)?(?:[\w.@+~-]*[/\\])+(?=[\w.@+-]+\.py\b)")
 _NAMES_MAX: Final = 3
-_UNDER: Final = re.compile(r"under plan '[^']*'")
 
 
 def to_json_value(value: object, *, depth: int = 0) -> JsonValue:
@@ -130,19 +128,6 @@ class PathShortener:
         if self._stable:
             return _FOLDERS.sub("", _ROOTED.sub("", text))
         return text.replace(self._folder, "") if self._folder != os.sep else text
-
-
-def collapse_errors(errors: Iterable[str], replays: Mapping[str, str]) -> list[str]:
-    """Keep the first of the errors that differ only in their plan, with a count and its replay command."""
-    same: dict[str, list[str]] = {}
-    for error in errors:
-        same.setdefault(_UNDER.sub("", error, count=1), []).append(error)
-    lines = []
-    for first, *rest in same.values():
-        more = f" (and under {len(rest)} more {'plan' if len(rest) == 1 else 'plans'})" if rest else ""
-        replay = f"\n  replay  {replays[first]}" if first in replays else ""
-        lines.append(f"{first}{more}{replay}")
-    return lines
 
 
 def group_by_message(messages: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:

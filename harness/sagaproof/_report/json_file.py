@@ -10,6 +10,7 @@ from pydantic import ValidationError
 
 from sagaproof._input import parse_json
 from sagaproof._report.schema import SCHEMA, Report
+from sagaproof._report.version_2 import with_notices
 from sagaproof.errors import UsageError
 
 __all__ = ["as_json", "from_json", "json_schema"]
@@ -44,8 +45,8 @@ def from_json(text: str, *, where: str = "") -> Report:
     if schema not in (SCHEMA, _PREVIOUS_SCHEMA):
         raise _schema_error(schema, SCHEMA, where)
     try:
-        # Version 2 was written both with and without problems and levels. All that it lacks has a default.
-        return Report.model_validate({**found, "schema": SCHEMA})
+        # Version 2 was written both with and without problems and levels. Missing fields have defaults.
+        return with_notices(Report.model_validate({**found, "schema": SCHEMA}))
     except ValidationError as error:
         first = error.errors()[0]
         place = ".".join(map(str, first["loc"]))

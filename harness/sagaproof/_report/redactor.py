@@ -14,6 +14,7 @@ from pydantic import BaseModel
 
 from sagaproof._model.finding import Finding
 from sagaproof._model.history import History
+from sagaproof._model.notice import Notice
 from sagaproof._report.formatting import to_json_value
 from sagaproof._search.campaign import Campaign
 from sagaproof.saga.redaction import REDACTED, redact_data, redact_text, secrets_in
@@ -31,7 +32,7 @@ _IDENTIFIERS: Final = frozenset(
         *("name", "plan", "script", "scripts", "replay", "snippet", "help", "check", "checks", "where"),
         *("operation", "point", "fault", "phase", "kind", "claim", "status", "how", "site", "about"),
         *("missing", "surplus", "tally", "grid", "cells", "sometimes", "settings", "code"),
-        *("id", "mistake", "unless", "severity", "file"),
+        *("id", "mistake", "unless", "severity", "file", "subject"),
     }
 )
 """The fields of a report that replays, baselines and merges depend on. They hold no data of a run."""
@@ -119,7 +120,14 @@ class Redactor:
             findings=list(map(self._finding, campaign.findings)),
             occurrences=[replace(one, example=self._finding(one.example)) for one in campaign.occurrences],
             replayed=self._history(campaign.replayed),
+            notices=list(map(self._notice, campaign.notices)),
         )
+
+    def _notice(self, notice: Notice) -> Notice:
+        # This subject can name a host that the saga called. The others are identifiers that merges match.
+        if notice.kind == "unchecked":
+            return notice._replace(subject=self.text(notice.subject))
+        return notice
 
     def _finding(self, one: Finding) -> Finding:
         return replace(one, history=self._history(one.history), twin_history=self._history(one.twin_history))

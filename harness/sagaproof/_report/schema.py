@@ -7,6 +7,7 @@ from typing import Final, Literal
 from pydantic import BaseModel, ConfigDict, Field, JsonValue
 
 from sagaproof._checks.mistakes import Severity
+from sagaproof._model.notice import GapKind, NoticeKind
 
 __all__ = [
     "SCHEMA",
@@ -26,6 +27,7 @@ __all__ = [
     "GridPart",
     "GridRowPart",
     "LocationPart",
+    "NoticePart",
     "OccurrencePart",
     "OriginalPart",
     "Part",
@@ -519,10 +521,22 @@ class GapPart(Part):
     Unless another shard did, it `spoils` the result or is a note.
     """
 
-    kind: Literal["check", "sometimes", "undo", "taken back", "called", "when", "idle", "expected"]
+    kind: GapKind
     about: str
     text: str
     spoils: bool
+
+
+class NoticePart(Part):
+    """A note, a gap or a harness error. `kind` and `subject` identify it; the wording of `text` may change.
+
+    If it `fails`, the scenario is not clean. In a shard, that does not yet hold for the kinds of `GapPart`.
+    """
+
+    kind: NoticeKind
+    subject: str
+    text: str
+    fails: bool
 
 
 class ScenarioPart(Part):
@@ -535,7 +549,8 @@ class ScenarioPart(Part):
     fault-free run, which changes with the saga or its setup. `revision` comes from the environment.
     `unchecked` names gaps that do not fail a test, such as database writes or a flaky finding, with details
     in `notes`. `examples` is set for an `AgentMachine`, which runs that many generated examples and searches
-    no set of plans completely.
+    no set of plans completely. `notes`, `unchecked`, `incomplete`, `errors` and `gaps` are derived from
+    `notices`.
     """
 
     name: str
@@ -569,6 +584,7 @@ class ScenarioPart(Part):
     unchecked: tuple[str, ...] = ()
     warnings: tuple[WarningPart, ...] = ()
     examples: int | None = None
+    notices: tuple[NoticePart, ...] = ()
 
     @property
     def level(self) -> str:

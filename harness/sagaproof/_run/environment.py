@@ -14,6 +14,7 @@ from sagaproof._intercept.dispatcher import Dispatcher
 from sagaproof._intercept.network_guard import Leak, LeakGuard
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Called, Logged
+from sagaproof._model.notice import Notice, note
 from sagaproof._model.operation import Operation
 from sagaproof._model.plan import Plan
 from sagaproof._model.point import Phase
@@ -67,9 +68,9 @@ class Limits:
 
 
 class Notes(NamedTuple):
-    """The notes of one process. `texts` maps each note to the name of its gap, or to an empty string."""
+    """The notes of one process. `notices` is keyed by text."""
 
-    texts: dict[str, str]
+    notices: dict[str, Notice]
     would_hang: list[str]
     unrouted: list[str]
     real_waits: tuple[RealWait, ...]
@@ -121,7 +122,7 @@ class Environment:
         self._threads = ThreadsOfRun()
         self._stack = ExitStack()
         self._hangs = 0
-        self._notes: dict[str, str] = {}
+        self._notes: dict[str, Notice] = {}
         self._random_state_at_crash: object = None
         self._is_setting_up = False
         self._has_finished_run = False
@@ -246,8 +247,8 @@ class Environment:
             if isinstance(event, Called):
                 self._uncalled_dialects.pop(event.point.operation.partition(".")[0], None)
         for system in self.dispatcher.observed:
-            for note in system.notes:
-                self.note(note)
+            for text in system.notes:
+                self.note(text)
 
     def stored(self) -> Hashable:
         """Describe the journal's leases and the files in `world.path`."""
@@ -274,15 +275,12 @@ class Environment:
 
     def note(self, text: str, gap: str = "") -> None:
         """Add a note for the user, once. `gap` names what was not checked because of it."""
-        self._notes.setdefault(text, gap)
+        self._notes.setdefault(text, Notice("unchecked", gap, text) if gap else note(text))
 
-    def notes(self) -> list[str]:
-        """Return the notes so far, those with a gap first."""
+    def notices(self) -> list[Notice]:
+        """Return the notices so far, those about something unchecked first."""
         dispatcher = self.dispatcher
-        notes = sorted(self._notes, key=lambda text: not self._notes[text])
-        notes += [
-            f"a client without a timeout would wait forever at {site}" for site in dispatcher.would_hang
-        ]
+        notes = [f"a client without a timeout would wait forever at {site}" for site in dispatcher.would_hang]
         notes += [f"no operation handles {request}" for request in dispatcher.unrouted]
         notes += [f"waits in real time: {wait}" for wait in self._watchdog.real_waits]
         for system in dispatcher.observed:
@@ -290,11 +288,19 @@ class Environment:
                 notes.append(f"declared for {system.name} but never called: {uncalled}")
         for name, vendor in self._uncalled_dialects.items() if self._has_finished_run else ():
             notes.append(f"no call reached {name} as {vendor}. Check that no mock replaces its client")
-        return notes[:_NOTES_MAX]
+        notices = sorted(self._notes.values(), key=lambda notice: notice.kind != "unchecked")
+        notices += map(note, notes)
+        shown = notices[:_NOTES_MAX]
+        # The limit may drop details, but never all mention of something that was not checked.
+        return shown + [notice for notice in self.unchecked() if notice not in shown]
 
-    def gaps(self) -> dict[str, str]:
-        """Return the names of the gaps, each with its first note."""
-        return dict(sorted({gap: text for text, gap in reversed(self._notes.items()) if gap}.items()))
+    def unchecked(self) -> list[Notice]:
+        """Return the first notice about each thing that was not checked, sorted by its name."""
+        first: dict[str, Notice] = {}
+        for notice in self._notes.values():
+            if notice.kind == "unchecked":
+                first.setdefault(notice.subject, notice)
+        return [first[name] for name in sorted(first)]
 
     def export_notes(self) -> Notes:
         """Return the notes for `merge_notes` in another process."""
@@ -306,7 +312,7 @@ class Environment:
     def merge_notes(self, notes: Notes) -> None:
         """Add the notes of another process."""
         dispatcher = self.dispatcher
-        self._notes.update(notes.texts)
+        self._notes.update(notes.notices)
         for known, more in ((dispatcher.would_hang, notes.would_hang), (dispatcher.unrouted, notes.unrouted)):
             known.extend(text for text in more if text not in known)
         self._watchdog.note_waits(notes.real_waits)

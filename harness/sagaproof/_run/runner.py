@@ -18,6 +18,7 @@ from sagaproof._model.fault import Observed
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.interleaving import serial_plans
+from sagaproof._model.notice import Notice
 from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.script import Script
 from sagaproof._run.crash.real_crash import RealCrash
@@ -121,9 +122,9 @@ class Runner:
         """Add the errors that the saga logs to the histories of all later runs."""
         self._env.record_logs()
 
-    def notes(self) -> list[str]:
+    def notices(self) -> list[Notice]:
         """Return what the user should know about the runs so far, although no check judges it."""
-        return self._env.notes()
+        return self._env.notices()
 
     def note(self, text: str, gap: str = "") -> None:
         """Add a note for the user. `gap` names what was not checked."""
@@ -139,9 +140,9 @@ class Runner:
         """Whether all runs use the same database, so that they cannot be made in parallel."""
         return self._env.databases.is_shared
 
-    def gaps(self) -> dict[str, str]:
-        """Return the name of each gap in what was checked, with a note on it."""
-        return self._env.gaps()
+    def unchecked(self) -> list[Notice]:
+        """Return a notice for each thing that happened without being checked."""
+        return self._env.unchecked()
 
     def watching_bypasses(self) -> Bypasses:
         """Return a context in which writes that are not intercepted are noted."""

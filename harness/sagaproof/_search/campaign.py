@@ -7,13 +7,14 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Literal, NamedTuple, TypeAlias
+from typing import Literal, NamedTuple
 
 from sagaproof._checks.protocol import Facts, RunName, State
 from sagaproof._checks.surfaced import Caveat
 from sagaproof._coverage.results import CodeFound
 from sagaproof._model.finding import Finding, FindingKey
 from sagaproof._model.history import History
+from sagaproof._model.notice import Notice, error_texts, incomplete_texts, note_texts, unchecked_names
 from sagaproof._model.operation import Operation
 from sagaproof._model.plan import Plan
 from sagaproof._model.point import PointClass
@@ -24,7 +25,6 @@ __all__ = [
     "Campaign",
     "Cell",
     "CheckCount",
-    "Gap",
     "Level",
     "Occurrence",
     "RegressionTest",
@@ -33,8 +33,6 @@ __all__ = [
     "StandIn",
     "Status",
 ]
-
-GapKind: TypeAlias = Literal["check", "sometimes", "undo", "taken back", "called", "when", "idle", "expected"]
 
 
 class Status(StrEnum):
@@ -138,15 +136,6 @@ class SometimesCount:
         return self.state == "not reached"
 
 
-class Gap(NamedTuple):
-    """Something that a campaign never reached. If it `spoils`, the campaign is incomplete."""
-
-    kind: GapKind
-    about: str
-    text: str
-    spoils: bool
-
-
 class StandIn(NamedTuple):
     """A pruned plan and the plan of the same script that represents it."""
 
@@ -208,10 +197,8 @@ class Sample:
 class Campaign:
     """The result of exploring one saga.
 
-    `seconds` is real time and `incomplete` lists what is missing. In a shard, `gaps` lists what may be
-    missing as far as that shard can tell. `errors_of` maps an error to the run that raised it. `unchecked`
-    names the gaps that do not fail a test; `notes` has their details. `warnings` has the smallest run that
-    shows each surfaced failure. `sample` is set for an `AgentMachine`.
+    `seconds` is real time. `notices` has the notes, gaps and harness errors. `warnings` has the smallest run
+    that shows each surfaced failure. `sample` is set for an `AgentMachine`.
     """
 
     name: str
@@ -223,12 +210,7 @@ class Campaign:
     cells: dict[tuple[PointClass, str], Cell] = field(default_factory=dict)
     sometimes: dict[str, SometimesCount] = field(default_factory=dict)
     excluded: dict[tuple[str, str], str] = field(default_factory=dict)
-    notes: list[str] = field(default_factory=list)
-    incomplete: list[str] = field(default_factory=list)
-    unchecked: list[str] = field(default_factory=list)
-    gaps: list[Gap] = field(default_factory=list)
-    errors: list[str] = field(default_factory=list)
-    errors_of: dict[str, RunName] = field(default_factory=dict)
+    notices: list[Notice] = field(default_factory=list)
     facts: Facts | None = None
     baseline: History | None = None
     replayed: History | None = None
@@ -242,6 +224,31 @@ class Campaign:
     def runs(self) -> int:
         """The number of runs, excluding audits."""
         return sum(level.run for level in self.levels)
+
+    @property
+    def notes(self) -> list[str]:
+        """The texts of the notices that do not affect the status."""
+        return note_texts(self.notices)
+
+    @property
+    def unchecked(self) -> list[str]:
+        """The names of what happened without being checked."""
+        return unchecked_names(self.notices)
+
+    @property
+    def incomplete(self) -> list[str]:
+        """The reasons why the campaign is incomplete."""
+        return incomplete_texts(self.notices, is_shard=self.settings.shard is not None)
+
+    @property
+    def errors(self) -> list[str]:
+        """The texts of the harness errors."""
+        return error_texts(self.notices)
+
+    @property
+    def was_interrupted(self) -> bool:
+        """Whether the user stopped the campaign."""
+        return any(notice.kind == "interrupted" for notice in self.notices)
 
     @property
     def status(self) -> Status:

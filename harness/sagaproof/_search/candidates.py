@@ -31,10 +31,10 @@ from sagaproof._model.fault import (
 )
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
+from sagaproof._model.notice import Notice
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.plan import ALL, Injection, Plan
 from sagaproof._model.point import Phase, Point, PointClass
-from sagaproof._search.campaign import Gap
 from sagaproof._search.settings import DURATIONS, Settings
 from sagaproof._world.world import World
 
@@ -223,11 +223,11 @@ class Candidates:
         for at, reason in excluded.items():
             self.excluded.setdefault(at, reason)
 
-    def gaps(self) -> list[Gap]:
+    def gaps(self) -> list[Notice]:
         """Return a gap for each condition that matched no call."""
         cells = (condition.cell for condition in self._settings.when)
         return [
-            Gap("when", cell, f"when={cell!r} matched no call, so its faults were not injected", spoils=False)
+            Notice("when", cell, f"when={cell!r} matched no call, so its faults were not injected")
             for cell in cells
             if cell not in self.matched
         ]

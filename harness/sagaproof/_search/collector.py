@@ -12,6 +12,7 @@ from sagaproof._checks.protocol import Facts, RunCheck, RunName, State, Verdict
 from sagaproof._coverage.results import CodeFound
 from sagaproof._model.finding import Finding, FindingKey
 from sagaproof._model.history import History
+from sagaproof._model.notice import Notice, harness_error, incomplete, note
 from sagaproof._model.operation import Operation
 from sagaproof._model.plan import Plan
 from sagaproof._model.point import PointClass
@@ -20,7 +21,6 @@ from sagaproof._search.campaign import (
     Campaign,
     Cell,
     CheckCount,
-    Gap,
     Level,
     Occurrence,
     SometimesCount,
@@ -60,40 +60,28 @@ class Collector:
         over_runs = {check.slug for check in checks if not isinstance(check, RunCheck)}
         self._run_checks = [(slug, count) for slug, count in campaign.checks.items() if slug not in over_runs]
 
-    # Messages -------------------------------------------------------------------------------------------
+    # Notices --------------------------------------------------------------------------------------------
+
+    def add(self, *notices: Notice) -> None:
+        """Add notices of any kind."""
+        self.campaign.notices.extend(notices)
 
     def note(self, *texts: str) -> None:
         """Add notes, which do not affect the status."""
-        self.campaign.notes.extend(texts)
+        self.add(*map(note, texts))
 
     def incomplete(self, reason: str) -> None:
         """Mark the campaign as incomplete."""
-        self.campaign.incomplete.append(reason)
-
-    def unchecked(self, *names: str) -> None:
-        """Name gaps that do not fail a test."""
-        self.campaign.unchecked.extend(names)
-
-    def gap(self, gap: Gap) -> None:
-        """Record a gap. It does not make a shard incomplete, since another shard may fill it."""
-        is_shard = self.campaign.settings.shard is not None
-        if is_shard:
-            self.campaign.gaps.append(gap)
-        if not gap.spoils:
-            self.note(gap.text)
-        elif not is_shard:
-            self.incomplete(gap.text)
+        self.add(incomplete(reason))
 
     def error(self, text: str, run: RunName | None = None) -> None:
-        """Record a harness error, and its run if it has one."""
-        self.campaign.errors.append(text)
-        if run is not None:
-            self.campaign.errors_of[text] = run
+        """Record an error in a check or a sometimes property, and its run if it has one."""
+        self.add(Notice("error", "", text, fails=True, run=run))
 
     def exception(self, error: SagaproofError) -> None:
-        """Record an exception that ended a run or the campaign."""
+        """Record an exception that ended a run or the campaign, so that the report can replay that run."""
         run = None if error.run is None else (error.run[0], Plan.parse(error.run[1]))
-        self.error(f"{error.slug}: {error}", run)
+        self.add(harness_error(error)._replace(run=run))
 
     # Runs and findings ----------------------------------------------------------------------------------
 
@@ -274,7 +262,7 @@ class Collector:
 
     def expect_in_other_shards(self, findings: Iterable[str]) -> None:
         """Record expected findings that this shard lacks. Merging reports them if no shard has them."""
-        self.campaign.gaps += [Gap("expected", line, line, spoils=True) for line in findings]
+        self.add(*(Notice("expected", line, line, fails=True) for line in findings))
 
 
 def _is_smaller(plan: Plan, known: Plan) -> bool:

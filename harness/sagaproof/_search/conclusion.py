@@ -11,11 +11,12 @@ from sagaproof._checks.protocol import Facts, RunCheck, RunName, violated
 from sagaproof._drivers.simpler_alternatives import advice_for
 from sagaproof._model.finding import Finding
 from sagaproof._model.history import History
+from sagaproof._model.notice import Notice, skipped_plans
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import Script
 from sagaproof._problems.diagnosis import Cause
 from sagaproof._sandbox.active_run import SECONDS_MAX
-from sagaproof._search.campaign import Gap, Occurrence
+from sagaproof._search.campaign import Occurrence
 from sagaproof._search.collector import Collector
 from sagaproof._search.evaluate import Evaluator
 from sagaproof._search.parallel.executor import Worker
@@ -48,13 +49,11 @@ class Conclusion:
         facts = evaluator.facts.facts()
         self.conclude_campaign_checks()
         self._publish(list(filter(self._reproduces, collector.findings())))
-        for gap in evaluator.candidates.gaps():
-            collector.gap(gap)
+        collector.add(*evaluator.candidates.gaps())
         collector.note(*(f"advice: {text}" for text in advice_for(self._worker.baselines.values())))
         self._report_unreached(facts)
         collector.set_statistics(facts, evaluator.candidates.excluded, self._judge.sometimes.conclude(facts))
-        for gap in self._judge.sometimes.gaps():
-            collector.gap(gap)
+        collector.add(*self._judge.sometimes.gaps())
         self._report_untested()
 
     def conclude_replay(self, plan: Plan, *, compared: bool) -> None:
@@ -108,12 +107,12 @@ class Conclusion:
             reached, is_expected = self._was_reached(check), self._is_expected(check, facts)
             self._collector.set_applies(check.slug, applies=is_expected or reached)
             if is_expected and not reached and not self._campaign.errors and not self._failed_fast:
-                self._collector.gap(self._unreached(check))
+                self._collector.add(self._unreached(check))
 
-    def _unreached(self, check: Check) -> Gap:
+    def _unreached(self, check: Check) -> Notice:
         """Return the gap for an unreached check. It is only a note if the faults were narrowed."""
         needed = getattr(check, "faults_needed", 1)
-        settings, spoils = self._campaign.settings, False
+        settings, fails = self._campaign.settings, False
         if settings.faults < needed:
             why = f"is only reached with {'a fault' if needed == 1 else f'{needed} faults'} or more"
         elif self._campaign.baseline is not None and self._campaign.baseline.is_interleaved:
@@ -121,12 +120,12 @@ class Conclusion:
         elif settings.is_narrowed:
             why = "was never reached with the selected faults; allow more faults to test it"
         else:
-            spoils = True
+            fails = True
             why = (
                 "applies and was never reached. Add a case that reaches it, or pass "
                 f'skip_checks={{"{check.slug}": "the reason"}}'
             )
-        return Gap("check", check.slug, f"check {check.slug} {why}", spoils=spoils)
+        return Notice("check", check.slug, f"check {check.slug} {why}", fails=fails)
 
     def _report_untested(self) -> None:
         """Report skipped plans or, after a complete search, the compensations that never ran."""
@@ -135,10 +134,10 @@ class Conclusion:
         if skipped:
             why = "the campaign ended early" if campaign.errors else "the budget was used up"
             why = "fail-fast stopped at the first problem" if self._failed_fast else why
-            self._collector.incomplete(f"{skipped} plans were skipped: {why}")
+            self._collector.add(skipped_plans(skipped, why))
         elif campaign.settings.faults and not campaign.errors:
             for gap in self._evaluator.coverage.gaps(getattr(self._subject.driver, "tools", ())):
-                self._collector.gap(gap._replace(spoils=False) if campaign.settings.is_narrowed else gap)
+                self._collector.add(gap._replace(fails=False) if campaign.settings.is_narrowed else gap)
 
     # Findings -------------------------------------------------------------------------------------------
 
@@ -150,14 +149,15 @@ class Conclusion:
             history = self._replay(finding)
             if history is None:
                 # If other plans showed it too, it may well be a bug: only the smallest plan is kept.
-                report = self._collector.incomplete if finding.plans > 1 else self._collector.note
-                report(
+                fails = finding.plans > 1
+                text = (
                     f"flaky: {where} did not reproduce. Look for a race between threads, a real timeout, or "
                     f"state that outlives a run. It was: {finding.says}"
                 )
             elif history.killed and not self._shows(finding, self._replay_later(finding)):
                 # A fork inherits what earlier runs remembered of a clock that has since been set back.
-                self._collector.note(
+                fails = False
+                text = (
                     f"flaky: {where} does not reproduce with a later wall clock. Something remembers the "
                     "time of an earlier run, such as a generator of time-ordered ids"
                 )
@@ -165,7 +165,7 @@ class Conclusion:
                 return True
         except SagaproofError:
             return True
-        self._collector.unchecked("flaky findings")
+        self._collector.add(Notice("unchecked", "flaky findings", text, fails=fails))
         return False
 
     def _replay(self, finding: Finding) -> History | None:

@@ -10,14 +10,14 @@ from typing import Any, Final
 
 from sagaproof._checks.analysis.agent_steps import steps_of
 from sagaproof._model.history import Call, History
+from sagaproof._model.notice import Notice
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.point import Phase
-from sagaproof._search.campaign import Gap
 
 __all__ = ["UNDO_NEVER_RUN", "Coverage", "never_called", "never_taken_back"]
 
 UNDO_NEVER_RUN: Final = "undo-never-run"
-"""The prefix of messages about a compensation that never ran."""
+"""The name under which messages and planted bugs refer to a compensation that never ran."""
 
 _TOOLS: Final = "tools."
 _REVERSIBLE: Final = frozenset({EffectClass.REVERSIBLE, EffectClass.COMPENSABLE})
@@ -63,20 +63,20 @@ class Coverage:
         """Return whether a run applied a reversible operation that no run has compensated."""
         return any(call.operation.full not in self._compensated for call in _before_pivot(history))
 
-    def gaps(self, tools: Iterable[Any]) -> Iterator[Gap]:
+    def gaps(self, tools: Iterable[Any]) -> Iterator[Notice]:
         """Return what was not exercised. Each of a fed saga's `tools` has a `name` and maybe an `undo`."""
         for name, undo in self._never_run(tools):
             text = (
                 f"{UNDO_NEVER_RUN}: no run called {undo}, the undo of {name}. Add a step that can fail "
                 "after it"
             )
-            yield Gap("undo", name, text, spoils=True)
+            yield Notice("undo", name, text, fails=True)
         uncompensated = self._never_compensated()
         if uncompensated:
-            yield Gap("taken back", ", ".join(uncompensated), never_taken_back(uncompensated), spoils=False)
+            yield never_taken_back(uncompensated)
         called = self._never_called(tools)
         if called:
-            yield Gap("called", ", ".join(called), never_called(called), spoils=False)
+            yield never_called(called)
 
     def _never_run(self, tools: Iterable[Any]) -> list[tuple[str, str]]:
         """Report each declared compensation that was needed but never ran."""
@@ -105,14 +105,16 @@ class Coverage:
         ]
 
 
-def never_taken_back(names: Iterable[str]) -> str:
-    """Describe reversible calls that no run compensated."""
-    return f"no run compensated these operations: {', '.join(names)}"
+def never_taken_back(names: Iterable[str]) -> Notice:
+    """Return the gap for reversible calls that no run compensated."""
+    listed = ", ".join(names)
+    return Notice("taken back", listed, f"no run compensated these operations: {listed}")
 
 
-def never_called(names: Iterable[str]) -> str:
-    """Describe tools that no script calls."""
-    return f"no script calls {', '.join(names)}"
+def never_called(names: Iterable[str]) -> Notice:
+    """Return the gap for tools that no script calls."""
+    listed = ", ".join(names)
+    return Notice("called", listed, f"no script calls {listed}")
 
 
 def _undos_of(full: str, operations: Mapping[str, Operation]) -> tuple[str, ...]:

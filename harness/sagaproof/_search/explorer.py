@@ -18,6 +18,7 @@ from typing import Final, NamedTuple
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Together
 from sagaproof._model.history import History
+from sagaproof._model.notice import Notice, harness_error
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import Script
 from sagaproof._run.runner import Runner
@@ -111,7 +112,7 @@ class Explorer:
                 self._run_all(self._frontier.turns(self._k, self._settings.runs_max - self._runs))
                 self._run_all(self._frontier.choice_turns())
         except KeyboardInterrupt:
-            collector.incomplete("interrupted")
+            collector.add(Notice("interrupted", "", "interrupted", fails=True))
             collector.mark_unfinished(self._k)
         except SagaproofError as error:
             collector.exception(error)
@@ -122,8 +123,7 @@ class Explorer:
         for k, plans in self._frontier.remaining.items():
             collector.count_skipped(k, plans)
         self._conclusion.conclude()
-        collector.note(*self._runner.notes())
-        collector.unchecked(*self._runner.gaps())
+        collector.add(*self._runner.notices())
         collector.set_measurements(time.perf_counter() - began, code_of(self._runner))
         return collector.campaign
 
@@ -289,11 +289,10 @@ class Explorer:
                 self._stores.setdefault(beside[0].name, ResultStore(beside[0])).add(other)
                 self._conclusion.conclude_campaign_checks()
         except SagaproofError as error:
-            collector.error(f"{error.slug}: {error}")
+            collector.add(harness_error(error))
         collector.count_replay(plan, history)
         self._conclusion.conclude_replay(plan, compared=beside is not None)
-        collector.note(*self._runner.gaps().values())
-        collector.unchecked(*self._runner.gaps())
+        collector.add(*self._runner.unchecked())
         return collector.campaign
 
     def _run_for_comparison(self, script: Script, plan: Plan) -> RunResult:

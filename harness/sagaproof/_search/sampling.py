@@ -103,9 +103,7 @@ class Sampler:
                 store.add(self._fault_free_result(history.twin))
                 histories[name, EMPTY] = history.twin
         Conclusion(self._worker, self.evaluator, self._collector, stores).conclude_sample(histories)
-        gaps = self._worker.runner.gaps()
-        self._collector.note(*gaps.values())
-        self._collector.unchecked(*gaps)
+        self._collector.add(*self._worker.runner.unchecked())
         self._collector.set_measurements(time.perf_counter() - self._began, None)
         return self._collector.campaign
 

@@ -6,13 +6,14 @@ from collections.abc import Callable, Iterator, Sequence
 
 from sagaproof._checks.protocol import Facts, RunName
 from sagaproof._model.history import History
+from sagaproof._model.notice import Notice
 from sagaproof._model.script import OPAQUE
-from sagaproof._search.campaign import Gap, SometimesCount
+from sagaproof._search.campaign import SometimesCount
 from sagaproof._search.settings import Settings
 from sagaproof._sometimes.protocol import Sometimes
 from sagaproof.errors import UsageError, suggest
 
-__all__ = ["SometimesTracker", "never_reached"]
+__all__ = ["SometimesTracker", "never_reached", "unreachable"]
 
 OnError = Callable[[str, str, RunName | None], None]
 """Receives the message, the deduplication key and the run when a property raises."""
@@ -72,17 +73,16 @@ class SometimesTracker:
                 self._report_error(one, "in applies()", error)
         return self.counts
 
-    def gaps(self) -> Iterator[Gap]:
+    def gaps(self) -> Iterator[Notice]:
         """Yield a gap for each required property that was not reached. Call `conclude` first."""
         required = self._settings.require_sometimes
         for slug, count in self.counts.items():
             if count.is_missed and (required if isinstance(required, bool) else slug in required):
-                yield Gap("sometimes", slug, never_reached(slug, count), spoils=True)
+                yield never_reached(slug, count)
         for slug in () if isinstance(required, bool) else required:
             count = self.counts[slug]
             if not count.count and not count.is_missed:  # required by name, but unreachable here
-                text = f"sometimes {slug} is required, and was not reached: {count.state}"
-                yield Gap("sometimes", slug, text, spoils=False)
+                yield unreachable(slug, count.state)
 
     def _validate_required(self) -> None:
         required = self._settings.require_sometimes
@@ -99,9 +99,15 @@ class SometimesTracker:
         self._on_error(text, f"sometimes {one.slug}", run)
 
 
-def never_reached(slug: str, count: SometimesCount) -> str:
-    """Describe a property that should have been reached."""
-    return f"sometimes {slug} was never reached: {_describe_closest(count)}"
+def never_reached(slug: str, count: SometimesCount) -> Notice:
+    """Return the gap for a property that should have been reached."""
+    text = f"sometimes {slug} was never reached: {_describe_closest(count)}"
+    return Notice("sometimes", slug, text, fails=True)
+
+
+def unreachable(slug: str, state: str) -> Notice:
+    """Return the gap for a property that is required by name, but that this campaign cannot reach."""
+    return Notice("sometimes", slug, f"sometimes {slug} is required, and was not reached: {state}")
 
 
 def _describe_closest(count: SometimesCount) -> str:

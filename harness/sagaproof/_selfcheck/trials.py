@@ -68,7 +68,8 @@ def run_trial(planted: Planted, subject: Subject, *, families: tuple[str, ...] =
     fired = _fired(campaign)
     meant = [plan for slug, plan in fired.items() if slug in planted.expect]
     plan = min(meant, key=len, default=None)
-    problem = "; ".join(e for e in campaign.errors if e.partition(":")[0] not in planted.expect)
+    errors = (notice for notice in campaign.notices if notice.kind == "error")
+    problem = "; ".join(error.text for error in errors if error.subject not in planted.expect)
     if planted.faults and any(f.plan == EMPTY and f.check in planted.expect for f in campaign.findings):
         problem = "it fails without any fault, so it proves nothing"
     if problem:
@@ -113,10 +114,11 @@ def _fired(campaign: Campaign) -> dict[str, Plan]:
     fired: dict[str, Plan] = {}
     for finding in campaign.findings:  # the smallest plans come first
         fired.setdefault(finding.check, finding.plan)
-    for error in campaign.errors:
-        fired.setdefault(error.partition(":")[0], EMPTY)
-    if any(text.startswith(UNDO_NEVER_RUN) for text in (*campaign.incomplete, *campaign.notes)):
-        fired.setdefault(UNDO_NEVER_RUN, EMPTY)
+    for notice in campaign.notices:
+        if notice.kind == "error":
+            fired.setdefault(notice.subject or "error", EMPTY)
+        elif notice.kind == "undo":
+            fired.setdefault(UNDO_NEVER_RUN, EMPTY)
     return fired
 
 

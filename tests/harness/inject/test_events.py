@@ -317,7 +317,9 @@ def test_an_error_of_a_handler_without_any_fault_is_told_once() -> None:
 
     with Runner(WorldHandle({"till": Till()}), CallableDriver(saga)) as runner:
         runner.run(OPAQUE, Plan.parse(""))
-        assert runner.notes() == ["an event handler raised without any fault: KeyError: 'no such field'"]
+        assert [notice.text for notice in runner.notices()] == [
+            "an event handler raised without any fault: KeyError: 'no such field'"
+        ]
 
 
 def test_an_asynchronous_handler_needs_an_asynchronous_saga() -> None:

@@ -9,6 +9,7 @@ import pytest
 from sagaproof import Claim, History, Verdict, World
 from sagaproof._checks.builtin.compensated_is_clean import CompensatedIsClean
 from sagaproof._checks.protocol import HELD, Facts, violated
+from sagaproof._model.notice import incomplete, note
 from sagaproof._report.build.scenario import build
 from sagaproof._report.schema import Report, ScenarioPart
 from sagaproof._search.campaign import Campaign
@@ -95,10 +96,10 @@ def test_stable_reports_name_no_folder(report: Report) -> None:
 
 def test_what_is_noted_twice_stands_there_once(explored: Explored) -> None:
     campaign = explored()
-    campaign.notes += ["waits at a.py:1", "waits at b.py:2", "waits at a.py:1"]
-    campaign.incomplete += ["it was cut off", "it was cut off"]
+    campaign.notices += map(note, ["waits at a.py:1", "waits at b.py:2", "waits at a.py:1"])
+    campaign.notices += map(incomplete, ["it was cut off", "it was cut off"])
     (found,) = build([Outcome(campaign)]).scenarios
-    assert [note for note in found.notes if note.startswith("waits")] == [
+    assert [text for text in found.notes if text.startswith("waits")] == [
         "waits at a.py:1",
         "waits at b.py:2",
     ]

@@ -15,6 +15,7 @@ from sagaproof import History, ToolError, Verdict, World
 from sagaproof._checks import catalogue
 from sagaproof._checks.protocol import Facts, violated
 from sagaproof._model.fault_table import FAULTS
+from sagaproof._model.notice import Notice, incomplete, note
 from sagaproof._report.build.cells import GLYPHS, CellState
 from sagaproof._report.build.scenario import build
 from sagaproof._report.html.grid import MEANINGS, state_label
@@ -81,9 +82,7 @@ def evil_saga(world: World) -> object:
 def evil(explored: Any) -> Campaign:
     settings = Settings(faults=1, families=("outage",), exclude=(Exclusion("*.send", "503", EVIL),))
     found: Campaign = explored(evil_saga, name=EVIL, checks=(EvilCheck(),), settings=settings)
-    found.notes.append(EVIL)
-    found.incomplete.append(EVIL)
-    found.errors.append(EVIL)
+    found.notices += [note(EVIL), incomplete(EVIL), Notice("error", "", EVIL, fails=True)]
     return found
 
 

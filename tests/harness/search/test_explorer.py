@@ -520,7 +520,10 @@ def test_an_error_leaves_nothing_complete_that_it_cut_off(subject: Callable[...,
 
     campaign = explore(subject(drifts, ()), Settings())
     assert campaign.errors == ["usage: set-up is wrong (plan shop.send.1=soft-error)"]
-    assert campaign.errors_of[campaign.errors[0]] == ("opaque", Plan.parse("shop.send.1=soft-error"))
+    assert next(notice.run for notice in campaign.notices if notice.kind == "error") == (
+        "opaque",
+        Plan.parse("shop.send.1=soft-error"),
+    )
     assert campaign.status is Status.ERROR
     assert [level.complete for level in campaign.levels] == [True, False, False, False]
     assert campaign.levels[1].skipped > 0

@@ -5,20 +5,22 @@ from __future__ import annotations
 import hashlib
 import json
 import os
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from importlib.metadata import PackageNotFoundError, version
 from typing import Final
 
 from sagaproof._coverage.results import CodeFound, UndoFunction
 from sagaproof._model.event import Called, Ended, Responded
 from sagaproof._model.history import History
+from sagaproof._model.notice import Notice
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE, Script
 from sagaproof._report.build.finding import finding_part, replay_line
 from sagaproof._report.build.grid import cells_part, grid
+from sagaproof._report.build.notices import collapse_errors, notice_fields
 from sagaproof._report.build.problem import occurrence_part
 from sagaproof._report.build.tally import rows
-from sagaproof._report.formatting import PathShortener, collapse_errors, one_line, printable
+from sagaproof._report.formatting import PathShortener, one_line, printable
 from sagaproof._report.problems import group
 from sagaproof._report.redactor import Redactor
 from sagaproof._report.schema import (
@@ -26,7 +28,6 @@ from sagaproof._report.schema import (
     CheckState,
     CodePart,
     ExclusionPart,
-    GapPart,
     ReplayPart,
     Report,
     ScenarioPart,
@@ -65,10 +66,6 @@ def build_scenario(outcome: Outcome, *, stable: bool = False) -> ScenarioPart:
 def _scenario(outcome: Outcome, campaign: Campaign, *, stable: bool) -> ScenarioPart:
     expectation, shard = outcome.expectation, campaign.settings.shard
     sites = PathShortener(stable=stable)
-
-    def texts(found: Sequence[str]) -> tuple[str, ...]:
-        return tuple(dict.fromkeys(sites.short(printable(text)) for text in found))
-
     found, replayed = grid(campaign), None
     if (run := campaign.replayed) is not None:
         replayed = ReplayPart(faults=fault_parts(run.plan, run), timeline=timeline(run, sites))
@@ -96,30 +93,28 @@ def _scenario(outcome: Outcome, campaign: Campaign, *, stable: bool) -> Scenario
         cells=cells_part(found),
         code=code_part(campaign.code, sites),
         excluded=_excluded(campaign),
-        notes=texts(campaign.notes),
-        unchecked=tuple(sorted(texts(campaign.unchecked))),
-        incomplete=texts(campaign.incomplete),
-        errors=texts(collapse_errors(campaign.errors, _error_replays(campaign))),
         seconds=None if stable else round(campaign.seconds, 3),
         replayed=replayed,
         settings=_settings_part(campaign.settings),
         shard=None if shard is None else ShardPart(parts=(shard.number,), of=shard.of),
-        gaps=tuple(GapPart.model_validate(gap._asdict()) for gap in campaign.gaps),
         occurrences=() if shard is None else occurrences,
         fault_free=_history_digest(campaign.baseline),
         revision=None if stable else next(filter(None, map(os.environ.get, REVISION_NAMES)), None),
         warnings=_warnings(campaign),
         examples=None if campaign.sample is None else campaign.sample.examples,
+        **notice_fields(_notices(campaign, sites), is_shard=shard is not None),
     )
 
 
-def _error_replays(campaign: Campaign) -> dict[str, str]:
-    """Return the replay command of each error. Replays and fault-free runs need none."""
-    if campaign.replayed is not None:
-        return {}
-    return {
-        error: _replay(campaign, name, plan) for error, (name, plan) in campaign.errors_of.items() if plan
-    }
+def _notices(campaign: Campaign, sites: PathShortener) -> Iterator[Notice]:
+    """Yield the notices of a campaign as they are shown."""
+
+    def replay_command(script: str, plan: Plan) -> str:
+        # A replay has just been run with that command, and a fault-free run needs none.
+        return _replay(campaign, script, plan) if plan and campaign.replayed is None else ""
+
+    for notice in collapse_errors(campaign.notices, replay_command):
+        yield notice._replace(subject=printable(notice.subject), text=sites.short(printable(notice.text)))
 
 
 def _replay(campaign: Campaign, name: str, plan: Plan) -> str:

@@ -1,14 +1,12 @@
-"""Merge the reports of one scenario: sum shards, overlay repeated runs, and recompute the coverage gaps."""
+"""Merge the reports of one scenario: sum shards, and overlay repeated runs."""
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Sequence
 from functools import partial
-from typing import Final
 
-from sagaproof._model.plan import Plan
 from sagaproof._report.build.grid import cells_part
+from sagaproof._report.build.notices import notice_fields
 from sagaproof._report.findings import exit_code
 from sagaproof._report.merge.counts import (
     best_checks,
@@ -22,23 +20,18 @@ from sagaproof._report.merge.counts import (
     sum_tallies,
 )
 from sagaproof._report.merge.grid import finalize_cell, merge_grids, sum_cells, worst_cell
+from sagaproof._report.merge.notices import overlay_notices, sum_notices
 from sagaproof._report.problems import group, overlay_problems
-from sagaproof._report.schema import GapPart, GridPart, ScenarioPart, ShardPart, SometimesPart, TallyPart
-from sagaproof._search.campaign import SometimesCount
-from sagaproof._search.coverage import never_called, never_taken_back
-from sagaproof._search.sometimes import never_reached
+from sagaproof._report.schema import GridPart, ScenarioPart, ShardPart, TallyPart
 
 __all__ = ["overlay", "sum_shards"]
-
-_SKIPPED: Final = re.compile(r"\d+ plans were skipped: (.+)")
-_LISTS: Final = {"taken back": never_taken_back, "called": never_called}
 
 
 def sum_shards(parts: Sequence[ScenarioPart]) -> ScenarioPart:
     """Add up disjoint shards. With all of them present, the result equals an unsharded run."""
     if len(parts) == 1:
         (alone,) = parts
-        return alone if alone.shard is None else _with_status(_with_gaps(alone, parts))
+        return alone if alone.shard is None else _with_status(_with_notices(alone, parts))
     shard = _shards_of(parts)
     occurrences = tuple(one for part in parts for one in part.occurrences)
     tally = sum_tallies([part.tally for part in parts])
@@ -55,7 +48,7 @@ def sum_shards(parts: Sequence[ScenarioPart]) -> ScenarioPart:
             "shard": shard,
         }
     )
-    return _with_status(_with_gaps(merged, parts))
+    return _with_status(_with_notices(merged, parts))
 
 
 def _shards_of(parts: Sequence[ScenarioPart]) -> ShardPart | None:
@@ -65,30 +58,15 @@ def _shards_of(parts: Sequence[ScenarioPart]) -> ShardPart | None:
     return None if len(numbers) == shards[0].of else ShardPart(parts=numbers, of=shards[0].of)
 
 
-def _with_gaps(merged: ScenarioPart, parts: Sequence[ScenarioPart]) -> ScenarioPart:
-    """Add the gaps common to all parts. They stay provisional while shards are missing."""
-    gaps = _remaining_gaps(parts, merged)
-    own = (line for part in parts for line in part.incomplete)
-    lines = [line for line in own if not _SKIPPED.fullmatch(line)]
-    if merged.shard is not None:
-        lines.append(_missing_shards(merged.shard))
-        left: Sequence[GapPart] = gaps
-    else:
-        lines += [gap.text for gap in gaps if gap.spoils and gap.kind not in {"expected", "idle"}]
-        left = ()
-    lines += _skipped_line(parts, merged.tally)
-    if merged.shard is None:
-        lines += [gap.text for gap in gaps if gap.kind == "idle" and not lines]
-    return merged.model_copy(
-        update={
-            "gaps": tuple(left),
-            "incomplete": _unique(lines),
-            "notes": _merged_notes(parts, gaps),
-            "missing": ()
-            if merged.shard is not None
-            else tuple(sorted(gap.about for gap in gaps if gap.kind == "expected")),
-        }
-    )
+def _with_notices(merged: ScenarioPart, parts: Sequence[ScenarioPart]) -> ScenarioPart:
+    """Add the notices of all parts. Their gaps stay provisional while shards are missing."""
+    notices, is_shard = sum_notices(parts, merged), merged.shard is not None
+    missing: list[str] = []
+    if not is_shard:
+        # An expected finding that no shard has is reported as in an unsharded run.
+        missing = sorted(notice.subject for notice in notices if notice.kind == "expected")
+        notices = [notice for notice in notices if notice.kind != "expected"]
+    return merged.model_copy(update={**notice_fields(notices, is_shard=is_shard), "missing": tuple(missing)})
 
 
 def overlay(parts: Sequence[ScenarioPart]) -> ScenarioPart:
@@ -105,7 +83,7 @@ def overlay(parts: Sequence[ScenarioPart]) -> ScenarioPart:
             "findings": merge_findings([part.findings for part in parts], leader.scripts, add=False),
             "problems": overlay_problems(part.problems for part in (leader, *parts)),
             "code": merge_code(part.code for part in parts if part.revision == leader.revision),
-            "notes": _unique(note for part in parts for note in part.notes),
+            **notice_fields(overlay_notices(leader, parts), is_shard=leader.shard is not None),
         }
     )
     return _with_status(merged)
@@ -138,86 +116,8 @@ def _combine(
             "grid": grid,
             "cells": cells_part(grid),
             "excluded": tuple(excluded[key] for key in sorted(excluded)),
-            "unchecked": tuple(sorted({gap for part in parts for gap in part.unchecked})),
-            "errors": _unique(line for part in parts for line in part.errors),
             "warnings": merge_warnings(one for part in parts for one in part.warnings),
             "seconds": round(sum(seconds), 3) if seconds else None,
             "surplus": tuple(sorted({line for part in parts for line in part.surplus})),
         }
     )
-
-
-def _unique(lines: Iterable[str]) -> tuple[str, ...]:
-    return tuple(dict.fromkeys(lines))
-
-
-def _remaining_gaps(parts: Sequence[ScenarioPart], merged: ScenarioPart) -> tuple[GapPart, ...]:
-    """Return the gaps that remain given the merged counts."""
-    states = {row.check: row.state for row in merged.checks}
-    reached = {row.sometimes: row for row in merged.sometimes}
-    has_faults = any(row.run for row in merged.tally if row.k)
-    keys = [{(gap.kind, gap.about) for gap in part.gaps} for part in parts]
-    left: dict[tuple[str, str], GapPart] = {}
-    for gap in (gap for part in parts for gap in part.gaps):
-        match gap.kind:
-            case "check":
-                is_left = states.get(gap.about) == "not reached"
-            case "sometimes":
-                is_left = reached[gap.about].state != "reached"
-                gap = _reworded(gap, reached[gap.about])  # noqa: PLW2901  # the same gap with merged counts
-            case "idle":
-                is_left = not has_faults
-            case "taken back" | "called":
-                is_left, gap = _intersect_list_gap(gap, parts)  # noqa: PLW2901  # as above
-            case _:
-                is_left = all((gap.kind, gap.about) in of_part for of_part in keys)
-        if is_left:
-            left.setdefault((gap.kind, gap.about), gap)
-    return tuple(left.values())
-
-
-def _reworded(gap: GapPart, row: SometimesPart) -> GapPart:
-    """Restate the gap of a sometimes-assertion with the merged counts."""
-    if row.state != "not reached":
-        text = f"sometimes {gap.about} is required, and was not reached: {row.state}"
-        return gap.model_copy(update={"text": text, "spoils": False})
-    run = None if row.plan is None or row.script is None else (row.script, Plan.parse(row.plan))
-    count = SometimesCount(row.stages, row.count, row.best, run)
-    return gap.model_copy(update={"text": never_reached(gap.about, count), "spoils": True})
-
-
-def _intersect_list_gap(gap: GapPart, parts: Sequence[ScenarioPart]) -> tuple[bool, GapPart]:
-    """Reduce a gap that lists operations to those listed by every part."""
-    lists = [next((one.about.split(", ") for one in part.gaps if one.kind == gap.kind), []) for part in parts]
-    names = [name for name in lists[0] if all(name in one for one in lists)]
-    update = {"about": ", ".join(names), "text": _LISTS[gap.kind](names)}
-    return bool(names), gap.model_copy(update=update)
-
-
-def _merged_notes(parts: Sequence[ScenarioPart], gaps: Sequence[GapPart]) -> tuple[str, ...]:
-    """Deduplicate the notes, dropping those about closed gaps and updating those about narrowed ones."""
-    left: Mapping[str, str] = {gap.kind: gap.text for gap in gaps if gap.kind in _LISTS}
-    texts = {gap.text for gap in gaps if not gap.spoils}
-    of_gaps = {gap.text: gap for part in parts for gap in part.gaps if not gap.spoils}
-    found: list[str] = []
-    for note in (note for part in parts for note in part.notes):
-        gap = of_gaps.get(note)
-        if gap is None or note in texts:
-            found.append(note)
-        elif gap.kind in left:
-            found.append(left[gap.kind])
-    return tuple(dict.fromkeys([*found, *(text for text in texts if text not in found)]))
-
-
-def _skipped_line(parts: Iterable[ScenarioPart], tally: Iterable[TallyPart]) -> tuple[str, ...]:
-    skipped = sum(row.unfinished for row in tally)
-    why = [match[1] for part in parts for line in part.incomplete if (match := _SKIPPED.fullmatch(line))]
-    return (f"{skipped} plans were skipped: {why[0]}",) if skipped and why else ()
-
-
-def _missing_shards(shard: ShardPart) -> str:
-    left = [str(number) for number in range(1, shard.of + 1) if number not in shard.parts]
-    word = "shard" if len(left) == 1 else "shards"
-    verb = "is" if len(left) == 1 else "are"
-    names = left[0] if len(left) == 1 else f"{', '.join(left[:-1])} and {left[-1]}"
-    return f"{word} {names} of {shard.of} {verb} missing"

@@ -60,7 +60,7 @@ def cluster(tmp_path: Path) -> Iterator[Cluster]:
 
 def report(campaign: Campaign) -> str:
     """The report; what waited in real time is left out, for that depends on what else the machine does."""
-    campaign.notes = [note for note in campaign.notes if not note.startswith("waits in real time")]
+    campaign.notices = [note for note in campaign.notices if not note.text.startswith("waits in real time")]
     return as_json(build([Outcome(campaign)], stable=True))
 
 

@@ -1,0 +1,87 @@
+"""Everything that a campaign reports besides its problems and warnings: notes, gaps and harness errors.
+
+Code decides by the kind and the subject of a notice. Its text is for people, and may be reworded freely.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final, Literal, NamedTuple, TypeAlias, get_args
+
+from sagaproof._model.plan import Plan
+from sagaproof.errors import SagaproofError
+
+GapKind: TypeAlias = Literal["check", "sometimes", "undo", "taken back", "called", "when", "idle", "expected"]
+"""Something that no run reached. Another shard may reach it, so only the whole campaign can decide."""
+
+NoticeKind: TypeAlias = Literal["note", "unchecked", "incomplete", "interrupted", "skipped", "error", GapKind]
+
+_GAP_KINDS: Final = frozenset(get_args(GapKind))
+
+
+class Notice(NamedTuple):
+    """A message about a campaign. If it `fails`, the campaign is not clean.
+
+    The `subject` depends on the kind:
+
+    - "unchecked": the short name of what happened without being checked, such as "database writes";
+    - "skipped": the reason why plans did not run;
+    - "error": the slug of the exception, if it was one of ours;
+    - a gap: what was not reached, such as the slug of a check. "taken back" and "called" list several
+      names, separated by commas.
+
+    `run` is the script and the plan that caused an error.
+    """
+
+    kind: NoticeKind
+    subject: str
+    text: str
+    fails: bool = False
+    run: tuple[str, Plan] | None = None
+
+    @property
+    def is_gap(self) -> bool:
+        """Whether more runs, such as those of another shard, could make it obsolete."""
+        return self.kind in _GAP_KINDS
+
+
+def note(text: str) -> Notice:
+    """Return a notice that is only information."""
+    return Notice("note", "", text)
+
+
+def incomplete(reason: str) -> Notice:
+    """Return a notice that makes a campaign incomplete, whatever other shards reach."""
+    return Notice("incomplete", "", reason, fails=True)
+
+
+def skipped_plans(count: int, reason: str) -> Notice:
+    """Return the notice that some plans were to run and did not."""
+    return Notice("skipped", reason, f"{count} plans were skipped: {reason}", fails=True)
+
+
+def harness_error(error: SagaproofError) -> Notice:
+    """Return the notice of an exception."""
+    return Notice("error", error.slug, f"{error.slug}: {error}", fails=True)
+
+
+def note_texts(notices: Iterable[Notice]) -> list[str]:
+    """Return the texts that do not affect the status."""
+    # Reports of version 2 do not say which note belongs to an "unchecked" notice, so its text is empty.
+    return [notice.text for notice in notices if notice.text and not notice.fails]
+
+
+def error_texts(notices: Iterable[Notice]) -> list[str]:
+    """Return the texts of the harness errors."""
+    return [notice.text for notice in notices if notice.kind == "error"]
+
+
+def incomplete_texts(notices: Iterable[Notice], *, is_shard: bool) -> list[str]:
+    """Return the reasons why a campaign is incomplete. The gaps of a shard do not count yet."""
+    failing = (notice for notice in notices if notice.fails and notice.kind != "error")
+    return [notice.text for notice in failing if not (is_shard and notice.is_gap)]
+
+
+def unchecked_names(notices: Iterable[Notice]) -> list[str]:
+    """Return the sorted names of what happened without being checked."""
+    return sorted({notice.subject for notice in notices if notice.kind == "unchecked"})
