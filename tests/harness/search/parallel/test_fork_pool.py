@@ -125,7 +125,7 @@ def test_what_a_dead_worker_had_in_hand_is_run_again_and_it_is_named(
     told = [note for note in crew.notes if "its plans were run again" in note]
     assert len(told) == 1
     assert how in told[0]
-    crew.notes.remove(told[0])
+    crew.notices = [notice for notice in crew.notices if notice.text != told[0]]
     assert report(crew) == report(alone)
 
 
