@@ -1,4 +1,4 @@
-"""Settings of all tests: long ones first; in a full check, a skip for want of a tool is a failure."""
+"""Mark the slow tests, run long files first, and in CI fail a test that skips for want of a tool."""
 
 from __future__ import annotations
 
@@ -9,13 +9,19 @@ from collections.abc import Generator, Iterator
 from pathlib import Path
 
 import pytest
+from tests import slow
 
 WANT = "needs "
 LONG = Path(__file__).with_name("scenarios")
 """Files that take minutes: they come first, so that no process is left alone with one at the end."""
 
 
+@pytest.hookimpl(tryfirst=True)  # before `-m` deselects by marker
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    entries = slow.read_list()
+    for item in items:
+        if slow.is_listed(item.nodeid, entries):
+            item.add_marker(pytest.mark.slow)
     items.sort(key=lambda item: LONG not in item.path.parents)
 
 
