@@ -63,7 +63,8 @@ BUDGETS = [(25, 0), *(pytest.param(1000, seeded, marks=pytest.mark.soak) for see
 def test_the_agent_behind_the_adapter_passes(framework, count, seeded):
     agent = behind_adapter(framework)
     result = machine_of(agent, seeded, recover=agent).run(how(count)).as_json()
-    assert (result["examples"], result["unchecked"]) == (count, {})
+    assert (result["level"], result["unchecked"]) == ("strict", {})
+    assert count < result["examples"] <= 1.4 * count  # with those of the lower levels
     assert result["rules"]["call_tool"]["ran"] > count
     assert sum(step["injected"] for step in result["steps"].values()) > count / 2
 

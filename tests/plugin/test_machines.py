@@ -205,7 +205,8 @@ def test_a_passing_machine_has_warnings_and_claims_no_complete_search(example):
 )
 def test_the_level_selects_faults_and_checks(example, options, configured, arguments, level):
     project = desk(example, options, **{"pyproject.toml": f'[tool.sagaproof]\nlevel = "{configured}"\n'})
-    scenario = scenario_of(project.run("--saga-report=out", *arguments))
+    # While it writes a baseline, a machine goes straight to its own level.
+    scenario = scenario_of(project.run("--saga-report=out", "--saga-write-baseline=known.toml", *arguments))
 
     checks = {one.check: one.state for one in scenario.checks}
     assert scenario.level == level
@@ -213,6 +214,12 @@ def test_the_level_selects_faults_and_checks(example, options, configured, argum
     assert ("errors-classified" in checks) == (level == "strict")
     assert checks.get("undo-tries-as-hard", "not applicable") == "not applicable"  # it compares runs
     assert all(f"level={level!r}" in one.snippet for one in scenario.findings)
+
+
+def test_a_machine_names_the_lowest_level_that_fails(example):
+    ran = desk(example, {}).run("--saga-report=out").came_to(1, failed=1)
+    ran.says("note: the lowest level that fails is basic").shows(r"Agent  \d+ examples .* at level basic")
+    assert scenario_of(ran).level == json.loads(ran.text("out/machines.json"))[0]["level"] == "basic"
 
 
 def test_a_machine_with_a_scenario_takes_its_level_from_its_options(example):

@@ -30,7 +30,7 @@ from sagaproof._machine.rules import AgentRules
 from sagaproof._machine.run_script import Trial, Trials, kind_of
 from sagaproof._machine.runner import failures_of
 from sagaproof._machine.session import SearchEnded, Session, Violation
-from sagaproof._machine.shrinking import shrunk
+from sagaproof._machine.stages import stages_of
 from sagaproof._machine.vocabulary import discover
 from sagaproof._model.event import Called
 from sagaproof._model.plan import EMPTY, Plan
@@ -78,6 +78,8 @@ class AgentMachine(AgentRules):
             agent = make_dispatcher
 
         TestSupport = Support.TestCase
+
+    It searches without faults, then at each level up to its own, and reports the lowest level that fails.
 
     Each step acts on a live saga. Add your own `@rule`, `@precondition`, `@invariant` and `Bundle` as in any
     `RuleBasedStateMachine`; they can use `self.world`, `self.call` and `self.is_running`.
@@ -147,6 +149,7 @@ class AgentMachine(AgentRules):
         except Violation as violation:
             if not self._has_own_session:
                 raise
+            self._session.shrink(violation)
             raise _reported(violation, MachineResult("", type(self), self._session, {})) from None
         finally:
             if self._has_own_session:
@@ -217,10 +220,11 @@ class AgentMachine(AgentRules):
             token = _SESSION.set(session)
             try:
                 found = failures_of(cls, session, how, cls._promoted_max())
-                failures = [_reported(one, result) for one in found]
+                reports = {failure: _reported(failure, result) for failure in found}
             finally:
                 _SESSION.reset(token)
-                session.trials.conclude(session.found.values())
+                session.trials.conclude(session.found, {kind.problem for kind in session.omitted})
+            failures = [reports[failure] for failure in result.ranked(found)]
             if len(failures) > 1:
                 raise ExceptionGroup(f"{len(failures)} failures", failures)
             if failures:
@@ -232,7 +236,8 @@ class AgentMachine(AgentRules):
     @classmethod
     @contextmanager
     def _new_session(cls) -> Iterator[Session]:
-        with cls._trials() as trials:
+        with cls._levels(stages_of) as levels:
+            trials = levels[-1]
             for name in unused_attributes(cls, AgentMachine):
                 trials.runner.note(
                     f"{cls.__name__}.{name} is not a setting of a machine, and none of its methods uses it",
@@ -245,7 +250,7 @@ class AgentMachine(AgentRules):
                     f"the rule {name}",
                 )
             scripts = [script for script in trials.subject.scripts if script.calls]
-            session = Session(trials, discover(trials, cls.tools, cls.irreversible, scripts))
+            session = Session(levels, discover(trials, cls.tools, cls.irreversible, scripts))
             try:
                 yield session
             finally:
@@ -258,16 +263,23 @@ class AgentMachine(AgentRules):
     @classmethod
     @contextmanager
     def _trials(cls, adjust: Callable[[Settings], Settings] = lambda how: how) -> Iterator[Trials]:
+        with cls._levels(lambda how: [adjust(how)]) as (trials,):
+            yield trials
+
+    @classmethod
+    @contextmanager
+    def _levels(cls, stages: Callable[[Settings], Sequence[Settings]]) -> Iterator[list[Trials]]:
+        """Yield the runs of each stage that follows from the settings. They share a runner."""
         close_unfinished_machine()
         subject, how, world = cls._subject()
-        how = adjust(how)
-        simulated = replace(how, crash="simulated")
-        with runner_of(subject, simulated, world, turn_invariants=cls.world_invariants) as runner:
+        levels = stages(replace(how, crash="simulated"))
+        # The runner is that of the lowest level, which also needs the log records of the saga.
+        with runner_of(subject, levels[0], world, turn_invariants=cls.world_invariants) as runner:
             if how.crash == "real" and subject.driver.restarts:  # set for many tests, so it is no error
                 runner.note(
                     "crash=real does not apply to a machine: its crashes are simulated", "real crashes"
                 )
-            yield Trials(subject, simulated, runner)
+            yield [Trials(subject, level, runner) for level in levels]
 
     @classmethod
     def _subject(cls) -> tuple[Subject, Settings, WorldHandle]:
@@ -289,7 +301,7 @@ def _reported(failure: Exception, result: MachineResult) -> Exception:
         return failure
     session, kind = result.session, failure.kind
     trials = session.trials
-    trial = session.replayed(failure)
+    trial = session.found.get(kind)
     if trial is None:
         failure.add_note(
             "Its script and plan do not reproduce it, so no regression test is given. Either a rule changes "
@@ -297,7 +309,6 @@ def _reported(failure: Exception, result: MachineResult) -> Exception:
             "deterministic."
         )
         return failure
-    trial = session.found[kind] = shrunk(trials, trial, lambda one: kind_of(one) == kind)
     result.programs[kind] = regression_test(result.machine, trials, trial, kind)
     return kind.error(failure_report(trials, trial, kind, result.programs[kind]))
 

@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from dataclasses import asdict, dataclass, replace
 from typing import Any, Final
 
 from sagaproof._machine.codegen import as_test, test_name
-from sagaproof._machine.run_script import Kind, Trial, Trials, kind_of
-from sagaproof._machine.session import Session
+from sagaproof._machine.run_script import Kind, Trial, Trials
+from sagaproof._machine.session import Session, Violation
 from sagaproof._model.history import History
 from sagaproof._model.notice import incomplete
 from sagaproof._model.script import Answer, OtherWrite, Script, ToolCall
 from sagaproof._printable import printable
-from sagaproof._problems.diagnosis import Cause
 from sagaproof._report.build.scenario import build_scenario
 from sagaproof._report.formatting import to_json_value
 from sagaproof._report.redactor import Redactor
@@ -78,6 +78,22 @@ class MachineResult:
         Collector(campaign).note(*self.session.notes, *skips)
         return campaign
 
+    def ranked(self, failures: Sequence[Exception]) -> list[Exception]:
+        """Order failures like the problems of the report, and drop those that it takes for symptoms."""
+        if not self.programs:
+            return list(failures)
+        problems = build_scenario(Outcome(self.campaign(self.name))).problems
+        order = [Kind(problem.id) for problem in problems]
+        shrunk: dict[Kind, Exception] = {}
+        others = []
+        for failure in failures:
+            if isinstance(failure, Violation) and failure.kind in self.programs:
+                shrunk[failure.kind] = failure
+            else:
+                others.append(failure)
+        self.session.found = {kind: self.session.found[kind] for kind in order if kind in shrunk}
+        return [*(shrunk[kind] for kind in self.session.found), *others]
+
     def _program(self, history: History, name: str) -> str:
         """Return the test for an example that was not shrunk. Its credentials are always redacted."""
         settings = self.session.trials.settings
@@ -96,6 +112,7 @@ class MachineResult:
         sometimes = self.session.trials.sometimes
         return {
             "name": self.name,
+            "level": self.session.trials.settings.level,
             "examples": tables.examples,
             "runs": self.session.trials.runs,
             "rules": {name: asdict(count) for name, count in sorted(tables.rules.items())},
@@ -109,8 +126,8 @@ class MachineResult:
             "findings": [
                 {
                     "problem": kind.problem,
-                    "check": _worst(trial)[0],
-                    "operation": _worst(trial)[1].operation,
+                    "check": trial.problems[kind][0],
+                    "operation": trial.problems[kind][1].operation,
                     "plan": str(trial.plan),
                     "calls": len(trial.script.calls),
                     "example": self.session.first[kind],
@@ -126,11 +143,6 @@ RESULTS: Final[list[MachineResult]] = []
 """The results of the machines that ran in this process, in order."""
 
 
-def _worst(trial: Trial) -> tuple[str, Cause]:
-    assert trial.worst is not None
-    return trial.worst
-
-
 def _named(program: str) -> RegressionTest:
     return RegressionTest(re.findall(r"^def (\w+)\(", program, re.MULTILINE)[-1], program)
 
@@ -143,6 +155,7 @@ def failure_report(trials: Trials, trial: Trial, kind: Kind, program: str) -> st
     problems = build_scenario(Outcome(campaign)).problems
     problem = next((one for one in problems if one.id == kind.problem), problems[0])
     headline = f"{problem.id} under {trial.plan or 'no fault'}; violated: {', '.join(trial.violated)}"
+    headline += f" (level {trials.settings.level})"
     return printable("\n".join([headline, "", *problem_card(problem), ""]))
 
 
@@ -177,6 +190,6 @@ def _redact_turn(turn: Any, redactor: Redactor) -> Any:
 
 def _reproduces(trials: Trials, script: Script, trial: Trial, kind: Kind) -> bool:
     try:
-        return kind_of(trials.of(script, trial.plan)) == kind
+        return kind in trials.of(script, trial.plan).problems
     except SagaproofError:  # the calls that the plan names are no longer made
         return False

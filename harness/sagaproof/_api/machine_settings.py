@@ -19,6 +19,7 @@ class Invocation(NamedTuple):
 
     options: Options
     accepted: tuple[Accepted, ...] = ()
+    writes_baseline: bool = False
 
 
 _ACTIVE: Final = [Invocation(Options())]
@@ -39,10 +40,13 @@ def machine_settings(project: ProjectOptions, exploration: Exploration) -> Setti
 
     A machine runs whole, in one process and without line coverage.
     """
-    options, accepted = _ACTIVE[-1]
+    options, accepted, writes_baseline = _ACTIVE[-1]
     settings = merge_settings([project, exploration.options, options], base=exploration.base)
     settings = exploration.with_conditions(settings)
-    return replace(settings, shard=None, workers=1, coverage=False, accepted=accepted)
+    has_baseline = writes_baseline or bool(accepted)
+    return replace(
+        settings, shard=None, workers=1, coverage=False, accepted=accepted, has_baseline=has_baseline
+    )
 
 
 def replay_settings(settings: Settings, level: str | None) -> Settings:

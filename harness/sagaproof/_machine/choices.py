@@ -51,7 +51,11 @@ class Choices:
         names = self.vocabulary.irreversible if irreversible else tools
         done = {call.tool for call in run.draft.calls if call.call_id in run.progress.results}
         tool = draw.weighted({name: _weight(tools[name], run, is_new=name not in done) for name in names})
-        return tool, _plausible(tools[tool], run)
+        return self.plausible_call_of(tool, run)
+
+    def plausible_call_of(self, tool: str, run: LiveRun) -> Call:
+        """Return a call of a tool, with the most plausible value of each required argument."""
+        return tool, _plausible(self.vocabulary.tools[tool], run)
 
     def varied_call(self, draw: Draw, run: LiveRun) -> Call:
         """Draw a call with other values for up to two arguments."""

@@ -1,8 +1,9 @@
 """Follow the generated examples with faults that are placed systematically.
 
-Chance may miss a compensation, or reach it many times without failing it. `reach_compensations` gives up
-after each operation that was never compensated, and `fill_matrix` gives each operation the core faults that
-it has missed. `promote` goes further, and runs whole scripts under every single fault.
+Chance may miss a compensation, or reach it many times without failing it. `give_up_after_each_tool` unwinds
+stacks of growing depth, `reach_compensations` gives up after each operation that still was not compensated,
+and `fill_matrix` gives each operation the core faults that it has missed. `promote` goes further, and runs
+whole scripts under every single fault.
 """
 
 from __future__ import annotations
@@ -15,12 +16,49 @@ from typing import Final
 from sagaproof._machine.run_script import classes_by_point
 from sagaproof._machine.session import Session, Violation
 from sagaproof._model.history import History
-from sagaproof._model.plan import EMPTY, Injection
-from sagaproof._model.script import Script
+from sagaproof._model.operation import EffectClass
+from sagaproof._model.plan import ALL, EMPTY, Injection
+from sagaproof._model.script import Script, ToolCall
 
-__all__ = ["Promotion", "fill_matrix", "promote", "reach_compensations"]
+__all__ = ["Promotion", "fill_matrix", "give_up_after_each_tool", "promote", "reach_compensations"]
 
 RUNS_MAX: Final = 4000
+
+
+def give_up_after_each_tool(session: Session) -> Iterator[Violation]:
+    """Call each tool after those that have succeeded and are reversible, and give up without any fault.
+
+    This shows the order in which several steps are compensated, and what happens to them after each pivot.
+    """
+    stack: list[ToolCall] = []
+    waiting = list(session.vocabulary.tools)
+    while waiting:
+        depth, postponed = len(stack), []
+        for tool in waiting:
+            run = session.start_run()
+            for earlier in stack:
+                run.take_turn(earlier)
+            request = session.choices.plausible_call_of(tool, run)
+            call = run.draft.new_call(tool, session.choices.with_references(request, run))
+            run.take_turn(call)
+            has_succeeded = run.is_running and not run.progress.failed
+            run.end(gives_up=True)
+            trial = session.end_run()
+            if (violation := session.count_systematic(trial)) is not None:
+                yield violation
+            if has_succeeded and not _has_pivot(trial.history):
+                stack.append(call)
+            else:  # a pivot belongs after all the others, and a call that failed may need their results
+                postponed.append(tool)
+        waiting = postponed if len(stack) > depth else []
+
+
+def _has_pivot(history: History) -> bool:
+    """Return whether a run applied an irreversible step, whether or not its tool is declared as one."""
+    return any(
+        effect.cls is EffectClass.IRREVERSIBLE and not history.operations[effect.full].escalates
+        for effect in history.effects
+    )
 
 
 def reach_compensations(session: Session) -> Iterator[Violation]:
@@ -42,11 +80,14 @@ def fill_matrix(session: Session) -> Iterator[Violation]:
     for step, history in list(matrix.reached.items()):
         classes = classes_by_point(history)
         place = next((one for one in trials.places(history) if classes[one.point][:2] == step), None)
-        missing = [
-            one
-            for one in (() if place is None else place.fitting)
-            if (one.fault, one.times) in trials.core_kinds and not matrix.has_tried(step, one)
-        ]
+        missing = []
+        for injection in () if place is None else place.fitting:
+            # Where a lasting fault is possible, that of each core fault is tried too.
+            is_core = (injection.fault, injection.times) in trials.core_kinds or (
+                injection.times == ALL and (injection.fault, 1) in trials.core_kinds
+            )
+            if is_core and not matrix.has_tried(step, injection):
+                missing.append(injection)
         twin = trials.fault_free(history.script) if missing else None
         for injection in missing:
             violation = session.judge_promoted(trials.run(history.script, history.plan.plus(injection), twin))

@@ -40,15 +40,16 @@ class LiveRun:
     """One run. Each action extends the script, and returns when the run is waiting for the next one.
 
     With `in_thread`, the run has its own thread. Otherwise it ends early if another thread asks for a turn,
-    which sets `was_cut_short`.
+    which sets `was_cut_short`. A run that is `fault_free` injects no fault, even if one is armed.
     """
 
-    def __init__(self, trials: Trials, *, in_thread: bool = False) -> None:
+    def __init__(self, trials: Trials, *, in_thread: bool = False, fault_free: bool = False) -> None:
         self.draft = Draft()
         self.armed: list[ArmedFault] = []
         self.progress = Progress({})
         self.was_cut_short = False
         self._trials = trials
+        self._faults_max = 0 if fault_free else trials.settings.faults
         self._world = trials.runner.world
         self._function: Suspendable = InThread(self._run) if in_thread else InGreenlet(self._run)
         self._history: History | None = None
@@ -84,7 +85,7 @@ class LiveRun:
     @property
     def faults_left(self) -> int:
         """How many more faults the run may have."""
-        return self._trials.settings.faults - len(self._world.gate.plan)
+        return self._faults_max - len(self._world.gate.plan)
 
     @property
     def _has_restarted(self) -> bool:

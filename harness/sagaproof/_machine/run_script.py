@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Hashable, Iterable, Sequence
+from collections.abc import Container, Hashable, Iterable, Mapping, Sequence
 from contextlib import nullcontext
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cache, cached_property
 from itertools import groupby
 from typing import ClassVar, NamedTuple
@@ -17,13 +17,13 @@ from sagaproof._model.fault import Fault, Observed
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
-from sagaproof._model.plan import EMPTY, Injection, Plan
-from sagaproof._model.point import Point, PointClass
+from sagaproof._model.plan import ALL, EMPTY, Injection, Plan
+from sagaproof._model.point import Phase, Point, PointClass
 from sagaproof._model.script import Script
 from sagaproof._problems.diagnosis import Cause
 from sagaproof._run.runner import Runner
 from sagaproof._search.campaign import Campaign, SometimesCount
-from sagaproof._search.candidates import point_class
+from sagaproof._search.candidates import Candidates, point_class
 from sagaproof._search.judge import Verdicts
 from sagaproof._search.sampling import JudgedRun, Sampler
 from sagaproof._search.settings import DURATIONS, Settings
@@ -50,7 +50,8 @@ class Trial:
         history: The run.
         verdicts: The results of the checks.
         causes: The cause of each violation, in the same order.
-        worst: The slug and the cause of the most harmful violation that the baseline does not accept.
+        problems: The slug and the cause of each kind of problem that the baseline does not accept, the most
+            harmful first.
     """
 
     script: Script
@@ -58,7 +59,16 @@ class Trial:
     history: History
     verdicts: Verdicts
     causes: tuple[Cause, ...]
-    worst: tuple[str, Cause] | None
+    problems: dict[Kind, tuple[str, Cause]]
+
+    @property
+    def worst(self) -> tuple[str, Cause] | None:
+        """The slug and the cause of the most harmful problem."""
+        return next(iter(self.problems.values()), None)
+
+    def rank(self, kind: Kind) -> tuple[bool, int, int]:
+        """Return a sort key for examples of a kind: without a worse problem, then the smallest."""
+        return (kind_of(self) != kind, len(self.plan), len(self.history.calls))
 
     @property
     def violated(self) -> dict[str, Verdict]:
@@ -67,7 +77,7 @@ class Trial:
 
 
 class Trials:
-    """All runs of one machine. `conclude` sets `campaign` and `sometimes`."""
+    """The runs of one machine at one level. `conclude` sets `campaign` and `sometimes`."""
 
     def __init__(self, subject: Subject, settings: Settings, runner: Runner) -> None:
         self.subject = subject
@@ -79,6 +89,13 @@ class Trials:
         self._sampler = Sampler(subject, settings, runner)
         self._judge = self._sampler.evaluator.judge
         self.candidates = self._sampler.evaluator.candidates
+        # A compensation is usually retried, so only a lasting fault shows what happens when it fails. That
+        # is worth testing even at a level whose faults last once, unless the user has chosen the durations.
+        self._lasting: Candidates | None = None
+        if settings.has_level_durations and "all" not in settings.durations:
+            driver = subject.driver
+            lasting = replace(settings, durations=("all",))
+            self._lasting = Candidates(lasting, restarts=driver.restarts, cancels=driver.asynchronous)
 
     @property
     def runs(self) -> int:
@@ -104,15 +121,14 @@ class Trials:
         if self._judge.errors:
             raise InternalError(self._judge.errors[0].text)
         causes = self._judge.diagnose(history, verdicts.violations)
-        new = (
-            (slug, cause)
-            for slug, cause in zip(verdicts.violations, causes, strict=True)
-            if not any(one.covers(cause.mistake, cause.operation) for one in self.settings.accepted)
-        )
-        worst = min(
-            new, key=lambda one: harm_order(one[1].mistake, one[1].severity(history.operations)), default=None
-        )
-        return Trial(history.script, history.plan, history, verdicts, causes, worst)
+        problems: dict[Kind, tuple[str, Cause]] = {}
+        for slug, cause in sorted(
+            zip(verdicts.violations, causes, strict=True),
+            key=lambda pair: harm_order(pair[1].mistake, pair[1].severity(history.operations)),
+        ):
+            if not any(known.covers(cause.mistake, cause.operation) for known in self.settings.accepted):
+                problems.setdefault(Kind(str(cause.mistake)), (slug, cause))
+        return Trial(history.script, history.plan, history, verdicts, causes, problems)
 
     def kept(self, trial: Trial) -> None:
         """Count a generated example in the campaign."""
@@ -123,19 +139,26 @@ class Trials:
         twin = self.fault_free(script)
         return self.judged(self.run(script, plan, twin) if plan else twin)
 
-    def conclude(self, found: Iterable[Trial] = ()) -> None:
-        """Finish the campaign, with the shrunk failing trials as the examples of its problems."""
-        self.campaign = self._sampler.conclude(map(_sampled, found))
+    def conclude(self, found: Mapping[Kind, Trial], omitted: Container[str] = ()) -> None:
+        """Finish the campaign, with a shrunk trial as the example of each problem but the `omitted` ones."""
+        shrunk = [(*_sampled(trial), kind.problem) for kind, trial in found.items()]
+        self.campaign = self._sampler.conclude(shrunk, omitted)
         self.sometimes = self.campaign.sometimes
 
     def campaign_of(self, trial: Trial) -> Campaign:
         """Return a campaign that consists of one trial."""
-        return Sampler(self.subject, self.settings, self.runner).conclude([_sampled(trial)])
+        return Sampler(self.subject, self.settings, self.runner).conclude([(*_sampled(trial), None)])
 
     def places(self, history: History) -> list[Place]:
         """Return the points after the last fault of a run, in trace order."""
+        lasting: dict[Point, list[Injection]] = {}
+        if self._lasting is not None:
+            classes = classes_by_point(history)
+            for injection in self._lasting.of(history):
+                if injection.times == ALL and classes[injection.point].phase is Phase.UNDO:
+                    lasting.setdefault(injection.point, []).append(injection)
         by_point = groupby(self.candidates.of(history), key=lambda injection: injection.point)
-        return [Place(point, tuple(injections)) for point, injections in by_point]
+        return [Place(point, (*injections, *lasting.get(point, ()))) for point, injections in by_point]
 
     @cached_property
     def kinds(self) -> tuple[tuple[str, int], ...]:
@@ -217,7 +240,7 @@ class Found(AssertionError):
 
 def kind_of(trial: Trial) -> Kind | None:
     """Return the most harmful problem of a trial, if it has one that the baseline does not accept."""
-    return None if trial.worst is None else Kind(str(trial.worst[1].mistake))
+    return next(iter(trial.problems), None)
 
 
 @cache

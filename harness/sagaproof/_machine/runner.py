@@ -1,83 +1,211 @@
-"""Run a state machine under Hypothesis, once for each kind of failure, and then add systematic faults."""
+"""Search for the problems of a machine: without faults, then level by level until one fails.
+
+A first draft has many problems at a high level, and they would bury the few that matter most. At each level,
+Hypothesis generates examples, and systematic runs then add what chance has missed.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from itertools import chain, islice
+from itertools import chain
 from typing import Final
 
 from hypothesis import Phase, settings
 from hypothesis.database import ExampleDatabase
 from hypothesis.errors import Flaky
-from hypothesis.stateful import RuleBasedStateMachine, run_state_machine_as_test
+from hypothesis.stateful import run_state_machine_as_test
 
 from sagaproof._machine.drawing import independent_examples
-from sagaproof._machine.explore_new_scripts import fill_matrix, promote, reach_compensations
+from sagaproof._machine.explore_new_scripts import (
+    fill_matrix,
+    give_up_after_each_tool,
+    promote,
+    reach_compensations,
+)
 from sagaproof._machine.profiles import is_saved_only
+from sagaproof._machine.rules import AgentRules
+from sagaproof._machine.run_script import Kind
 from sagaproof._machine.session import SearchEnded, Session, Violation
+from sagaproof._machine.stages import failed_level_note
 from sagaproof.errors import SagaproofError
 
 __all__ = ["failures_of"]
 
-_FAILURES_MAX: Final = 5
+_RESTARTS_MAX: Final = 5
+"""Hypothesis shrinks and saves this many problems of a level. Further ones get only the final pass."""
 
-_BUDGET: Final = 2
-"""All searches together run at most this multiple of `max_examples`, not counting shrinking."""
+_FAULT_FREE_SHARE: Final = 0.1
+_LOWER_LEVEL_SHARE: Final = 0.15
+"""The examples before the machine's own level, as shares of `max_examples`. They come on top of it."""
 
 
-class _KeepsEarlierExamples(ExampleDatabase):
-    """Deletes only what it has saved itself. A failure that is passed over has not been fixed."""
+class _StageDatabase(ExampleDatabase):
+    """The saved examples of one stage, since the same choices mean other faults in another.
 
-    def __init__(self, database: ExampleDatabase) -> None:
+    One that `keeps_earlier` deletes only what it has saved itself: a failure that is passed over has not been
+    fixed.
+    """
+
+    def __init__(self, database: ExampleDatabase, stage: str, *, keeps_earlier: bool) -> None:
         super().__init__()
         self._database = database
+        self._prefix = stage.encode()
+        self._keeps_earlier = keeps_earlier
         self._saved: set[tuple[bytes, bytes]] = set()
 
     def save(self, key: bytes, value: bytes) -> None:
         self._saved.add((key, value))
-        self._database.save(key, value)
+        self._database.save(self._prefix + key, value)
 
     def fetch(self, key: bytes) -> Iterable[bytes]:
-        return self._database.fetch(key)
+        return self._database.fetch(self._prefix + key)
 
     def delete(self, key: bytes, value: bytes) -> None:
-        if (key, value) in self._saved:
-            self._database.delete(key, value)
+        if not self._keeps_earlier or (key, value) in self._saved:
+            self._database.delete(self._prefix + key, value)
 
 
 def failures_of(
-    machine: type[RuleBasedStateMachine], session: Session, how: settings, promoted_max: int
-) -> Iterator[Exception]:
-    """Yield a shrunk `Violation` of each kind, and last the exception of a user's rule or invariant.
+    machine: type[AgentRules], session: Session, how: settings, promoted_max: int
+) -> list[Exception]:
+    """Return a `Violation` of each kind at the lowest level that fails, then any exception of a user's rule.
 
-    Hypothesis stops generating soon after its first failure. To find further problems and fill the fault
-    matrix, it is started again with the known ones passed over.
+    Afterwards `session.trials` is that level, and `session.found` has the shrunk examples.
     """
-    most = _FAILURES_MAX if how.report_multiple_bugs and not session.trials.settings.fail_fast else 1
-    # The explain phase reruns hundreds of examples to annotate arguments; a problem has its own explanation.
-    phases = [Phase.reuse] if is_saved_only() else [one for one in how.phases if one is not Phase.explain]
-    count, database = 0, how.database
-    while count < most and (left := _BUDGET * how.max_examples - session.tables.examples) > 0:
-        examples = min(left, how.max_examples)
-        this = settings(how, phases=phases, max_examples=examples, report_multiple_bugs=False)
-        failure = _search(machine, session, settings(this, database=database))
-        if failure is None:
-            break
-        yield failure
-        if not isinstance(failure, Violation):
+    return _Search(machine, session, how, promoted_max).failures()
+
+
+class _Search:
+    def __init__(self, machine: type[AgentRules], session: Session, how: settings, promoted_max: int) -> None:
+        self._machine = machine
+        self._session = session
+        self._promoted_max = promoted_max
+        # The explain phase reruns hundreds of examples to annotate arguments; a problem explains itself.
+        phases = (
+            [Phase.reuse]
+            if is_saved_only()
+            else [phase for phase in how.phases if phase is not Phase.explain]
+        )
+        self._how = settings(how, phases=phases, report_multiple_bugs=False)
+        self._stops_at_first = session.trials.settings.fail_fast or not how.report_multiple_bugs
+        self._raised: dict[Kind, Violation] = {}
+        """The violations that Hypothesis raised at this level. They have its steps as notes."""
+        self._user_error: Exception | None = None
+
+    def failures(self) -> list[Exception]:
+        session = self._session
+        for trials in session.levels:
+            session.begin_level(trials)
+            self._search_level()
+            if session.seen or self._user_error is not None:
+                break
+        violations = self._shrink()
+        # The few examples of a lower level can miss a problem that a higher one then finds.
+        while self._user_error is None and (below := session.failing_below()) is not None:
+            lower, trial = below
+            session.begin_level(lower)
+            self._raised.clear()
+            session.count_systematic(trial)
+            self._search_level()
+            violations = self._shrink()
+        self._add_notes()
+        return [*violations, *filter(None, [self._user_error])]
+
+    @property
+    def _is_over(self) -> bool:
+        return self._user_error is not None or (self._stops_at_first and bool(self._session.seen))
+
+    def _search_level(self) -> None:
+        session, examples = self._session, self._how.max_examples
+        trials = session.trials
+        is_own = trials is session.levels[-1]
+        if trials is session.levels[0] and trials.settings.faults:
+            self._generate(int(examples * _FAULT_FREE_SHARE), fault_free=True)
+        if not is_own and not session.seen:
+            self._generate(int(examples * _LOWER_LEVEL_SHARE))
+            self._add_systematic_runs(promotes=False)
+        if is_own or session.seen:  # the level that is reported gets the whole budget
+            self._generate(examples)
+            self._add_systematic_runs(promotes=True)
+
+    def _generate(self, examples: int, *, fault_free: bool = False) -> None:
+        """Run Hypothesis. It stops at a failure, so it is restarted with the known ones passed over."""
+        session = self._session
+        while not self._is_over:
+            session.begin_search(fault_free=fault_free, only_counts=len(self._raised) >= _RESTARTS_MAX)
+            how = settings(
+                self._how, max_examples=max(examples, 1), database=self._database(fault_free=fault_free)
+            )
+            failure = _run_hypothesis(self._machine, session, how)
+            if failure is None:
+                return
+            if isinstance(failure, Violation):
+                self._raised[failure.kind] = failure
+                session.passed_over.add(failure.kind)
+            else:
+                self._user_error = failure
+
+    def _database(self, *, fault_free: bool) -> ExampleDatabase | None:
+        if self._how.database is None:
+            return None
+        session = self._session
+        # The machine's own level uses the plain key, under which earlier releases saved their examples.
+        stage = "" if session.trials is session.levels[-1] else f"{session.trials.settings.level}:"
+        stage = "no faults:" if fault_free else stage
+        return _StageDatabase(self._how.database, stage, keeps_earlier=bool(self._raised))
+
+    def _add_systematic_runs(self, *, promotes: bool) -> None:
+        if self._is_over or Phase.generate not in self._how.phases:
             return
-        count += 1
-        session.passed_over.add(failure.kind)
-        database = None if how.database is None else _KeepsEarlierExamples(how.database)
-    if count < most and Phase.generate in phases:
-        cuts = () if getattr(machine, "give_up", None) is None else reach_compensations(session)
-        promoted = promote(session, promoted_max, is_enough=lambda: len(session.passed_over) >= most)
-        yield from islice(chain(cuts, fill_matrix(session), promoted), most - count)
-        session.note_untested()
+        session = self._session
+        session.begin_search()
+        # Each is a generator, which makes its runs only when those before it are exhausted.
+        searches: list[Iterator[Violation]] = []
+        if getattr(self._machine, "give_up", None) is not None:
+            if (
+                self._machine.call_tool is AgentRules.call_tool
+            ):  # or else the user decides how tools are called
+                searches.append(give_up_after_each_tool(session))
+            searches.append(reach_compensations(session))
+        searches.append(fill_matrix(session))
+        if promotes:
+            searches.append(promote(session, self._promoted_max, is_enough=lambda: self._is_over))
+        for _ in chain.from_iterable(searches):
+            if self._is_over:
+                return
+
+    def _shrink(self) -> list[Violation]:
+        """Return a violation of each kind to report, and shrink its example."""
+        session = self._session
+        violations = dict(self._raised)
+        for kind, trial in session.seen.items():
+            if self._stops_at_first and violations and kind not in violations:
+                session.omitted.add(kind)
+            else:
+                violations.setdefault(kind, Violation(trial, kind))
+        for violation in violations.values():
+            session.shrink(violation)
+        return list(violations.values())
+
+    def _add_notes(self) -> None:
+        session = self._session
+        level = session.trials.settings.level
+        if session.seen and len(session.levels) > 1:
+            session.notes.append(
+                failed_level_note([trials.settings.level for trials in session.levels], level)
+            )
+        if self._user_error is not None:
+            session.notes.append(
+                f"the search stopped early, at level {level}, because a rule or an invariant failed"
+            )
+        elif self._is_over:
+            why = "fail-fast is on" if session.trials.settings.fail_fast else "report_multiple_bugs is off"
+            session.notes.append(f"the search stopped early, at the first problem, because {why}")
+        elif Phase.generate in self._how.phases:
+            session.note_untested()
 
 
-def _search(machine: type[RuleBasedStateMachine], session: Session, how: settings) -> Exception | None:
-    session.begin_search()
+def _run_hypothesis(machine: type[AgentRules], session: Session, how: settings) -> Exception | None:
     try:
         with independent_examples():
             run_state_machine_as_test(machine, settings=how)

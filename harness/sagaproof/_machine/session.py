@@ -13,6 +13,7 @@ from sagaproof._machine.choices import Choices
 from sagaproof._machine.codegen import source_of
 from sagaproof._machine.live_run import LiveRun
 from sagaproof._machine.run_script import Kind, Trial, Trials, kind_of
+from sagaproof._machine.shrinking import run_if_possible, shrunk
 from sagaproof._machine.statistics import Matrix, Tables
 from sagaproof._machine.vocabulary import Vocabulary
 from sagaproof._model.history import History
@@ -58,48 +59,62 @@ class Session:
     `begin_search`, examples are attempts to shrink it: they are not counted, and fail only with that kind.
 
     Attributes:
-        found: The smallest failing trial of each kind.
+        levels: The runs of each level to search, lowest first. The last is the machine's own.
+        trials: The runs of the current level, which in the end is the one that is reported.
+        seen: The best example so far of each kind that any counted run of this level has shown.
+        found: The shrunk trial of each kind that is reported.
         first: The number of the example, from 1, that first showed each kind.
         passed_over: The kinds that no longer fail an example.
+        omitted: The kinds that were seen, but are not reported because the search stops at the first.
         promoted: The scripts that were the first to reach a cell of the fault matrix.
-        notes: The notes on compensations that never ran.
+        notes: The notes on where the search stopped and on compensations that never ran.
     """
 
-    def __init__(self, trials: Trials, vocabulary: Vocabulary) -> None:
-        self.trials = trials
+    def __init__(self, levels: Sequence[Trials], vocabulary: Vocabulary) -> None:
+        self.levels = levels
         self.vocabulary = vocabulary
-        self.choices = Choices(vocabulary, trials)
+        self.begin_level(levels[-1])
+        trials = self.trials
         self.plays_model = bool(getattr(trials.subject.driver, "plays_model", False))
         self.tables = Tables()
-        self.matrix = Matrix(trials.settings.faults)
-        self.coverage = Coverage()
         self.notes: list[str] = []
-        self.found: dict[Kind, Trial] = {}
-        self.first: dict[Kind, int] = {}
-        self.passed_over: set[Kind] = set()
-        self.promoted: dict[str, tuple[Script, Plan]] = {}
         self.promotion: Promotion | None = None
+        self._is_fault_free = self._only_counts = False
         self._is_shrinking = False
         self._smallest: Violation | None = None
         self._stalled = 0
         self._run: LiveRun | None = None
-        self._cells: set[object] = set()
         self._tools_used: set[str] = set()
-        self._fault_free: OrderedDict[str, History] = OrderedDict()
         self._needs_thread = False
         if self.plays_model:  # a framework may call its model from a worker thread
             probe = LiveRun(trials)
             probe.abandon()
             self._needs_thread = probe.was_cut_short
 
-    def begin_search(self) -> None:
-        """Count examples again, and fail for any kind that is not passed over."""
+    def begin_level(self, trials: Trials) -> None:
+        """Search at one of the `levels`. What was found or tried at another does not count for it."""
+        self.trials = trials
+        self.choices = Choices(self.vocabulary, trials)
+        self.matrix = Matrix(trials.settings.faults)
+        self.coverage = Coverage()
+        self.seen: dict[Kind, Trial] = {}
+        self.found: dict[Kind, Trial] = {}
+        self.first: dict[Kind, int] = {}
+        self.passed_over: set[Kind] = set()
+        self.omitted: set[Kind] = set()
+        self.promoted: dict[str, tuple[Script, Plan]] = {}
+        self._cells: set[object] = set()
+        self._fault_free: OrderedDict[str, History] = OrderedDict()
+
+    def begin_search(self, *, fault_free: bool = False, only_counts: bool = False) -> None:
+        """Count examples again. Unless it `only_counts`, fail for any kind that is not passed over."""
         self._is_shrinking, self._smallest = False, None
+        self._is_fault_free, self._only_counts = fault_free, only_counts
 
     def start_run(self) -> LiveRun:
         """Start the run of the next example."""
         self.abandon_run()
-        self._run = LiveRun(self.trials, in_thread=self._needs_thread)
+        self._run = LiveRun(self.trials, in_thread=self._needs_thread, fault_free=self._is_fault_free)
         return self._run
 
     def abandon_run(self, failure: BaseException | None = None) -> None:
@@ -116,9 +131,28 @@ class Session:
 
     def finish_run(self, steps: Sequence[str], rule_of: Mapping[str, str]) -> None:
         """End the current run and judge it. `rule_of` names the rule of each call id."""
-        run = self._run
-        if run is None:
+        if self._run is None:
             return
+        trial = self.end_run()
+        if not self._is_shrinking:
+            self.tables.count_example(steps)
+            self._count(trial, rule_of)
+        known = self._smallest
+        kind = self._failing_kind(trial)
+        if kind is None:
+            self._stalled += 1
+            if known is not None and self._stalled == _STALL_MAX and self.replayed(known) is not None:
+                raise SearchEnded(known)
+            return
+        if known is None or (known.trial.script, known.trial.plan) != (trial.script, trial.plan):
+            self._stalled = 0
+        self._is_shrinking, self._smallest = True, Violation(trial, kind)
+        raise self._smallest
+
+    def end_run(self) -> Trial:
+        """End the current run, and return it with its verdicts. It is not counted."""
+        run = self._run
+        assert run is not None
         history = run.finish()
         self._run = None
         if run.was_cut_short and not history.plan:
@@ -126,22 +160,15 @@ class Session:
                 "the agent called its model from changing threads, so some examples ended early",
                 "examples cut short",
             )
-        trial = self.trials.judged(self._compared(history))
-        if not self._is_shrinking:
-            self.tables.count_example(steps)
-            self._count(trial, rule_of)
-        kind = kind_of(trial)
-        known = self._smallest
-        if kind is None or kind in self.passed_over or (known is not None and known.kind != kind):
-            self._stalled += 1
-            if known is not None and self._stalled == _STALL_MAX and self.replayed(known) is not None:
-                raise SearchEnded(known)
-            return
-        if known is None or (known.trial.script, known.trial.plan) != (trial.script, trial.plan):
-            self._stalled = 0
-        self.first.setdefault(kind, self.tables.examples)
-        self._is_shrinking, self._smallest = True, Violation(trial, kind)
-        raise self._smallest
+        return self.trials.judged(self._compared(history))
+
+    def _failing_kind(self, trial: Trial) -> Kind | None:
+        """Return the kind of problem with which an example fails the current search."""
+        if self._only_counts:
+            return None
+        if self._smallest is not None:
+            return self._smallest.kind if self._smallest.kind in trial.problems else None
+        return next((kind for kind in trial.problems if kind not in self.passed_over), None)
 
     def replayed(self, violation: Violation) -> Trial | None:
         """Run the script and plan of a violation. Return None unless they show the same problem."""
@@ -149,18 +176,47 @@ class Session:
             trial = self.trials.of(violation.trial.script, violation.trial.plan)
         except SagaproofError:
             return None
-        return trial if kind_of(trial) == violation.kind else None
+        return trial if violation.kind in trial.problems else None
+
+    def shrink(self, violation: Violation) -> None:
+        """Add the smallest example of a violation to `found`, unless no script and plan reproduce it."""
+        kind = violation.kind
+        examples = [violation.trial]
+        if kind in self.seen and self.seen[kind].rank(kind) < violation.trial.rank(kind):
+            examples.insert(0, self.seen[kind])
+        trial = next(filter(None, (self.replayed(Violation(example, kind)) for example in examples)), None)
+        if trial is None:
+            return
+        is_worst = kind_of(trial) == kind
+
+        def fails(smaller: Trial) -> bool:
+            # A worse problem in the same run would take over its regression test.
+            return kind_of(smaller) == kind if is_worst else kind in smaller.problems
+
+        self.found[kind] = shrunk(self.trials, trial, fails)
+
+    def failing_below(self) -> tuple[Trials, Trial] | None:
+        """Return the lowest level below this one at which a shrunk example fails too, with its run there."""
+        for lower in self.levels[: self.levels.index(self.trials)]:
+            for example in self.found.values():
+                if len(example.plan) > lower.settings.faults:
+                    continue
+                history = run_if_possible(
+                    lower, example.script, example.plan, lower.fault_free(example.script)
+                )
+                if history is not None and (trial := lower.judged(history)).problems:
+                    return lower, trial
+        return None
+
+    def count_systematic(self, trial: Trial) -> Violation | None:
+        """Count a run that was not generated. Return its violation if that is of a new kind."""
+        new = [kind for kind in trial.problems if kind not in self.seen and kind not in self.passed_over]
+        self._count_run(trial, {})
+        return Violation(trial, new[0]) if new else None
 
     def judge_promoted(self, history: History) -> Violation | None:
-        """Judge a run that was not generated. Return its violation if that is of a new kind."""
-        trial = self.trials.judged(history)
-        self._count_run(trial, {})
-        kind = kind_of(trial)
-        if kind is None or kind in self.passed_over:
-            return None
-        self.passed_over.add(kind)
-        self.first.setdefault(kind, self.tables.examples)
-        return Violation(trial, kind)
+        """Judge and count a run that was not generated. Return its violation if that is of a new kind."""
+        return self.count_systematic(self.trials.judged(history))
 
     def note_untested(self) -> None:
         """Report each tool that never succeeded as a gap, and note each compensation that never ran."""
@@ -173,7 +229,7 @@ class Session:
                     advice += f"It returned: {errors[tool]}"
                 self.trials.runner.note(f"the tool {tool} never succeeded. {advice}", f"the tool {tool}")
         gaps = self.coverage.gaps(getattr(self.trials.subject.driver, "tools", ()))
-        self.notes = [gap.text for gap in gaps if gap.kind != "called"]
+        self.notes += [gap.text for gap in gaps if gap.kind != "called"]
 
     def _compared(self, history: History) -> History:
         """Return the history with the fault-free run that a replay would compare it with."""
@@ -204,6 +260,10 @@ class Session:
         self.tables.count_trial(trial, rule_of)
         self.matrix.add(trial)
         self.coverage.add(trial.history)
+        for kind in trial.problems:
+            self.first.setdefault(kind, self.tables.examples)
+            if kind not in self.seen or trial.rank(kind) < self.seen[kind].rank(kind):
+                self.seen[kind] = trial
 
     def _count(self, trial: Trial, rule_of: Mapping[str, str]) -> None:
         self._count_run(trial, rule_of)

@@ -16,7 +16,7 @@ from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.script import AfterRestart, IfFailed, OtherWrite, Script, ToolCall, Turn, Wait, calls_of
 
-__all__ = ["shrunk"]
+__all__ = ["run_if_possible", "shrunk"]
 
 _RUNS_MAX: Final = 3000
 
@@ -75,7 +75,7 @@ class _Shrinking:
     def _tried(self, script: Script, plan: Plan, twin: History) -> Trial | None:
         history = twin
         if plan:
-            bound = _met_one_by_one(self._trials, script, plan, twin)
+            bound = run_if_possible(self._trials, script, plan, twin)
             if bound is None:
                 return None
             history = bound
@@ -137,8 +137,8 @@ class _Shrinking:
         return trial
 
 
-def _met_one_by_one(trials: Trials, script: Script, plan: Plan, twin: History) -> History | None:
-    """The run of a plan whose points may not all be there, or take its faults; None if so."""
+def run_if_possible(trials: Trials, script: Script, plan: Plan, twin: History) -> History | None:
+    """Run a plan. Return None if the run lacks one of its points, or the level one of its faults."""
     history, made, left = twin, EMPTY, list(plan)
     while left:
         there = {one for place in trials.places(history) for one in place.fitting}

@@ -31,8 +31,10 @@ class Matrix:
 
     def add(self, trial: Trial) -> None:
         """Note the faults of a run, and where it or its fault-free run could take another."""
-        classes = classes_by_point(trial.history)
-        self._tried.update((*classes[one.point][:2], one.fault, one.times) for one in trial.plan)
+        # In a run that fails with several faults, the problem of one may hide that of another.
+        if not trial.violated or len(trial.plan) == 1:
+            classes = classes_by_point(trial.history)
+            self._tried.update((*classes[one.point][:2], one.fault, one.times) for one in trial.plan)
         for history in () if trial.violated else (trial.history, trial.history.twin):
             if history is not None and len(history.plan) < self._faults_max:
                 self._add_steps(history)

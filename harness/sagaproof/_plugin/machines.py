@@ -53,6 +53,8 @@ def machine_lines(machines: Sequence[MachineSummary], *, verbose: bool) -> list[
 def _lines(result: Mapping[str, Any], campaign: CampaignSummary, *, verbose: bool) -> Iterator[str]:
     count, status, gaps = campaign["problems"], campaign["status"], result["unchecked"]
     found = plural(count, "known problem" if status == "known" else "problem") if count else "no problems"
+    if count:
+        found += f" at level {result['level']}"
     found = {"error": "harness error", "incomplete": "incomplete"}.get(status, found)
     effort = f"{plural(result['examples'], 'example')} in {plural(result['runs'], 'run')}"
     yield f"{result['name']}  {effort}: {found}" + (f"; gaps: {', '.join(gaps)}" if gaps else "")

@@ -62,7 +62,7 @@ class PytestOptions:
             for one in (() if publisher.baseline is None else publisher.known)
             if one.problem is not None and one.covers(name) and one.expires >= publisher.day
         )
-        return Invocation(self._command_line, tuple(accepted))
+        return Invocation(self._command_line, tuple(accepted), publisher.write_baseline is not None)
 
     def _path(self, name: str) -> Path | None:
         """Resolve a path from the command line against the working directory, else against the project."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -86,19 +86,35 @@ class Sampler:
         self._collector.count_sampled(name, result, {at: history.operations[at.operation] for at in reached})
         return _Example(name, history, result)
 
-    def conclude(self, shrunk: Iterable[tuple[JudgedRun, Iterable[PointClass]]]) -> Campaign:
-        """Return the campaign, with the findings of the `shrunk` runs and of each cause that they lack."""
-        examples = [self._count(f"shrunk example {n}", *one) for n, one in enumerate(shrunk, start=1)]
-        self._sample.shrunk = tuple(one.name for one in examples)
-        shown = {cause for one in examples for cause in one.result.causes}
-        others = {one.name: one for cause, one in self._smallest.items() if cause not in shown}
+    def conclude(
+        self,
+        shrunk: Iterable[tuple[JudgedRun, Iterable[PointClass], str | None]],
+        omitted: Container[str] = (),
+    ) -> Campaign:
+        """Return the campaign, with the findings of the `shrunk` runs and of each cause that they lack.
+
+        A shrunk run is the example of the mistake that comes with it, or with None of all that it shows. The
+        `omitted` mistakes get no findings.
+        """
+        shows: dict[str, set[Cause]] = {}
+        examples: dict[str, _Example] = {}
+        for number, (run, reached, mistake) in enumerate(shrunk, start=1):
+            name = f"shrunk example {number}"
+            examples[name] = self._count(name, run, reached)
+            shows[name] = {cause for cause in run.causes if mistake in {None, cause.mistake}}
+        self._sample.shrunk = tuple(examples)
+        shown = {cause for causes in shows.values() for cause in causes}
+        for cause, example in self._smallest.items():
+            if cause not in shown and cause.mistake not in omitted:
+                examples[example.name] = example
+                shows.setdefault(example.name, set()).add(cause)
         stores: dict[str, ResultStore] = {}
         histories: dict[RunName, History] = {}
-        for name, history, result in (*examples, *others.values()):
+        for name, history, result in examples.values():
             store = stores[name] = ResultStore(replace(history.script, name=name))
             store.add(result)
             histories[name, result.plan] = history
-            self._collector.add_findings(result, store, without=() if name in self._sample.shrunk else shown)
+            self._collector.add_findings(result, store, without=set(result.causes) - shows[name])
             if result.plan and history.twin is not None:  # it may be the nearest passing run
                 store.add(self._fault_free_result(history.twin))
                 histories[name, EMPTY] = history.twin

@@ -223,7 +223,7 @@ class Settings(CampaignOptions):
             raise UsageError(
                 f"there is no level {self.level!r}", advice="Use 'basic', 'standard' or 'strict'."
             )
-        if isinstance(self.durations, _LevelDurations):
+        if self.has_level_durations:
             object.__setattr__(self, "durations", _LevelDurations(self.profile.durations))
 
     def _validate_declarations(self) -> None:
@@ -260,6 +260,11 @@ class Settings(CampaignOptions):
     def profile(self) -> Profile:
         """The definition of the level."""
         return LEVELS[self.level]
+
+    @property
+    def has_level_durations(self) -> bool:
+        """Whether `durations` was not given, and so follows the level."""
+        return isinstance(self.durations, _LevelDurations)
 
     @property
     def prunes(self) -> bool:

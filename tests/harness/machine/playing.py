@@ -70,7 +70,7 @@ def play(
     )
     seed(seeded)(Meant)
     try:
-        with patch("sagaproof._api.agent_machine.shrunk", side_effect=shrunk) as final_pass:
+        with patch("sagaproof._machine.session.shrunk", side_effect=shrunk) as final_pass:
             Meant.run(how)
     except Found as error:
         result, trial = RESULTS.pop(), final_pass.call_args.args[1]
