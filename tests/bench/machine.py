@@ -105,7 +105,7 @@ def scripts_of(framework, examples):
     machine = machine_of(framework, teardown=teardown)
     with timed(Supervisor, "run", runs), timed(Factory, "build", starts):
         statistics = run_machine(machine, examples)
-    assert len(scripts) == statistics["examples"] == examples
+    assert len(scripts) == statistics["examples"] >= examples  # with those of the lower levels
     return scripts, statistics, {"runs": len(runs), "starts": len(starts)}
 
 
@@ -179,7 +179,7 @@ def compare(framework, examples, rounds):
     ]
     calls = sum(len(turn) for one in recordings for turn in one.turns)
     totals = {**measure(benchmarks, rounds), **counts, "calls": calls}
-    found = {name: total / examples for name, total in totals.items()}
+    found = {name: total / len(scripts) for name, total in totals.items()}
     found["phases"] = profile(framework, examples)
     print(framework, found, f"ratio {found['example'] / found['plain']:.2f}", file=sys.stderr, flush=True)
     return found

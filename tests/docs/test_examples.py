@@ -14,29 +14,6 @@ from sagaproof import AfterRestart
 
 integration = pytest.mark.integration
 
-MY_AGENT = '''
-"""A desk with two tools, that takes no answer for nothing done."""
-
-
-class Dispatcher:
-    def __init__(self, world):
-        self._direct, self._credits = world.direct, []
-
-    def call(self, tool, args, call_id):
-        if tool == "reply":
-            return self._direct.mail.send(to=args["to"], subject="Your credit", body="It is on its way.")
-        credit = self._direct.billing.issue_credit(customer=args["customer"], amount=args["amount"])
-        self._credits.append(credit["id"])
-        return credit
-
-    def give_up(self):
-        while self._credits:
-            self._direct.billing.reverse_credit(credit_id=self._credits.pop())
-        return "compensated"
-
-    def finish(self):
-        return "completed"
-'''
 RECORDED = [
     {"tool": "issue_credit", "args": {"customer": "cus_7", "amount": 2000}, "call_id": "call_1"},
     {"tool": "reply", "args": {"to": "kim@acme.test"}, "call_id": "call_2"},
@@ -117,7 +94,7 @@ def test_machine_and_recorded_run(page, walk):
     guide = page("docs/guides/agents.md")
     walk.write(last_version(guide, "test_machine.py"))
     folder = walk.pytester.path
-    (folder / "my_agent.py").write_text(MY_AGENT, encoding="utf-8")
+    walk.write(last_version(guide, "my_agent.py"))
     (folder / "runs").mkdir()
     (folder / "runs/ticket_9104.json").write_text(json.dumps(RECORDED), encoding="utf-8")
     found, around = (block.text for block in guide.of("python") if not block.name)
