@@ -448,3 +448,8 @@ def test_a_task_that_fails_for_good_is_acknowledged_and_not_repeated(app):
     seen = []
     replayed(paying(app, seen=seen, autoretry_for=()), "billing.charge.1=503", seen)
     assert len(seen) == 1
+
+
+def test_retry_of_a_task_is_attributed_to_the_framework(any_app):
+    history = explored(enqueuing(paying(any_app)), LOST).replayed
+    assert [attempt.called.retried_by for attempt in history.calls[0].arrivals] == ["", "framework"]

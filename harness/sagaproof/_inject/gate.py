@@ -20,6 +20,7 @@ from sagaproof._inject.injector import Injector, require_applicable
 from sagaproof._inject.live import Live
 from sagaproof._inject.reply import Admission, Delay, Reply, service_reply, without_response
 from sagaproof._inject.response_faults import faulty_reply
+from sagaproof._inject.retriers import Retriers
 from sagaproof._inject.scheduler import Scheduler
 from sagaproof._inject.storage_faults import NO_HOOKS, Store, Write
 from sagaproof._model.claim import Claim
@@ -115,6 +116,7 @@ class Gate:
         self._arrivals = 0
         self._resolving = 0
         self._deliveries = Deliveries(world)
+        self._retriers = Retriers()
         self._lock = threading.RLock()
 
     @property
@@ -264,6 +266,7 @@ class Gate:
         """Start the saga after a set-up without faults: forget the calls so far, and enable the faults."""
         self.world.end_set_up()
         self.actor.forget_calls()
+        self._retriers.forget()
         self._arrivals = 0
         self._has_faults = bool(self.plan)
 
@@ -286,6 +289,7 @@ class Gate:
     def close(self, why: str) -> None:
         """Stop any code that makes another call, with this reason."""
         self.closed = why
+        self._retriers.forget()
 
     def pending(self, *, repeats: bool) -> Hashable:
         """Describe what will still affect the run: delayed deliveries, lasting faults and open calls.
@@ -369,6 +373,7 @@ class Gate:
             delivery.over_http,
             logical.overtaken,
             world.uncommitted(saga),
+            self._retriers.identify(logical, delivery, restarts, _FRAMES_TO_CALLER),
         )
         if fault is None and self._adds_fault(point, called):
             fault = self._injector.fault_at(point, operation, logical, clock.elapsed)

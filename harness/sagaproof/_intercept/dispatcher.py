@@ -210,9 +210,10 @@ class Dispatcher:
         if isinstance(decoded, Response):
             return Result(decoded)
         assert isinstance(found, Found)
-        return _Call(
-            found, decoded._replace(over_http=bool(request.target.method)), request.timeout_s, request.target
+        delivery = decoded._replace(
+            over_http=bool(request.target.method), has_default_retries=request.has_default_retries
         )
+        return _Call(found, delivery, request.timeout_s, request.target)
 
     def _translated(self, request: Request, found: Found) -> Delivery | Misfit | Response:
         """Decode a request. The world keeps a usage error, which an SDK may wrap or the saga catch."""

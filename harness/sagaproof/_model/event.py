@@ -44,6 +44,8 @@ __all__ = [
     "Wrote",
 ]
 
+RetriedBy: TypeAlias = Literal["", "sdk", "transport", "framework"]
+
 
 class Called(NamedTuple):
     """An attempt was intercepted. `site` is the user's file:line, and `fault` the injected fault.
@@ -68,7 +70,7 @@ class Called(NamedTuple):
     over_http: bool = False
     overtaken: bool = False
     uncommitted: tuple[str, ...] = ()
-    retried_by: Literal["", "sdk", "transport", "framework"] = ""
+    retried_by: RetriedBy = ""
 
 
 class Applied(NamedTuple):

@@ -85,7 +85,8 @@ def signature(history: History, *, faulted_in: History | None = None, full: bool
     faulted = set() if faulted_in is None else _faulted(faulted_in)
     for event in history.events:
         if isinstance(event, Called):
-            seen.append((event.call, event.point, event.phase, _request_fingerprint(event), event.key))
+            request = _request_fingerprint(event)
+            seen.append((event.call, event.point, event.phase, request, event.key, event.retried_by))
             if event.fault is not None and not full:
                 faulted.add((event.call, event.point))
         elif isinstance(event, Responded):

@@ -142,6 +142,7 @@ class Request(NamedTuple):
 
     `send` delivers it to the mock or server that it would have reached without interception, and can be
     called again later. `params` holds the arguments of an AWS operation or a method call.
+    `has_default_retries` says that the client retries it, although nobody configured it to.
     """
 
     target: Target
@@ -151,6 +152,7 @@ class Request(NamedTuple):
     body: bytes = b""
     timeout_s: float | None = None
     params: Mapping[str, Any] | None = None
+    has_default_retries: bool = False
 
     @property
     def url(self) -> str:

@@ -16,7 +16,7 @@ class Delivery(NamedTuple):
 
     With `target_key` it undoes or fences the call with that key, and `args` is empty. `request` is the
     original request, for a system that forwards it. `reverts` is the earlier commit, by its logical call,
-    whose rows a commit restores.
+    whose rows a commit restores. `has_default_retries`: the client retries, although nobody configured it to.
     """
 
     operation: str
@@ -27,6 +27,7 @@ class Delivery(NamedTuple):
     request: Any = None
     over_http: bool = False
     reverts: int | None = None
+    has_default_retries: bool = False
 
 
 class Emission(NamedTuple):

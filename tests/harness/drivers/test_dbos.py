@@ -97,6 +97,11 @@ def test_each_write_of_dbos_is_a_point(run: RunUnder) -> None:
     assert records(history) == [("dbos.step.1", True), ("dbos.step.2", True), ("dbos.outcome.1", True)]
 
 
+def test_retry_of_a_step_is_attributed_to_the_framework(run: RunUnder) -> None:
+    history = run(buy_and_wait, "shop.buy.1=503")
+    assert [event.retried_by for event in history.of(Called)] == ["", "framework"]
+
+
 def test_two_runs_are_the_same(run: RunUnder) -> None:
     assert run(buy_and_wait).events == run(buy_and_wait).events
 

@@ -14,12 +14,13 @@ from collections.abc import Callable, Mapping
 from contextlib import ExitStack
 from contextvars import ContextVar
 from types import ModuleType
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 from urllib.parse import urlsplit
 
 import urllib3
 from botocore.awsrequest import AWSResponse
 from botocore.client import BaseClient
+from botocore.configprovider import BOTOCORE_DEFAUT_SESSION_VARIABLES
 from botocore.endpoint import DEFAULT_TIMEOUT, Endpoint
 from botocore.exceptions import ConnectionClosedError, EndpointConnectionError, ReadTimeoutError
 
@@ -43,7 +44,16 @@ _CODES: Final = {
     503: "ServiceUnavailable",
 }
 
-_call: ContextVar[tuple[Mapping[str, Any], float] | None] = ContextVar("sagaproof_aws_call", default=None)
+
+class _ApiCall(NamedTuple):
+    """What is known of a call above its attempts."""
+
+    params: Mapping[str, Any]
+    timeout_s: float = DEFAULT_TIMEOUT
+    has_default_retries: bool = False
+
+
+_call: ContextVar[_ApiCall | None] = ContextVar("sagaproof_aws_call", default=None)
 
 
 def install(_library: ModuleType, _stack: ExitStack) -> None:
@@ -57,11 +67,18 @@ def install(_library: ModuleType, _stack: ExitStack) -> None:
 def _make_api_call(original: Callable[..., Any], client: Any, operation_name: str, api_params: Any) -> Any:
     """Keep the parameters, which are serialized by the time of the attempt."""
     # botocore adds idempotency tokens to them in place, and also replaces bytes by streams.
-    token = _call.set((ChainMap(dict(api_params), api_params), client.meta.config.read_timeout))
+    params, config = ChainMap(dict(api_params), api_params), client.meta.config
+    token = _call.set(_ApiCall(params, config.read_timeout, _is_default(config.retries)))
     try:
         return original(client, operation_name, api_params)
     finally:
         _call.reset(token)
+
+
+def _is_default(retries: Mapping[str, Any]) -> bool:
+    """Whether neither the code, the environment nor a configuration file has set a client's retries."""
+    default_mode = BOTOCORE_DEFAUT_SESSION_VARIABLES["retry_mode"][2]
+    return "total_max_attempts" not in retries and retries.get("mode") == default_mode
 
 
 def _get_response(
@@ -83,9 +100,10 @@ def _get_response(
         http, parsed = received
         return Response(http.status_code, list(http.headers.items()), value=_Parsed(parsed, http))
 
-    params, timeout_s = _call.get() or ({}, DEFAULT_TIMEOUT)
+    params, timeout_s, is_default = _call.get() or _ApiCall({})
+    intercepted = Request(target, send, timeout_s=timeout_s, params=params, has_default_retries=is_default)
     try:
-        outcome, call = handler.handle(Request(target, send, timeout_s=timeout_s, params=params))
+        outcome, call = handler.handle(intercepted)
     except Exception as error:  # noqa: BLE001  # botocore decides whether to retry it
         return None, error
     if isinstance(outcome, Failure | Truncated):

@@ -67,9 +67,9 @@ def _make_request(
     timeout.start_connect()
     headers = [(_text(name), _text(value)) for name, value in (options.get("headers") or {}).items()]
     body = body_bytes(options.get("body"))
-    outcome, call = handler.handle(
-        Request(target, BACKEND.get(), parts.query, headers, body, timeout.read_timeout)
-    )
+    request = Request(target, BACKEND.get(), parts.query, headers, body, timeout.read_timeout)
+    is_default = pool.retries is urllib3.Retry.DEFAULT and _stems_from_default(options.get("retries"))
+    outcome, call = handler.handle(request._replace(has_default_retries=is_default))
     if isinstance(outcome, Failure):
         conn._has_connected_to_proxy = True  # noqa: SLF001  # or the error is blamed on a configured proxy
         raise tagged(_error(outcome, pool, conn, url), call)
@@ -88,6 +88,18 @@ def _make_request(
         retries=options.get("retries"),
         request_method=method,
         request_url=url,
+    )
+
+
+def _stems_from_default(retries: Any) -> bool:
+    """Whether these retries are what is left of urllib3's default. Each attempt gets a new `Retry`."""
+    default = urllib3.Retry.DEFAULT
+    if not isinstance(retries, urllib3.Retry) or not isinstance(retries.total, int):
+        return False
+    return (
+        retries.total + len(retries.history) == default.total
+        and retries.allowed_methods == default.allowed_methods
+        and not retries.status_forcelist
     )
 
 
