@@ -222,6 +222,12 @@ def test_a_machine_names_the_lowest_level_that_fails(example):
     assert scenario_of(ran).level == json.loads(ran.text("out/machines.json"))[0]["level"] == "basic"
 
 
+def test_a_baseline_that_a_machine_wrote_is_read_at_the_same_level(example):
+    project = desk(example, {"level": "standard"})
+    project.run("--saga-write-baseline=known.toml")
+    assert scenario_of(project.run("--saga-baseline=known.toml", "--saga-report=out")).level == "standard"
+
+
 def test_a_machine_with_a_scenario_takes_its_level_from_its_options(example):
     source = TESTS.replace('== "A05")', '== "A05")\n        options = {"level": "basic"}').replace(
         "=60", "=10"

@@ -15,11 +15,14 @@ __all__ = ["Invocation", "invoked", "machine_settings", "replay_settings"]
 
 
 class Invocation(NamedTuple):
-    """The command-line options and the baseline of a pytest session, for the machines of one test."""
+    """The command-line options and the baseline of a pytest session, for the machines of one test.
+
+    `has_baseline` says that a baseline is written, or that one has entries for this test.
+    """
 
     options: Options
     accepted: tuple[Accepted, ...] = ()
-    writes_baseline: bool = False
+    has_baseline: bool = False
 
 
 _ACTIVE: Final = [Invocation(Options())]
@@ -40,10 +43,9 @@ def machine_settings(project: ProjectOptions, exploration: Exploration) -> Setti
 
     A machine runs whole, in one process and without line coverage.
     """
-    options, accepted, writes_baseline = _ACTIVE[-1]
+    options, accepted, has_baseline = _ACTIVE[-1]
     settings = merge_settings([project, exploration.options, options], base=exploration.base)
     settings = exploration.with_conditions(settings)
-    has_baseline = writes_baseline or bool(accepted)
     return replace(
         settings, shard=None, workers=1, coverage=False, accepted=accepted, has_baseline=has_baseline
     )

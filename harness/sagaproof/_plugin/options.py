@@ -57,12 +57,13 @@ class PytestOptions:
     def invocation_for(self, name: str) -> Invocation:
         """Return the command line and the accepted problems for a machine whose report has this name."""
         publisher = self.publisher
-        accepted = (
-            Accepted(one.problem, one.operations)
-            for one in (() if publisher.baseline is None else publisher.known)
-            if one.problem is not None and one.covers(name) and one.expires >= publisher.day
-        )
-        return Invocation(self._command_line, tuple(accepted), publisher.write_baseline is not None)
+        known = () if publisher.baseline is None else publisher.known
+        entries = [entry for entry in known if entry.covers(name) and entry.expires >= publisher.day]
+        accepted = [
+            Accepted(entry.problem, entry.operations) for entry in entries if entry.problem is not None
+        ]
+        has_baseline = bool(entries) or publisher.write_baseline is not None
+        return Invocation(self._command_line, tuple(accepted), has_baseline)
 
     def _path(self, name: str) -> Path | None:
         """Resolve a path from the command line against the working directory, else against the project."""

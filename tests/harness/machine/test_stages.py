@@ -110,7 +110,7 @@ def test_stopping_at_a_failed_invariant_is_said():
 
 
 def test_a_baseline_is_written_at_the_level_of_the_machine():
-    with invoked(Invocation(Options(), writes_baseline=True)):
+    with invoked(Invocation(Options(), has_baseline=True)):
         report = report_of(machine_of(STORY, Careful, SWALLOWED, options={"level": "standard"}), examples=5)
     assert report.level == "standard"
     assert SWALLOWED in ids(report)
