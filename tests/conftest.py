@@ -25,10 +25,31 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     items.sort(key=lambda item: LONG not in item.path.parents)
 
 
-def pytest_collection_finish() -> None:
-    # Each nested pytest session runs full garbage collections; keep the imported modules out of them.
+def freeze_survivors() -> None:
+    """Keep modules and cached campaigns out of the full garbage collections of each nested pytest session."""
     gc.collect()
     gc.freeze()
+
+
+def pytest_collection_finish() -> None:
+    freeze_survivors()
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_protocol(
+    item: pytest.Item, nextitem: pytest.Item | None
+) -> Generator[None, object, object]:
+    result = yield
+    if nextitem is not None and nextitem.path != item.path:
+        freeze_survivors()  # many libraries are only imported while a test runs
+    return result
+
+
+@pytest.fixture
+def pytester(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> pytest.Pytester:
+    """Start nested sessions without LangSmith's plugin, whose import doubles the time that they need."""
+    monkeypatch.setenv("PYTEST_ADDOPTS", "-p no:langsmith_plugin")
+    return pytester
 
 
 @pytest.fixture

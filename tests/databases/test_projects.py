@@ -26,7 +26,7 @@ def django(request, pytester, tmp_path):
 def explore_both_forms(pytester, name, change=lambda source: source):
     """Return the reports of the buggy and the fixed form."""
     pytester.makepyfile(test_it=change((PROJECTS / f"{name}.py").read_text(encoding="utf-8")))
-    pytester.runpytest_subprocess("--saga-report=report", "-p", "no:langsmith_plugin", timeout=120)
+    pytester.runpytest_subprocess("--saga-report=report", timeout=120)
     scenarios = json.loads((pytester.path / "report/report.json").read_text(encoding="utf-8"))["scenarios"]
     return sorted(scenarios, key=lambda scenario: scenario["name"])
 

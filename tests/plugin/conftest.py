@@ -157,7 +157,16 @@ class Example:
 
 _AMONG_OTHERS = ("-p", "no:cacheprovider", "-o", "asyncio_default_fixture_loop_scope=function")
 _BLOCKED = tuple(
-    f"-pno:{name}" for name in ("anyio", "faker", "pytest_httpx", "requests_mock", "respx", "time_machine")
+    f"-pno:{name}"
+    for name in (
+        "anyio",
+        "faker",
+        "langsmith_plugin",
+        "pytest_httpx",
+        "requests_mock",
+        "respx",
+        "time_machine",
+    )
 )
 _ALONE = (
     *("-p", "no:cacheprovider", "-p", "_sagaproof_pytest"),

@@ -80,9 +80,8 @@ SHOP = {
 class Repository:
     """A folder with these files, and the command `sagaproof init` in it."""
 
-    def __init__(self, folder: Path, compiled: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    def __init__(self, folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
         self.folder = folder
-        self._compiled = compiled
         self._capsys = capsys
         self.errors = ""
 
@@ -109,7 +108,6 @@ class Repository:
         """What pytest prints there, in a process of its own; `rc=` at the end."""
         kept = {name: value for name, value in os.environ.items() if not name.startswith(("PYTEST", "COV"))}
         kept |= {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "COLUMNS": "100"}
-        kept |= {"PYTHONDONTWRITEBYTECODE": "", "PYTHONPYCACHEPREFIX": str(self._compiled)}
         command = [sys.executable, "-P", "-m", "pytest", "-p", "_sagaproof_pytest", "-p", "no:cacheprovider"]
         done = subprocess.run(
             [*command, *arguments], cwd=self.folder, env=kept, capture_output=True, text=True, check=False
@@ -117,15 +115,9 @@ class Repository:
         return f"{done.stdout}{done.stderr}\nrc={done.returncode}"
 
 
-@pytest.fixture(scope="session")
-def compiled(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Where all calls of pytest keep what they compile: it takes longer than most of the tests."""
-    return tmp_path_factory.mktemp("compiled")
-
-
 @pytest.fixture
-def repository(tmp_path: Path, compiled: Path, capsys: pytest.CaptureFixture[str]) -> Repository:
-    return Repository(tmp_path, compiled, capsys)
+def repository(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Repository:
+    return Repository(tmp_path, capsys)
 
 
 EXAMPLE = "test_saga_example.py"
