@@ -196,7 +196,7 @@ def test_a_step_is_not_missing_while_its_outbox_row_is_pending(shop, marks_failu
     [
         {"journal": ["ord*"]},
         {"business": ["products"]},
-        {"cancelled": {"orders": lambda row: row["status"] == "failed"}},
+        {"cancelled": {"orders": lambda row: row["status"] == "gone"}},
     ],
 )
 def test_rows_that_only_record_an_attempt_may_remain(shop, options):
@@ -204,7 +204,7 @@ def test_rows_that_only_record_an_attempt_may_remain(shop, options):
         @explore(systems=[database(shop.target, **declared)], faults=0)
         def test():
             commit(shop, *RESERVE)
-            commit(shop, RESTOCK, FAIL)
+            commit(shop, RESTOCK, "UPDATE orders SET status = 'gone'")
             return "refused"
 
         return test
@@ -243,45 +243,38 @@ def test_level_standard_wants_a_log_record_for_rows_that_remain(shop, logs):
     assert found(explored(test)) == (set() if logs else {("rows-match-outcome", "db.commit.1=commit-lost")})
 
 
-@pytest.mark.parametrize(
-    ("level", "logs_id", "passes"),
-    [("basic", False, True), ("standard", False, False), ("standard", True, True)],
-)
-def test_a_charge_whose_commit_fails_is_a_warning_at_basic_and_needs_its_id_at_standard(
-    shop, level, logs_id, passes
-):
+@pytest.mark.parametrize("level", ["basic", "standard"])
+@pytest.mark.parametrize("has_row", [False, True])
+def test_a_charge_whose_commit_fails_needs_a_refund_or_a_row_that_identifies_it(shop, level, has_row):
     @explore(systems=["billing", database(shop.target)], level=level)
     def test(world):
         world.billing.add_customer("cus_7")
-        commit(shop, *RESERVE)
-        payment = world.direct.billing.charge(customer="cus_7", amount=900)
+        commit(shop, f"INSERT INTO orders (status) VALUES ('pending {'pay-31' if has_row else ''}')")
+        payment = world.direct.billing.charge(customer="cus_7", amount=900, key="pay-31")
         try:
             commit(shop, PAY)
         except Exception:
-            logging.getLogger(__name__).exception("not stored: %s", payment["id"] if logs_id else "")
+            if not has_row:
+                logging.getLogger(__name__).exception("not stored: %s", payment["id"])
             raise
 
     campaign = explored(test, "db.commit.2=commit-fails")
-    assert (found(campaign) == set(), ("unrecorded", "db.commit") in campaign.warnings) == (passes, passes)
+    assert problems(campaign) == (set() if has_row else {"missing-compensation"})
+    assert (("unrecorded", "db.commit") in campaign.warnings) == has_row
 
 
-@pytest.mark.parametrize("step", ["refund", "charge"])
-def test_a_claim_may_remain_after_a_step_that_has_no_compensation(shop, step):
+def test_a_claim_may_remain_after_a_step_that_has_no_compensation(shop):
     @explore(systems=["billing", database(shop.target)], level="basic", families=["commit"])
     def test(world):
         world.billing.add_customer("cus_7")
         world.billing.add_payment("pay_7", customer="cus_7")
         commit(shop, RESERVE[1])
-        if step == "refund":
-            world.direct.billing.refund_payment(payment_id="pay_7", amount=900)
-        else:
-            world.direct.billing.charge(customer="cus_7", amount=900)
+        world.direct.billing.refund_payment(payment_id="pay_7", amount=900)
         commit(shop, PAY)
 
     campaign = explored(test)
     assert found(campaign) == set()
-    kinds = {kind for kind, operation in campaign.warnings if operation == "db.commit"}
-    assert kinds == {"unfinished" if step == "refund" else "unrecorded"}
+    assert {kind for kind, operation in campaign.warnings if operation == "db.commit"} == {"unfinished"}
 
 
 def test_a_fault_of_a_service_is_refused_at_a_commit(shop):

@@ -242,6 +242,7 @@ def test_reporting_success_without_an_effect_fails_even_if_it_is_logged():
             post("/charges", order="o-7")
         except httpx.HTTPError:
             log.exception("no charge for o-7")
+        return "completed"
 
     assert failing(run(saga)) == {("completed-is-complete", "shop.charge.1=503")}
 

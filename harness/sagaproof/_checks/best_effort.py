@@ -5,30 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 from fnmatch import fnmatchcase
-from typing import Final
 from weakref import WeakKeyDictionary
 
-from sagaproof._checks import catalogue
+from sagaproof._checks.base import Builtin
 from sagaproof._checks.protocol import NOT_REACHED, RunCheck, State, Verdict
 from sagaproof._model.diff import Difference
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Applied, Event
 from sagaproof._model.history import History, cached
 from sagaproof._model.operation import EffectClass
-
-__all__ = ["BestEffort"]
-
-_UNAFFECTED: Final = frozenset(
-    {"applied-once", "undone-once", "undo-twice-is-once", "one-key-per-intent", "commit-before-pivot"}
-)
-"""A best-effort step may be missing. It may not be made twice, or for a transaction that is rolled back."""
-
-_AFFECTED: Final = frozenset(check.slug for check in catalogue.ALL) - _UNAFFECTED
-
-_ABOUT_THE_STEP: Final = frozenset(
-    {"errors-classified", "retry-budgets", "forward-after-pivot", "truthful-to-agent", "written-ahead"}
-)
-"""The checks that demand something of the first call that they name, whatever its effect class."""
 
 
 class BestEffort:
@@ -66,10 +51,10 @@ class BestEffort:
 
     def judge(self, check: RunCheck, history: History, view: History) -> Verdict:
         """Apply a check to a history or to its `view`, whichever concerns it."""
-        if check.slug not in _AFFECTED:
+        if not isinstance(check, Builtin) or check.traits.best_effort == "step":
             return check.judge(history)
         verdict = check.judge(view)
-        if verdict.state is State.VIOLATED and verdict.calls and check.slug in _ABOUT_THE_STEP:
+        if verdict.state is State.VIOLATED and verdict.calls and check.traits.best_effort == "exempt":
             operation = view.calls[verdict.calls[0]].operation
             return NOT_REACHED if self.matches(operation.full) or self.matches(operation.step) else verdict
         return verdict

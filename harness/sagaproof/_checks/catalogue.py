@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Final
 
+from sagaproof._checks.base import UNRANKED, Builtin, Traits
 from sagaproof._checks.builtin.ambiguous_pivot_is_pivot import AmbiguousPivotIsPivot
 from sagaproof._checks.builtin.applied_once import AppliedOnce
 from sagaproof._checks.builtin.books_balance import BooksBalance
@@ -50,8 +51,6 @@ from sagaproof._checks.builtin.user_assertion import UserAssertion
 from sagaproof._checks.builtin.user_invariant import UserInvariant
 from sagaproof._checks.builtin.written_ahead import WrittenAhead
 from sagaproof._checks.campaign_check import Check
-
-__all__ = ["ALL", "checks", "rank"]
 
 
 def checks(
@@ -116,43 +115,12 @@ def checks(
 
 ALL: tuple[Check, ...] = checks()
 
-_PRIORITY: Final = (
-    "user-assertion",
-    "user-invariant",
-    "terminates",
-    "same-as-serial",
-    "commit-before-pivot",
-    "no-unwind-past-pivot",
-    "no-forward-in-unwind",
-    "no-clobber",
-    "own-effects-only",
-    "cancellation-safe",
-    "no-silent-undo-failure",
-    "late-effect-fenced",
-    "undo-commutes",
-    "undo-twice-is-once",
-    "undone-once",
-    "applied-once",
-    "one-key-per-intent",
-    "no-undo-skipped",
-    "reverse-order",
-    "empty-undo-succeeds",
-    "original-error-kept",
-    "errors-classified",
-    "retry-budgets",
-    "undo-tries-as-hard",
-    "compensated-is-clean",
-    "completed-is-complete",
-    "same-as-twin",
-    "truthful-claim",
-    "rest-is-rest",
-    "no-silent-residue",
-    "rows-match-outcome",
-    "books-balance",
-)
-"""Checks that name a cause come before those that name a consequence. Unlisted checks come last."""
+TRAITS: Final[Mapping[str, Traits]] = {
+    check.slug: check.traits for check in ALL if isinstance(check, Builtin)
+}
+"""What each built-in check declares, by its slug."""
 
 
 def rank(slug: str) -> tuple[int, str]:
-    """Return the sort key that puts the most informative check first."""
-    return (_PRIORITY.index(slug) if slug in _PRIORITY else len(_PRIORITY), slug)
+    """Return the sort key that puts the most informative check first. Custom checks come last."""
+    return (TRAITS[slug].rank if slug in TRAITS else UNRANKED, slug)

@@ -60,6 +60,9 @@ class Mistake(StrEnum):
     EARLY_EVENT = "early-event"
     RACE = "race"
     DEADLOCK = "deadlock"
+    UNRECORDED_CALL = "unrecorded-call"
+    FALSE_FAILURE = "false-failure"
+    WRITE_AFTER_FAILURE = "write-after-failure"
 
 
 class _Harm(Enum):
@@ -79,10 +82,11 @@ _EFFECT, _SILENCE, _REPORT, _CONDUCT = _Harm.EFFECT, _Harm.SILENCE, _Harm.REPORT
 _ENTRIES: Final[dict[str, _Entry]] = {
     mistake: _Entry(harm, title)
     for mistake, harm, title in (
-        (_M.SILENT_COMPENSATION_FAILURE, _SILENCE, "the compensation of {} can fail unnoticed"),
+        (_M.SILENT_COMPENSATION_FAILURE, _EFFECT, "the compensation of {} can fail unnoticed"),
+        (_M.COMPENSATION_AFTER_PIVOT, _EFFECT, "{} is irreversible, but the saga compensates after it"),
+        (_M.WRONG_ORDER, _REPORT, "{} is compensated before a later step"),
         (_M.DUPLICATE_WRITE, _EFFECT, "{} can be applied twice"),
         (_M.UNKNOWN_OUTCOME, _EFFECT, "{} can take effect although the saga treats the call as failed"),
-        (_M.COMPENSATION_AFTER_PIVOT, _EFFECT, "{} is irreversible, but the saga compensates after it"),
         (_M.MISSING_COMPENSATION, _EFFECT, "{} is not compensated when the saga fails"),
         (_M.DOUBLE_COMPENSATION, _EFFECT, "{} can be compensated twice"),
         (_M.IGNORED_FAILURE, _EFFECT, "the saga reports success although {} failed"),
@@ -107,14 +111,16 @@ _ENTRIES: Final[dict[str, _Entry]] = {
         (_M.REDELIVERY, _EFFECT, "a request that is delivered again takes effect twice or not at all"),
         (_M.LOST_MESSAGE, _EFFECT, "a crash loses the task, because its message is acknowledged too early"),
         (_M.EARLY_EVENT, _EFFECT, "an event that overtakes the saga is lost or overwritten"),
+        (_M.UNRECORDED_CALL, _EFFECT, "a failure between {} and its record repeats or loses the call"),
+        (_M.WRITE_AFTER_FAILURE, _EFFECT, "a task that outlives the failed saga still calls {}"),
+        (_M.FALSE_FAILURE, _EFFECT, "the saga reports a failure although {} succeeded"),
         (_M.DEADLOCK, _SILENCE, "a saga can wait for a lock forever"),
-        (_M.MISSING_ESCALATION, _SILENCE, "{} can be left behind without a record that names it"),
+        (_M.MISSING_ESCALATION, _SILENCE, "{} can be left behind without an escalation that names it"),
         (_M.NO_END, _SILENCE, "the saga can hang or loop forever"),
         (_M.BROKEN_INVARIANT, _SILENCE, "an invariant is violated"),
         (_M.FAILED_ASSERTION, _REPORT, "an assertion of the test fails"),
         (_M.FALSE_OUTCOME, _REPORT, "the reported outcome does not match what happened"),
         (_M.AGENT_MISINFORMED, _REPORT, "the agent receives a wrong result for {}"),
-        (_M.WRONG_ORDER, _REPORT, "{} is compensated before a later step"),
         (_M.LOST_ESCALATION, _REPORT, "the escalation is lost if {} fails"),
         (_M.INCOMPLETE_ESCALATION, _REPORT, "the log record or alert does not say enough about {}"),
         (_M.TWO_PIVOTS, _REPORT, "one tool call makes two irreversible writes"),
@@ -127,6 +133,11 @@ _ENTRIES: Final[dict[str, _Entry]] = {
         (_M.EARLY_RETRY, _CONDUCT, "{} is retried before its Retry-After time"),
     )
 }  # fmt: skip
+_OF_THE_ROLLBACK: Final = frozenset(
+    {_M.SILENT_COMPENSATION_FAILURE, _M.COMPENSATION_AFTER_PIVOT, _M.WRONG_ORDER}
+)
+"""Mistakes in the rollback itself. The fixes of most other problems rely on it, so these are listed first."""
+
 _ORDER: Final = {mistake: position for position, mistake in enumerate(_ENTRIES)}
 
 
@@ -143,9 +154,14 @@ def severity_text(mistake: Mistake) -> str:
     return " or ".join(dict.fromkeys(severity_of(mistake, is_costly=costly) for costly in (True, False)))
 
 
-def harm_order(mistake: str, severity: Severity) -> tuple[int, int, str]:
-    """Return the sort key that puts the most harmful problem first."""
-    return (SEVERITIES.index(severity), _ORDER.get(mistake, len(_ORDER)), mistake)
+def harm_order(mistake: str, severity: Severity) -> tuple[bool, int, int, str]:
+    """Return the sort key that puts a broken rollback first, and then the most harmful problem."""
+    return (
+        mistake not in _OF_THE_ROLLBACK,
+        SEVERITIES.index(severity),
+        _ORDER.get(mistake, len(_ORDER)),
+        mistake,
+    )
 
 
 def title_of(mistake: str, step: str) -> str:

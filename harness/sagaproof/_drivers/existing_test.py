@@ -7,14 +7,17 @@ the test's fixtures and mocks while they are still active.
 from __future__ import annotations
 
 import asyncio
+import dis
 import inspect
 import traceback
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import AbstractContextManager, nullcontext, suppress
+from itertools import pairwise
 from types import FunctionType
 from typing import Any, Protocol
 
 from sagaproof._drivers.callable import CallableDriver
+from sagaproof._drivers.reported_outcome import NO_CLAIM
 from sagaproof._drivers.saga_call import EntryPoint
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.claim import Claim
@@ -178,6 +181,7 @@ class HostedSaga(HostedTest):
         self.adopt_thread: Callable[[], None] = lambda: None
         self._entry = EntryPoint(saga)
         self._claim = claim
+        self._is_constant = isinstance(saga, FunctionType) and _returns_one_constant(saga)
         self._outcome: Callable[[], Any] | None = None
         self._usual_status: object = None
 
@@ -212,19 +216,22 @@ class HostedSaga(HostedTest):
         is_own_result = self._outcome is not None  # and not that of `recover`
         if self._claim is not None and is_own_result:
             return self._claim(result)
-        if self._entry.is_request and is_own_result:
-            return bool(result.status_code < 400)
-        status = _status_of(result)
+        is_response = self._entry.is_request and is_own_result
+        status: Any = result.status_code if is_response else _status_of(result)
         if self._fault_free:
             self._usual_status = status
+        if is_response:
+            # Another success status, such as that of an error page in place of a redirect, is no claim.
+            return status < 400 if status >= 400 or status == self._usual_status else NO_CLAIM
         with suppress(ValueError):
             return Claim(str(status))
         if status != self._usual_status and is_own_result:
             self.notes.setdefault(
-                f"under faults the saga returned {status!r} instead of {self._usual_status!r}, "
-                "which also counts as success; pass claim= if it means failure"
+                f"under faults the saga returned {status!r} instead of {self._usual_status!r}, which counts "
+                "as success unless the failure is logged; pass claim= if it means failure"
             )
-        return Claim.COMPLETED
+            return NO_CLAIM
+        return NO_CLAIM if result is None or (is_own_result and self._is_constant) else Claim.COMPLETED
 
     def enter(self, call: Callable[[], Any]) -> Any:
         """Run a synchronous saga."""
@@ -324,6 +331,19 @@ def _raiser(error: Exception) -> Callable[[], Any]:
         raise error
 
     return raise_again
+
+
+def _returns_one_constant(function: FunctionType) -> bool:
+    """Return whether every return statement of a function has the same literal."""
+    returned = set()
+    for previous, instruction in pairwise(dis.get_instructions(inspect.unwrap(function))):
+        if instruction.opname == "RETURN_CONST":
+            returned.add(repr(instruction.argval))
+        elif instruction.opname == "RETURN_VALUE":
+            if previous.opname not in {"LOAD_CONST", "LOAD_SMALL_INT"} or instruction.is_jump_target:
+                return False
+            returned.add(repr(previous.argval))
+    return len(returned) == 1
 
 
 def _status_of(result: object) -> object:

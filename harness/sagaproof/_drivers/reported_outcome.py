@@ -7,15 +7,26 @@ from dis import opmap
 from types import TracebackType
 from typing import Any, Final
 
-from sagaproof._model.claim import CALL_HEADER, Claim, ErrorLink
+from sagaproof._model.claim import CALL_HEADER, Claim, Ending, ErrorLink
 from sagaproof._sandbox.call_sites import is_foreign
 from sagaproof.errors import SagaproofError, UsageError
 
-__all__ = ["error_links", "is_claim", "read_claim"]
+__all__ = ["NO_CLAIM", "error_links", "is_claim", "read_claim", "read_ending"]
 
 _WORDS: Final = f"one of {', '.join(Claim)}"
 _RAISE_FROM: Final = bytes((opmap["RAISE_VARARGS"], 2))
 """The instruction for `raise ... from ...`."""
+
+NO_CLAIM: Final = object()
+"""The translation of a result that says nothing about the outcome."""
+
+
+def read_ending(value: object, claim: Callable[[Any], object] | None = None) -> Ending:
+    """Return the ending of a saga that returned a value. See `read_claim`."""
+    said = value if claim is None else _translated(value, claim)
+    if said is None or said is NO_CLAIM:
+        return Ending("returned", Claim.COMPLETED, is_implied=True)
+    return Ending("returned", _claim_in(said, value, is_translated=claim is not None))
 
 
 def read_claim(value: object, claim: Callable[[Any], object] | None = None) -> Claim:
@@ -25,14 +36,15 @@ def read_claim(value: object, claim: Callable[[Any], object] | None = None) -> C
     first, and may return a bool. Raises `UsageError` for anything else, and if the translation raises or
     returns nothing usable.
     """
-    said = value if claim is None else _translated(value, claim)
-    if said is None:
-        return Claim.COMPLETED
-    if claim is not None and isinstance(said, bool):
+    return read_ending(value, claim).claim or Claim.COMPLETED
+
+
+def _claim_in(said: object, value: object, *, is_translated: bool) -> Claim:
+    if is_translated and isinstance(said, bool):
         return Claim.COMPLETED if said else Claim.RAISED
     if (named := _named(said)) is not None:
         return named
-    if claim is not None:
+    if is_translated:
         raise UsageError(
             f"claim= translated {value!r} to {said!r}, which is not an outcome",
             advice=f"Return a bool or {_WORDS}.",

@@ -14,7 +14,7 @@ from sagaproof._inject.gate import Gate
 from sagaproof._inject.reply import Admission
 from sagaproof._intercept.async_callables import is_async, require_not_awaitable
 from sagaproof._intercept.direct import ErrorFor, result_or_raise
-from sagaproof._model.fault import CALLABLE, RAISES, Application, Observed
+from sagaproof._model.fault import CALLABLE, NEVER_FAILS, RAISES, Application, Observed
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.stable_values import Shown, steady
 from sagaproof._world.delivery import Delivery
@@ -44,6 +44,7 @@ class ToolSpec:
     idempotent: bool | None = None
     errors: ErrorFor | None = None
     sink: bool = False
+    can_fail: bool = True
 
 
 class Tools(System):
@@ -156,6 +157,7 @@ def _traits(spec: ToolSpec, immediate: bool) -> dict[str, bool]:  # noqa: FBT001
         CALLABLE: True,
         "repeatable-undo": converges,
         "sink": spec.sink,
+        NEVER_FAILS: not spec.can_fail,
     }
 
 

@@ -6,7 +6,7 @@ import tempfile
 import zlib
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 from sagaproof._inject.events import Handler
 from sagaproof._inject.gate import Gate
@@ -17,11 +17,16 @@ from sagaproof._intercept.tools import Tools, ToolSpec
 from sagaproof._model.operation import EffectClass, EffectName, durable_write, effect_class
 from sagaproof._model.plan import EMPTY
 from sagaproof._world.clock import Clock
+from sagaproof._world.delivery import Delivery
 from sagaproof._world.system import System
 from sagaproof._world.world import World
 from sagaproof.errors import UsageError, suggest
 
-__all__ = ["WorldHandle", "folder_of"]
+__all__ = ["WorldHandle", "escalate_by_log", "folder_of"]
+
+_LOG_CASE: Final = ToolSpec(
+    "log_case", EffectClass.CONVERGENT, escalates=True, idempotent=True, can_fail=False
+)
 
 
 class WorldHandle:
@@ -221,6 +226,17 @@ class WorldHandle:
 
     def _current(self) -> Gate:
         return self.gate
+
+
+def escalate_by_log(world: WorldHandle, text: str) -> None:
+    """Record an escalation that was written to the log, as a call that cannot fail."""
+    tools: Tools = world._tools  # noqa: SLF001  # no method, because users have no need of it
+    if _LOG_CASE.name not in tools.operations():
+        tools.wrap(lambda case: None, world._current, _LOG_CASE)  # noqa: ARG005, SLF001
+        world.state.declare(tools.operations().values())
+    gate = world.gate
+    admission = gate.admit(tools, Delivery(_LOG_CASE.name, {"case": text}))
+    gate.reply(admission, gate.resolve(admission))
 
 
 def folder_of(world: WorldHandle) -> Path | None:

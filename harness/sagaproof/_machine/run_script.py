@@ -20,7 +20,7 @@ from sagaproof._model.operation import EffectClass
 from sagaproof._model.plan import ALL, EMPTY, Injection, Plan
 from sagaproof._model.point import Phase, Point, PointClass
 from sagaproof._model.script import Script
-from sagaproof._problems.diagnosis import Cause
+from sagaproof._problems.cause import Cause
 from sagaproof._run.runner import Runner
 from sagaproof._search.campaign import Campaign, SometimesCount
 from sagaproof._search.candidates import Candidates, point_class

@@ -36,7 +36,8 @@ class Ending(NamedTuple):
     """How a saga ended. `claim` is None if it reported no outcome.
 
     `how` is `returned`, `raised`, `hung` or `failed-assertion`. `background` is the position in the history
-    after which only tasks that it left running were active, if there were any.
+    after which only tasks that it left running were active, if there were any. The claim `is_implied` if the
+    saga only returned, with a value that says nothing about its success.
     """
 
     how: str
@@ -44,3 +45,4 @@ class Ending(NamedTuple):
     errors: tuple[ErrorLink, ...] = ()
     where: str = ""
     background: int | None = None
+    is_implied: bool = False

@@ -12,6 +12,7 @@ __all__ = [
     "CALLABLE",
     "CALLS",
     "FORWARDED",
+    "NEVER_FAILS",
     "NO_HTTP",
     "RAISES",
     "REDIRECTS",
@@ -197,6 +198,8 @@ class Fault:
 
 def applicable(fault: Fault, operation: Operation, phase: Phase) -> bool:
     """Return whether the fault can occur at a call of this operation in this phase."""
+    if NEVER_FAILS in operation.traits:
+        return False
     if phase not in fault.phases or (fault.trait and fault.trait not in operation.traits):
         return False
     if operation.is_commit:
@@ -244,6 +247,9 @@ NO_HTTP = "no-http"
 
 CALLABLE = "callable"
 """The trait of a function that `world.tool` wraps."""
+
+NEVER_FAILS = "never-fails"
+"""The trait of an operation that gets no faults, such as writing to the log."""
 
 RAISES = "raises"
 """The trait of such a function that is known to report failures with exceptions."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import re
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
@@ -40,7 +41,7 @@ from sagaproof._model.timestamps import (
     without_volatile,
 )
 
-__all__ = ["Arrival", "Call", "History", "cached", "mask"]
+__all__ = ["Arrival", "Call", "History", "amended", "cached", "mask"]
 
 
 T = TypeVar("T")
@@ -82,8 +83,8 @@ class History:
     fingerprint of what the last restarted process found, or None. `killed` says that the crashes were real.
     `dated` says that the saga may have read the wall clock, and `timed` the monotonic clock.
 
-    Below level strict, `logs` has the errors that the saga logged, and judging the run sets `accepted` to the
-    ids of the leftover effects whose failure was surfaced.
+    `logs` has the errors that the saga logged. In the history that a custom check receives, `accepted` has
+    the ids of the leftover effects that the level accepts.
 
     With `world.together`, `serial` has the fault-free runs in which the sagas go one after the other. In the
     history of one of these sagas, `saga` is its number.
@@ -499,9 +500,11 @@ class History:
     def _requests(self) -> dict[int, Request]:
         """The request of each effect, by id. Remaining effects are matched with the fault-free run first."""
         requests = []
+        # A call may name an id before the call that counts as its creation, and that one may fail here.
+        created = self.created | (self.twin or self).created
         volatile = {system: self._volatile(system) for system in {effect.system for effect in self.effects}}
         for effect in sorted(self.effects, key=self.is_undone):
-            args = mask(without_volatile(effect.args, volatile[effect.system]), self.created)
+            args = mask(without_volatile(effect.args, volatile[effect.system]), created)
             at = self.events[self.applied_at[effect.id]].at
             requests.append(Request(effect.id, effect.full, args, at, (effect.full, args)))
         usual = [] if self.twin is None or self.twin is self else [*self.twin._requests.values()]  # noqa: SLF001
@@ -543,6 +546,15 @@ class History:
     def of(self, kind: type[Event]) -> Iterator[Any]:
         """Return the events of one type."""
         return (event for event in self.events if event.__class__ is kind) if kind in self.kinds else iter(())
+
+
+def amended(history: History, **views: object) -> History:
+    """Return a copy with other values for attributes that no cached view depends on, such as `ending`."""
+    copied = copy.copy(history)
+    vars(copied).update(views)
+    if history.twin is history:
+        copied.twin = copied
+    return copied
 
 
 def _is_step(operation: Operation) -> bool:

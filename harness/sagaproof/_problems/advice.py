@@ -6,12 +6,12 @@ import re
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final, TypeAlias
 
+from sagaproof._checks.fate.record import Repeat
+from sagaproof._checks.fate.window import takes_key
 from sagaproof._checks.mistakes import Mistake
 from sagaproof._model.fault import CALLABLE
 from sagaproof._model.operation import EffectClass, Operation
-from sagaproof._problems.diagnosis import Cause
-
-__all__ = ["OPERATIONS", "advice_for", "general_advice"]
+from sagaproof._problems.cause import Cause, Conduct
 
 Operations: TypeAlias = Mapping[str, Operation]
 
@@ -26,8 +26,6 @@ _GENERAL: Final[dict[str, str]] = {
     _M.COMPENSATION_AFTER_PIVOT: """
         Call {operations} last, after all the steps that can fail. If a step has to follow, retry that step
         instead of compensating. {report}""",
-    _M.IGNORED_FAILURE: """
-        After a failure of {operations}, retry, or compensate the earlier steps and report the failure.""",
     _M.UNCHECKED_RESPONSE: """
         Check the response of {operations} beyond its status class: an error in the body is a failure, and
         202 means that the outcome is not known yet.""",
@@ -78,8 +76,9 @@ _GENERAL: Final[dict[str, str]] = {
         Call {operations} after the commit, for example in transaction.on_commit. To make sure that it
         follows, write it to an outbox table in the same transaction and send it from there.""",
     _M.ROWS_LEFT: """
-        When a later step fails, restore these rows or mark them as cancelled. If they already are, declare
-        that with cancelled= in database(); if they only record the attempt, list their table in journal=.""",
+        When a later step fails, restore these rows or set their status to "failed". If you mark them in
+        another way, declare it with cancelled= in database(); if they only record the attempt, list their
+        table in journal=.""",
     _M.REDELIVERY: """
         Store the id of the request under a unique constraint, in the same transaction as its first write.
         When it comes again, return the stored result if it has one, and otherwise finish the remaining steps
@@ -88,6 +87,17 @@ _GENERAL: Final[dict[str, str]] = {
         Set acks_late=True and reject_on_worker_lost=True on the task, so that the broker delivers it again
         after a crash. Then make each step safe to repeat, for example with the task id as its idempotency
         key.""",
+    _M.UNRECORDED_CALL: """
+        Without an idempotency key, {operations} and its record cannot be made atomic: recording afterwards
+        risks a duplicate, and recording first risks a loss. Look the object up in the service before
+        repeating the call, or accept the risk with delivery={"{operations}": "at-least-once"} or
+        "at-most-once" in @explore.""",
+    _M.FALSE_FAILURE: """
+        A later attempt of {operations} succeeded, but the saga still fails. Report the success, or do not
+        repeat the call while handling its error.""",
+    _M.WRITE_AFTER_FAILURE: """
+        Before the saga raises, cancel or await each task that it started, for example with
+        asyncio.TaskGroup. A plain asyncio.gather leaves the others running when one fails.""",
     _M.EXPIRED_KEY: """
         Stop retrying {operations} before the service forgets the key. After that, look the object up
         instead. {report}""",
@@ -136,21 +146,48 @@ _GENERAL: Final[dict[str, str]] = {
 }
 
 
-def advice_for(
-    cause: Cause, operations: Operations, level: str, *, restarted: bool = False
-) -> tuple[str, ...]:
+_STABLE_KEY: Final[dict[Repeat | None, str]] = {
+    Repeat.REDELIVERY: "Derive it from the id of the message or request, which a redelivery does not change.",
+    Repeat.RESUME: "Store it before the call, so that the recovery sends the same key.",
+    Repeat.AGENT: "Derive it from the order and the step, because a new tool call has a new call id.",
+    Repeat.FRAMEWORK: "Derive it from the arguments of the function that the framework runs again.",
+}
+"""Where the key of a repeated request has to come from, by who repeats it."""
+
+_NO_KEY: Final[dict[Repeat | None, str]] = {
+    Repeat.REDELIVERY: """
+        A redelivery repeats {operations}: record each call as soon as it succeeds, and skip the recorded
+        ones.""",
+    Repeat.RESUME: """
+        The recovery repeats {operations}: store its result, and resume at the first step that has none. If
+        only the intent is stored, look the object up or escalate.""",
+    Repeat.AGENT: """
+        The agent requests {operations} again: remember the result, and return it instead of making the
+        call.""",
+    Repeat.FRAMEWORK: """
+        A framework's retry runs {operations} again: give it a step of its own, and limit the retries of that
+        step to errors that prove that it had no effect (429, 503, connection refused).""",
+    Repeat.TRANSPORT: """
+        The retry policy of the client repeats {operations}: exclude it from the policy, or limit the policy
+        to connection errors.""",
+    Repeat.NETWORK: """
+        Only the service can prevent a second delivery by the network; to accept that risk, pass
+        delivery={"{operations}": "at-least-once"} to @explore.""",
+}
+"""How to avoid a duplicate without a key, by who repeats the request."""
+
+
+def advice_for(cause: Cause, operations: Operations, level: str) -> tuple[str, ...]:
     """Return the sentences of the fix for a cause, with `OPERATIONS` in place of its operation.
 
-    `level` decides what is enough to report a failure, and `restarted` says whether the run had a crash.
-    A custom check has no advice.
+    `level` decides what is enough to report a failure. A custom check has no advice.
     """
     operation, specific = operations.get(cause.operation), _SPECIFIC.get(cause.mistake)
     text = _GENERAL.get(cause.mistake, "")
     if operation is not None and specific is not None:
-        text = " ".join(specific(operation, operations))
-    elif operation is not None and cause.mistake == _M.IGNORED_FAILURE:
-        text = " ".join(_ignored_failure(operation, restarted=restarted))
-    text = " ".join(text.replace("{report}", _how_to_report(operations, level)).split())
+        text = " ".join(specific(operation, operations, cause.conduct))
+    report = "" if cause.conduct.reported else _how_to_report(operations, level)
+    text = " ".join(text.replace("{report}", report).split())
     return tuple(filter(None, _SENTENCE_END.split(text)))
 
 
@@ -163,27 +200,31 @@ def general_advice(mistake: Mistake) -> str:
     return text.replace(step.full, "the call").replace(undo.full, "its compensation")
 
 
-def _takes_key(operation: Operation) -> bool:
-    return operation.keyed or "idempotent" in operation.traits
-
-
-def _duplicate_write(operation: Operation, _operations: Operations) -> Iterator[str]:
-    if _takes_key(operation):
-        yield """Send an idempotency key with {operations}, derived from the order or request and the step, so
-            that every retry, rerun and restart sends the same key."""
+def _duplicate_write(operation: Operation, _operations: Operations, conduct: Conduct) -> Iterator[str]:
+    if takes_key(operation):
+        if conduct.sent_key:
+            yield "The idempotency key of {operations} changes when the request is repeated."
+        else:
+            yield "Send an idempotency key with {operations}."
+        yield _STABLE_KEY.get(conduct.repeat, "Derive it from the order and the step, once for all attempts.")
         return
+    own_retry = """Your code repeats {operations}: repeat it only if it certainly had no effect (429, 503,
+        connection refused), and never after a timeout, another 5xx or a success."""
+    yield _NO_KEY.get(conduct.repeat, own_retry)
     if operation.vendor is not None:
         yield f"{operation.vendor.name} has no idempotency key for {OPERATIONS}."
+    elif CALLABLE in operation.traits:
+        yield "If a repetition of {operations} changes nothing, declare idempotent=True in world.tool()."
     else:
-        how = "idempotent=True in world.tool()" if CALLABLE in operation.traits else "key= in observed()"
-        yield "No idempotency key is declared for {operations}."
-        yield f"If the service accepts one, send the same key on each attempt and declare it with {how}."
-    yield """Without a key, repeat a call only if it certainly had no effect (429, 503, connection refused),
-        and never after a timeout or another 5xx."""
+        yield """No idempotency key is declared for {operations}. If the service accepts one, send it and
+            declare it with key= in observed(); if a repetition changes nothing, declare upsert=True in
+            write()."""
 
 
-def _double_compensation(operation: Operation, _operations: Operations) -> Iterator[str]:
-    if _takes_key(operation):
+def _double_compensation(operation: Operation, _operations: Operations, conduct: Conduct) -> Iterator[str]:
+    if takes_key(operation) and conduct.sent_key:
+        yield "Derive the key of {operations} from the id of the object to compensate, and from nothing else."
+    elif takes_key(operation):
         yield "Send an idempotency key with {operations}, derived from the id of the object to compensate."
     else:
         yield """No idempotency key is declared for {operations}. If the service accepts one, send and declare
@@ -192,16 +233,16 @@ def _double_compensation(operation: Operation, _operations: Operations) -> Itera
     yield "Compensate each step only once."
 
 
-def _unknown_outcome(operation: Operation, _operations: Operations) -> Iterator[str]:
+def _unknown_outcome(operation: Operation, _operations: Operations, conduct: Conduct) -> Iterator[str]:
     yield "After a timeout or a 5xx a call may have been applied, so do not treat it as rejected."
     if operation.restores is not None:
         yield "Restore the previous value of {operations} whatever the outcome."
-    elif _takes_key(operation):
-        yield "Retry {operations} with the same idempotency key, also after a 409, to learn the outcome."
-    elif operation.vendor is not None:
-        yield f"Do not retry {OPERATIONS}, for which {operation.vendor.name} has no idempotency key."
+    elif not takes_key(operation):
+        yield "Without an idempotency key, a retry of {operations} could apply it twice."
+    elif conduct.sent_key and conduct.retried:
+        yield "The outcome of {operations} is still unknown when its retries have run out."
     else:
-        yield "Do not retry {operations}, for which no idempotency key is declared."
+        yield "Retry {operations} with the same idempotency key, also after a 409, to learn the outcome."
     if operation.cls is EffectClass.IRREVERSIBLE:
         yield "While the outcome of the irreversible {operations} is unknown, do not compensate anything."
     yield "{report}"
@@ -211,7 +252,7 @@ def _shares_route(one: Operation, other: Operation) -> bool:
     return one.vendor is not None and other.vendor is not None and one.vendor.route == other.vendor.route
 
 
-def _missing_compensation(operation: Operation, operations: Operations) -> Iterator[str]:
+def _missing_compensation(operation: Operation, operations: Operations, conduct: Conduct) -> Iterator[str]:
     undos = [
         f"{other.full} ({other.vendor.route})" if other.vendor else other.full
         for other in sorted(operations.values(), key=lambda one: _shares_route(one, operation))
@@ -226,22 +267,26 @@ def _missing_compensation(operation: Operation, operations: Operations) -> Itera
     else:
         yield """No compensation is declared for {operations}. If the service has one, call it when a later
             step fails, and declare it with undo=. Otherwise make this step the last one."""
+    if conduct.returned:
+        yield "If the saga may succeed without the step that failed, list that step in best_effort=."
 
 
-def _ignored_failure(operation: Operation, *, restarted: bool) -> Iterator[str]:
-    yield _GENERAL[_M.IGNORED_FAILURE]
-    if not operation.is_commit:
+def _ignored_failure(operation: Operation, _operations: Operations, conduct: Conduct) -> Iterator[str]:
+    retry = "" if conduct.retried else "retry, or "
+    yield f"After a failure of {OPERATIONS}, {retry}compensate the earlier steps and report the failure."
+    if operation.writes and not operation.is_commit:
         yield """If the saga may succeed anyway, pass best_effort=["{operations}"] to @explore."""
-    elif restarted:
+    elif operation.is_commit and conduct.crashed:
         yield """After a crash, let recover= check the rows and return "compensated" if nothing was
             committed."""
 
 
-_SPECIFIC: Final[dict[str, Callable[[Operation, Operations], Iterator[str]]]] = {
+_SPECIFIC: Final[dict[str, Callable[[Operation, Operations, Conduct], Iterator[str]]]] = {
     _M.DUPLICATE_WRITE: _duplicate_write,
     _M.DOUBLE_COMPENSATION: _double_compensation,
     _M.UNKNOWN_OUTCOME: _unknown_outcome,
     _M.MISSING_COMPENSATION: _missing_compensation,
+    _M.IGNORED_FAILURE: _ignored_failure,
 }
 
 

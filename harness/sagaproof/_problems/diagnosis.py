@@ -1,85 +1,38 @@
 """Work out from a history which mistake caused each of its violations.
 
 Most checks describe damage, such as an effect that is left over, and one mistake violates several of them.
-All those are attributed to the first cause that the detectors find in the history. The checks in `_CONDUCT`
-describe how the saga behaves, which is a mistake of its own whatever else is damaged in the run.
+All those are attributed to the first cause that the detectors find. The fate of an effect says why it is
+left, so the detectors only name the mistake. A check of conduct shows a mistake of its own in any case.
 """
 
 from __future__ import annotations
 
+import re
 from collections import Counter
-from collections.abc import Iterator, Mapping
-from typing import Final, NamedTuple
+from collections.abc import Mapping
+from typing import Final
 
-from sagaproof._checks.analysis.responses import POOR, is_nothing_to_undo
+from sagaproof._checks.analysis.compensations import undos_for
+from sagaproof._checks.analysis.responses import POOR
 from sagaproof._checks.analysis.retries import too_soon
-from sagaproof._checks.analysis.uncertainty import in_doubt, is_found, pivot_calls
-from sagaproof._checks.catalogue import ALL
-from sagaproof._checks.mistakes import Mistake, Severity, severity_of
+from sagaproof._checks.analysis.uncertainty import is_found, pivot_calls
+from sagaproof._checks.catalogue import TRAITS
+from sagaproof._checks.fate.derive import fates_of
+from sagaproof._checks.fate.duplicates import who_repeated
+from sagaproof._checks.fate.policy import Policy
+from sagaproof._checks.fate.record import Fate, Reason, Repeat, Visibility
+from sagaproof._checks.mistakes import Mistake
 from sagaproof._checks.protocol import Verdict
-from sagaproof._checks.surfaced import Leftover, Surfaced, leftover_of
 from sagaproof._model.claim import LOST_MESSAGE, Claim
-from sagaproof._model.effect import Effect
 from sagaproof._model.event import Died, HandlerReturned, Notified, Redelivered, Sent, ToolReturned, Woke
 from sagaproof._model.fault import Observed
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Call, History, cached
 from sagaproof._model.interleaving import DEADLOCK, is_preempted
-from sagaproof._model.operation import EffectClass, Operation
+from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
+from sagaproof._problems.cause import Cause, Conduct
 
-__all__ = ["Cause", "diagnose"]
-
-_BUILT_IN: Final = frozenset(check.slug for check in ALL)
-_CONDUCT: Final = {
-    "reverse-order": Mistake.WRONG_ORDER,
-    "empty-undo-succeeds": Mistake.NEEDLESS_COMPENSATION,
-    "one-irreversible-per-step": Mistake.TWO_PIVOTS,
-    "original-error-kept": Mistake.ORIGINAL_ERROR_LOST,
-    "full-picture": Mistake.INCOMPLETE_ESCALATION,
-    "desk-failure-survives": Mistake.LOST_ESCALATION,
-    "errors-classified": Mistake.BLIND_RETRY,
-    "retry-budgets": Mistake.RETRY_COUNT,
-    "undo-tries-as-hard": Mistake.WEAK_COMPENSATION_RETRY,
-    "one-key-per-intent": Mistake.REUSED_KEY,
-    "undo-commutes": Mistake.LATE_EFFECT,
-    "commit-before-pivot": Mistake.PIVOT_BEFORE_COMMIT,
-}
-_DISRUPTIONS: Final = {
-    "terminates": Mistake.NO_END,
-    "one-runner": Mistake.STALE_PROCESS,
-    "corrupt-journal-is-loud": Mistake.DAMAGED_JOURNAL,
-    "cancellation-safe": Mistake.UNHANDLED_CANCELLATION,
-}
-_DAMAGE_BY_COMPENSATION: Final = {
-    "no-clobber": Mistake.OVERWRITTEN_UPDATE,
-    "own-effects-only": Mistake.WRONG_TARGET,
-    "undone-once": Mistake.DOUBLE_COMPENSATION,
-    "undo-twice-is-once": Mistake.DOUBLE_COMPENSATION,
-    "recovery-idempotent": Mistake.REPEATED_RECOVERY,
-}
-_LAST_RESORT: Final = {
-    "forward-after-pivot": Mistake.MISSING_ESCALATION,
-    "rejected-pivot-unwinds": Mistake.MISSING_COMPENSATION,
-    "no-undo-skipped": Mistake.MISSING_COMPENSATION,
-    "nothing-forgotten": Mistake.FORGOTTEN_AFTER_CRASH,
-    "late-effect-fenced": Mistake.LATE_EFFECT,
-    "rest-is-rest": Mistake.LATE_EFFECT,
-    "same-as-twin": Mistake.LATE_EFFECT,
-    "same-as-serial": Mistake.DUPLICATE_WRITE,
-    "books-balance": Mistake.BROKEN_INVARIANT,
-    "user-invariant": Mistake.BROKEN_INVARIANT,
-    "user-assertion": Mistake.FAILED_ASSERTION,
-}
-"""The mistake behind a violation for which the history shows no deeper cause."""
-
-_LEFTOVER_CHECKS: Final = frozenset(
-    {
-        *("compensated-is-clean", "no-silent-residue", "no-silent-undo-failure", "no-undo-skipped"),
-        *("nothing-forgotten", "rest-is-rest", "late-effect-fenced", "rejected-pivot-unwinds"),
-        *("forward-after-pivot", "truthful-claim"),
-    }
-)
 _LOOKS_SUCCESSFUL: Final = frozenset({Observed.SOFT, Observed.ACCEPTED})
 _UNUSABLE: Final = frozenset({Observed.GARBAGE, Observed.EMPTY, *POOR, *_LOOKS_SUCCESSFUL})
 _PARSE_ERRORS: Final = frozenset(
@@ -100,37 +53,32 @@ _NOTHING_REPORTED: Final = (
     Mistake.UNKNOWN_OUTCOME,
 )
 
+_REPORTABLE: Final = frozenset(
+    {
+        Reason.OUTCOME_UNKNOWN,
+        Reason.NO_WAY_BACK,
+        Reason.HANDED_OVER,
+        Reason.LOST_IN_CRASH,
+        Reason.ROLLBACK_STOPPED,
+        Reason.UNRECORDED,
+    }
+)
+"""The reasons for which a saga may leave an effect without trying to compensate it, if it says so."""
 
-class Cause(NamedTuple):
-    """A mistake at one place.
-
-    Attributes:
-        mistake: A value of `Mistake`, or the slug of a custom check.
-        operation: The operation whose call was mishandled, or "" if no call is to blame.
-        site: The place in the user's code that made this call.
-        step: The forward operation concerned. It differs from `operation` for a compensation.
-        unless: Other mistakes that would produce the same history. If another run proves one of them at the
-            same step, this run is only its symptom. For example, a saga that never compensates a step also
-            fails to compensate it after a timeout.
-    """
-
-    mistake: str
-    operation: str = ""
-    site: str = ""
-    step: str = ""
-    unless: tuple[str, ...] = ()
-
-    def severity(self, operations: Mapping[str, Operation]) -> Severity:
-        """Return the severity, which is higher if the step moves money or cannot be fully reversed."""
-        step = operations.get(self.step)
-        is_costly = step is not None and (step.cls >= EffectClass.COMPENSABLE or step.amount is not None)
-        return severity_of(self.mistake, is_costly=is_costly)
+_MONEY: Final = re.compile(r"amount|price|total|cents|currency", re.IGNORECASE)
 
 
-def diagnose(history: History, violations: Mapping[str, Verdict]) -> tuple[Cause, ...]:
+def diagnose(history: History, violations: Mapping[str, Verdict], policy: Policy) -> tuple[Cause, ...]:
     """Return the cause of each violation of a run, in the same order."""
-    diagnosis = _Diagnosis(history, violations)
+    diagnosis = _Diagnosis(history, violations, policy)
     return tuple(map(diagnosis.cause_of, violations))
+
+
+def _has_amount(value: object) -> bool:
+    """Return whether a request has a field that is named like a sum of money."""
+    if isinstance(value, Mapping):
+        return any(_MONEY.search(str(name)) or _has_amount(inner) for name, inner in value.items())
+    return isinstance(value, list | tuple) and any(map(_has_amount, value))
 
 
 def _key_counts(history: History) -> Counter[str]:
@@ -144,58 +92,65 @@ def _is_write_or_stage(call: Call) -> bool:
 
 
 class _Diagnosis:
-    def __init__(self, history: History, violations: Mapping[str, Verdict]) -> None:
+    def __init__(self, history: History, violations: Mapping[str, Verdict], policy: Policy) -> None:
         self._history = history
         self._violations = violations
+        self._policy = policy
+        self._fates = fates_of(history)
 
     def cause_of(self, slug: str) -> Cause:
         call = self._call_of(slug)
-        if slug not in _BUILT_IN:
+        if slug not in TRAITS:
             return self._cause(slug, call)
         if self._disruption is not None:
             return self._disruption
-        if slug in _CONDUCT:
-            return self._conduct(slug, call)
-        if slug == "rows-match-outcome":
+        mistake = TRAITS[slug].mistake
+        if TRAITS[slug].shows == "conduct":
+            return self._conduct(mistake, call)
+        if mistake is Mistake.ROWS_LEFT:
             return self._wrong_rows(call)
-        if slug == "no-silent-undo-failure" and call is not None:
+        if mistake is Mistake.SILENT_COMPENSATION_FAILURE and call is not None:
             return self._compensation_past_pivot() or self._failed_compensation(call)
-        return self._damage or self._cause(_LAST_RESORT.get(slug, Mistake.FALSE_OUTCOME), call)
+        return self._damage or self._cause(mistake, call)
 
-    def _conduct(self, slug: str, call: Call | None) -> Cause:
+    def _conduct(self, mistake: Mistake, call: Call | None) -> Cause:
         if call is None:
-            return self._cause(_CONDUCT[slug], call)
-        if slug == "one-key-per-intent" and len(set(call.keys)) > 1:
+            return self._cause(mistake, call)
+        if mistake is Mistake.REUSED_KEY and len(set(call.keys)) > 1:
             if call.phase is Phase.UNDO:
                 return self._cause(Mistake.DOUBLE_COMPENSATION, call)
-            return self._duplicate_write(call)
-        if slug == "errors-classified" and too_soon(self._history, call):
+            return self._duplicate_write(call, who_repeated(self._history, [call]))
+        if mistake is Mistake.BLIND_RETRY and too_soon(self._history, call):
             return self._cause(Mistake.EARLY_RETRY, call)
-        if slug == "full-picture":
+        if mistake is Mistake.INCOMPLETE_ESCALATION:
             return self._incomplete_escalation(call)
-        return self._cause(_CONDUCT[slug], call)
+        return self._cause(mistake, call)
 
     def _wrong_rows(self, call: Call | None) -> Cause:
         history = self._history
         if history.claim is Claim.COMPLETED:
-            return (
-                self._damage
-                or self._mishandled_redelivery()
-                or self._ignored_failure()
-                or self._cause(
-                    Mistake.FORGOTTEN_AFTER_CRASH if history.restarted else Mistake.FALSE_OUTCOME, call
-                )
-            )
-        undo = next((one for one in reversed(history.calls) if one.phase is Phase.UNDO), None)
-        if undo is not None and undo.operation.is_commit and not undo.ok:
-            return self._cause(Mistake.SILENT_COMPENSATION_FAILURE, undo, Mistake.ROWS_LEFT)
-        if call is None:
+            mistake = Mistake.FORGOTTEN_AFTER_CRASH if history.restarted else Mistake.FALSE_OUTCOME
+            return self._damage or self._lost_work() or self._cause(mistake, call)
+        fate = next((fate for fate in self._fates.rows if call and fate.effect.call == call.index), None)
+        if fate is None or call is None or fate.cause is None:
             return self._cause(Mistake.ROWS_LEFT, call)
-        if history.restarted and self._crashed_after(call):
+        if fate.reason is Reason.UNDO_FAILED and fate.cause.operation.is_commit:
+            return self._cause(Mistake.SILENT_COMPENSATION_FAILURE, fate.cause, Mistake.ROWS_LEFT)
+        if self._crashed_after(call):
             return self._cause(Mistake.FORGOTTEN_AFTER_CRASH, call, Mistake.ROWS_LEFT)
-        if any(effect.id in self._surfaced for effect in call.effects):
+        if fate.reason is not Reason.NEVER_TRIED and fate.visibility is Visibility.RAISED:
             return self._cause(Mistake.MISSING_ESCALATION, call, Mistake.ROWS_LEFT)
         return self._cause(Mistake.ROWS_LEFT, call)
+
+    def _lost_work(self) -> Cause | None:
+        """Explain why a saga that completed lacks an effect or a row."""
+        missing = self._policy.refused(self._fates.missing)
+        if missing and all(fate.is_forced for fate in missing):
+            usual = (self._history.twin or self._history).calls[missing[0].effect.call]
+            name = usual.operation.full
+            cause = Cause(Mistake.UNRECORDED_CALL.value, name, usual.first.site, name)
+            return cause._replace(has_amount=_has_amount(usual.first.args))
+        return self._mishandled_redelivery() or self._ignored_failure()
 
     def _mishandled_redelivery(self) -> Cause | None:
         history = self._history
@@ -208,12 +163,13 @@ class _Diagnosis:
         return self._cause(Mistake.REDELIVERY, history.calls[0] if history.calls else None)
 
     def _ignored_failure(self) -> Cause | None:
-        failed = (
-            one for one in self._history.calls if _is_write_or_stage(one) and not one.ok and not one.effects
-        )
-        call = next(failed, None)
-        cause = None if call is None else self._cause(Mistake.IGNORED_FAILURE, call)
-        if cause is None or call is None or call.operation.writes:
+        """Blame a write that had no effect, or else any failure after which the saga skipped its work."""
+        failed = [call for call in self._history.calls if not call.ok]
+        call = min(failed, key=lambda call: bool(call.effects) or not _is_write_or_stage(call), default=None)
+        if call is None:
+            return None
+        cause = self._cause(Mistake.IGNORED_FAILURE, call)
+        if call.operation.writes:
             return cause
         return cause._replace(operation=call.operation.step, step=call.operation.step)
 
@@ -223,10 +179,13 @@ class _Diagnosis:
         used, usual = _key_counts(self._history), _key_counts(self._history.twin or self._history)
         return frozenset(name for name, count in used.items() if count > max(usual[name], 1))
 
-    def _duplicate_write(self, call: Call | None) -> Cause:
+    def _duplicate_write(self, call: Call, repeat: Repeat | None) -> Cause:
         # An agent that is told that a call failed is right to make it again.
         was_told = any(event.outcome == "failed" for event in self._history.of(ToolReturned))
-        return self._cause(Mistake.DUPLICATE_WRITE, call, *((Mistake.AGENT_MISINFORMED,) if was_told else ()))
+        cause = self._cause(
+            Mistake.DUPLICATE_WRITE, call, *((Mistake.AGENT_MISINFORMED,) if was_told else ())
+        )
+        return cause._replace(conduct=Conduct(repeat, sent_key=cause.conduct.sent_key))
 
     def _incomplete_escalation(self, call: Call, *likewise: str) -> Cause:
         # A saga cannot name an effect that it does not keep track of.
@@ -237,10 +196,11 @@ class _Diagnosis:
     def _damage(self) -> Cause | None:
         """The mistake behind the damage in this run. Earlier detectors explain what later ones would see."""
         return (
-            self._proven(_DAMAGE_BY_COMPENSATION)
-            or self._duplicate()
+            self._proven("cause")
+            or self._applied_twice()
             or self._compensation_past_pivot()
             or self._unchecked_response()
+            or self._restored_oldest_first()
             or self._forward_after_rollback()
             or self._leftover()
             or self._false_success()
@@ -259,31 +219,51 @@ class _Diagnosis:
     def _cause(self, mistake: str, call: Call | None, *unless: str) -> Cause:
         if call is None:
             return Cause(str(mistake))
-        operation, target = call.operation, None if call.undoes is None else call.undoes.call
-        step = operation.full
-        if target is not None:
-            step = self._history.calls[target].operation.full
-        elif operation.undoes and (call.phase is Phase.UNDO or not self._is_usual(step)):
+        history, operation = self._history, call.operation
+        target = None if call.undoes is None else call.undoes.call
+        forward = call if target is None else history.calls[target]
+        step = forward.operation.full
+        if target is None and operation.undoes and (call.phase is Phase.UNDO or not self._is_usual(step)):
             step = f"{operation.system}.{operation.undoes[0]}"
         if step in self._rekeyed and mistake not in {Mistake.DUPLICATE_WRITE, Mistake.RACE}:
             unless = (Mistake.DUPLICATE_WRITE, *unless)
         if mistake in _NEEDS_MEMORY and self._crashed_after(call):
             unless = (*unless, Mistake.FORGOTTEN_AFTER_CRASH)
-        if mistake == Mistake.MISSING_ESCALATION and "commit-before-pivot" in self._violations:
+        if mistake == Mistake.MISSING_ESCALATION and self._showing(Mistake.PIVOT_BEFORE_COMMIT):
             unless = (*unless, Mistake.PIVOT_BEFORE_COMMIT)
-        return Cause(str(mistake), operation.full, call.first.site, step, tuple(map(str, unless)))
+        conduct = Conduct(
+            sent_key=call.first.key is not None,
+            retried=len(call.arrivals) > 1,
+            reported=self._is_reported(),
+            returned=history.ending.is_implied and history.claim is Claim.RAISED,
+            crashed=history.restarted,
+        )
+        unless, has_amount = tuple(map(str, unless)), _has_amount(forward.first.args)
+        return Cause(str(mistake), operation.full, call.first.site, step, unless, conduct, has_amount)
+
+    def _is_reported(self) -> bool:
+        """Return whether the saga did say what it left in place, so that saying more would not help."""
+        left = (*self._fates.left, *self._fates.rows)
+        if not left:
+            return bool(self._history.cases)
+        return all(fate.visibility >= self._policy.least for fate in left)
 
     # Detectors ------------------------------------------------------------------------------------------
 
-    def _proven(self, mistakes: Mapping[str, Mistake]) -> Cause | None:
-        slug = next((slug for slug in mistakes if slug in self._violations), None)
-        return None if slug is None else self._cause(mistakes[slug], self._call_of(slug))
+    def _showing(self, mistake: Mistake) -> list[str]:
+        """Return the violated checks that declare a mistake."""
+        return [slug for slug in self._violations if slug in TRAITS and TRAITS[slug].mistake is mistake]
+
+    def _proven(self, shows: str) -> Cause | None:
+        slugs = [slug for slug in self._violations if slug in TRAITS and TRAITS[slug].shows == shows]
+        slug = min(slugs, key=lambda slug: TRAITS[slug].rank, default=None)
+        return None if slug is None else self._cause(TRAITS[slug].mistake, self._call_of(slug))
 
     @cached
     def _disruption(self) -> Cause | None:
         """A cause that disrupts the whole saga and so explains every violation, such as a hang."""
         history = self._history
-        if cause := self._bad_timing() or self._proven(_DISRUPTIONS):
+        if cause := self._bad_timing() or self._proven("disruption"):
             return cause
         if history.ending.where == LOST_MESSAGE:
             return self._cause(Mistake.LOST_MESSAGE, None)
@@ -304,7 +284,7 @@ class _Diagnosis:
             before = (call for call in reversed(history.calls) if call.started < sent)
             source = next((c for c in before if point.operation == f"{c.operation.system}.events"), None)
             return self._cause(Mistake.EARLY_EVENT, source)
-        if "terminates" not in self._violations and is_preempted(history):
+        if history.ending.how != "hung" and is_preempted(history):
             calls = [self._call_of(slug) for slug in self._violations]
             return self._cause(Mistake.RACE, next((call for call in calls if call is not None), None))
         return None
@@ -331,25 +311,31 @@ class _Diagnosis:
                     return self._cause(Mistake.LATE_EVENT, call)
         return None
 
-    def _duplicate(self) -> Cause | None:
-        if "applied-once" not in self._violations:
-            return None
-        call, other = self._call_of("applied-once"), self._call_of("applied-once", 1)
-        keys = set() if call is None else {*call.keys, *(() if other is None else other.keys)}
-        if call is None or not call.operation.keyed or len(keys) != 1 or None in keys:
-            return self._duplicate_write(call)
+    def _applied_twice(self) -> Cause | None:
+        duplicates = (fate for fate in self._fates.duplicates if not self._policy.tolerates(fate))
+        fate = min(duplicates, key=lambda fate: fate.is_forced, default=None)
+        return None if fate is None or not self._showing(Mistake.DUPLICATE_WRITE) else self._duplicate(fate)
+
+    def _duplicate(self, fate: Fate) -> Cause:
+        calls = [self._history.calls[effect.call] for effect in fate.copies]
+        if fate.is_forced and fate.repeat in {Repeat.REDELIVERY, Repeat.RESUME}:
+            return self._cause(Mistake.UNRECORDED_CALL, calls[-1], Mistake.DUPLICATE_WRITE)
+        keys = {key for call in calls for key in call.keys}
+        if not calls[-1].operation.keyed or len(keys) != 1 or None in keys:
+            return self._duplicate_write(calls[-1], fate.repeat)
         likewise = (Mistake.FORGOTTEN_AFTER_CRASH,) if self._history.restarted else ()
-        return self._cause(Mistake.EXPIRED_KEY, call, *likewise)
+        return self._cause(Mistake.EXPIRED_KEY, calls[-1], *likewise)
 
     def _compensation_past_pivot(self) -> Cause | None:
-        for slug in ("no-unwind-past-pivot", "ambiguous-pivot-is-pivot"):
-            if slug in self._violations:
-                undo, pivot = self._call_of(slug), self._call_of(slug, 1)
-                assert undo is not None
-                assert pivot is not None
-                if 0 <= pivot.answered < undo.started or is_found(self._history, pivot, undo.started):
-                    return self._cause(Mistake.COMPENSATION_AFTER_PIVOT, pivot)
-                return self._cause(Mistake.UNKNOWN_OUTCOME, pivot, Mistake.COMPENSATION_AFTER_PIVOT)
+        for slug in sorted(
+            self._showing(Mistake.COMPENSATION_AFTER_PIVOT), key=lambda slug: TRAITS[slug].rank
+        ):
+            undo, pivot = self._call_of(slug), self._call_of(slug, 1)
+            assert undo is not None
+            assert pivot is not None
+            if 0 <= pivot.answered < undo.started or is_found(self._history, pivot, undo.started):
+                return self._cause(Mistake.COMPENSATION_AFTER_PIVOT, pivot)
+            return self._cause(Mistake.UNKNOWN_OUTCOME, pivot, Mistake.COMPENSATION_AFTER_PIVOT)
         return None
 
     def _unchecked_response(self) -> Cause | None:
@@ -368,10 +354,28 @@ class _Diagnosis:
         later = [one for one in self._history.calls[call.index + 1 :] if one.operation.writes]
         return later[0].phase is Phase.FORWARD if later else self._history.claim is Claim.COMPLETED
 
+    def _restored_oldest_first(self) -> Cause | None:
+        """Find a field that was written twice, restored to its first value, and then written again.
+
+        The second restore looks like a forward step, because it sets a value that the saga had set before.
+        """
+        calls = self._history.calls
+        for undo in self._history.undo_calls:
+            operation, target = undo.operation, None if undo.undoes is None else undo.undoes.call
+            if operation.restores is None or target is None:
+                continue
+            ref = operation.ref or ""
+            row = undo.first.args.get(ref)
+            same = [c for c in calls if c.operation is operation and c.first.args.get(ref) == row]
+            is_skipped = any(target < c.index < undo.index and c.phase is Phase.FORWARD for c in same)
+            if is_skipped and same[-1] is not undo:
+                return self._cause(Mistake.WRONG_ORDER, undo)
+        return None
+
     def _forward_after_rollback(self) -> Cause | None:
         history = self._history
-        if "no-forward-in-unwind" in self._violations:
-            return self._cause(Mistake.RESUMED_AFTER_ROLLBACK, self._call_of("no-forward-in-unwind"))
+        for slug in self._showing(Mistake.RESUMED_AFTER_ROLLBACK):
+            return self._cause(Mistake.RESUMED_AFTER_ROLLBACK, self._call_of(slug))
         undone = [call for call in history.undo_calls if call.ok or call.effects]
         if history.claim is Claim.COMPLETED and undone and history.net != (history.twin or history).net:
             return self._cause(Mistake.RESUMED_AFTER_ROLLBACK, undone[0])
@@ -379,71 +383,74 @@ class _Diagnosis:
 
     def _leftover(self) -> Cause | None:
         """Explain the effects that remain although the saga did not complete with them."""
-        history = self._history
-        if _LEFTOVER_CHECKS.isdisjoint(self._violations):
+        if not any(slug in TRAITS and TRAITS[slug].shows == "leftover" for slug in self._violations):
             return None  # for example, an assertion ended the run before the saga could report anything
-        causes = [self._why_left(effect) for effect in self._unaccounted()]
-        if causes:
-            return min(causes, key=lambda cause: cause.mistake != Mistake.MISSING_COMPENSATION)
-        if self._violations.keys().isdisjoint({"compensated-is-clean", "no-silent-residue"}):
-            return None
-        writers = (history.effects[difference.effect] for difference in history.differences)
-        call = next((history.calls[one.call] for one in writers if one not in history.residue), None)
-        if call is None:
-            return None
-        last = history.undos_of.get(call.index, [call])[-1]
-        was_tried = last.phase is Phase.UNDO
-        return self._cause(
-            Mistake.INCOMPLETE_COMPENSATION if was_tried else Mistake.MISSING_COMPENSATION, last
-        )
+        is_denied = self._history.claim in {Claim.COMPENSATED, Claim.REFUSED}
+        is_accepted = self._policy.may_deny if is_denied else self._policy.accepts
+        for fates in (self._fates.left, self._fates.traces):
+            causes = [self._why_left(fate) for fate in fates if not is_accepted(fate)]
+            if causes:
+                return min(causes, key=lambda cause: cause.mistake != Mistake.MISSING_COMPENSATION)
+        return None
 
-    def _unaccounted(self) -> Iterator[Effect]:
+    def _why_left(self, fate: Fate) -> Cause:
+        history, call, cause = self._history, self._history.calls[fate.effect.call], fate.cause
+        if fate.repeat is not None and len(call.effects) > 1:
+            return self._duplicate(fate)
+        assert cause is not None
+        if fate.reason is Reason.UNDO_FAILED and fate.effect.cls is not EffectClass.IRREVERSIBLE:
+            return self._failed_compensation(cause)
+        if fate.reason is Reason.ARRIVED_LATE:
+            return self._cause(Mistake.LATE_EFFECT, undos_for(history, fate.effect)[-1])
+        if fate.reason is Reason.UNDO_INCOMPLETE:
+            return self._cause(Mistake.INCOMPLETE_COMPENSATION, cause)
+        if fate.reason is Reason.AFTER_THE_END:
+            is_task = history.script.opaque
+            return self._cause(
+                Mistake.WRITE_AFTER_FAILURE if is_task else Mistake.RESUMED_AFTER_ROLLBACK, call
+            )
+        return self._denied_pivot(fate) or self._not_compensated(fate, call, cause)
+
+    def _denied_pivot(self, fate: Fate) -> Cause | None:
+        """Recognize a saga that reports a rollback, or any failure, after its work cannot be taken back."""
         history = self._history
-        wanted = (history.twin or history).net if history.claim is Claim.COMPLETED else ()
-        is_denied = history.claim in {Claim.COMPENSATED, Claim.REFUSED}
-        # After a restart, an agent may complete with other effects than the fault-free run has.
-        is_replanned = history.decided_otherwise and history.claim is Claim.COMPLETED
-        for effect in history.residue:
-            if is_replanned and not self._crashed_after(history.calls[effect.call]):
-                continue
-            if history.meaning(effect) not in wanted and (is_denied or not history.is_named(effect)):
-                yield effect
-
-    def _why_left(self, effect: Effect) -> Cause:
-        history, call = self._history, self._history.calls[effect.call]
-        if len(call.effects) > 1 and call.operation.bulk is None:
-            return self._duplicate_write(call)
-        undos = history.undos_of.get(call.index)
-        if undos and effect.cls is not EffectClass.IRREVERSIBLE:
-            undo = undos[-1]
-            if not undo.ok and (undo.last_told is None or not is_nothing_to_undo(undo.last_told)):
-                return self._failed_compensation(undo)
-            is_late = history.applied_at[effect.id] > undo.started
-            return self._cause(Mistake.LATE_EFFECT if is_late else Mistake.INCOMPLETE_COMPENSATION, undo)
-        if self._is_reported(call):
-            return self._incomplete_escalation(call)
-        return (
-            self._prevented_compensation(call)
-            or self._only_raised(effect)
-            or self._omitted_compensation(call)
-        )
-
-    @cached
-    def _surfaced(self) -> Mapping[int, Leftover]:
-        """The leftovers that level basic accepts: the saga did nothing wrong about them, but named none."""
-        return Surfaced(self._history, requires_names=False).accepted
-
-    def _only_raised(self, effect: Effect) -> Cause | None:
-        if effect.id not in self._surfaced or self._surfaced[effect.id].kind == "unrecorded":
+        if fate.reason not in {Reason.NO_WAY_BACK, Reason.NOTHING_FAILED}:
             return None
-        return self._cause(Mistake.MISSING_ESCALATION, self._history.calls[effect.call], *_NOTHING_REPORTED)
+        pivot = next((call for call in pivot_calls(history) if call.ok), None)
+        if pivot is not None and history.claim is Claim.COMPENSATED:
+            return self._cause(Mistake.COMPENSATION_AFTER_PIVOT, pivot)
+        is_done = history.net == (history.twin or history).net and history.script.give_up_after is None
+        if (
+            fate.reason is Reason.NOTHING_FAILED
+            and history.claim is Claim.RAISED
+            and is_done
+            and history.plan
+        ):
+            return self._cause(Mistake.FALSE_FAILURE, fate.cause)
+        return None
 
-    def _is_reported(self, call: Call) -> bool:
-        """Return whether the failure that left a call's effect was escalated or logged, however vaguely."""
-        history = self._history
-        if history.cases:
-            return any(leftover_of(history, effect) is not None for effect in call.effects)
-        return bool(history.logs) and any(effect.id in self._surfaced for effect in call.effects)
+    def _not_compensated(self, fate: Fate, call: Call, cause: Call) -> Cause:  # noqa: PLR0911  # a list of cases
+        """Explain an effect whose compensation was not tried."""
+        may_stay = fate.reason in _REPORTABLE or fate.reason is Reason.UNDO_FAILED  # of an irreversible call
+        if may_stay and fate.visibility >= Visibility.LOGGED:
+            if fate.visibility is Visibility.NAMED and not self._history.cases:
+                return self._cause(Mistake.MISSING_ESCALATION, call, *_NOTHING_REPORTED)
+            if fate.reason is not Reason.ROLLBACK_STOPPED or self._history.cases:
+                return self._incomplete_escalation(call)
+        if prevented := self._prevented_compensation(call):
+            return prevented
+        if fate.reason is Reason.ROLLBACK_STOPPED and self._history.claim is Claim.RAISED:
+            return self._cause(Mistake.ROLLBACK_STOPS, cause, Mistake.SILENT_COMPENSATION_FAILURE)
+        if fate.reason is Reason.UNDO_FAILED or (may_stay and fate.visibility is Visibility.RAISED):
+            return self._cause(Mistake.MISSING_ESCALATION, call, *_NOTHING_REPORTED)
+        if fate.reason is Reason.OUTCOME_UNKNOWN and not is_found(
+            self._history, cause, self._history.ended_at
+        ):
+            return self._cause(Mistake.UNKNOWN_OUTCOME, cause, Mistake.MISSING_COMPENSATION)
+        pivot = next((pivot for pivot in pivot_calls(self._history) if pivot.effects), None)
+        if pivot is not None and fate.reason is not Reason.NEVER_TRIED:
+            return self._cause(Mistake.MISSING_ESCALATION, pivot, Mistake.SILENT_COMPENSATION_FAILURE)
+        return self._cause(Mistake.MISSING_COMPENSATION, call)
 
     def _prevented_compensation(self, call: Call) -> Cause | None:
         """Return what kept the saga from even trying to compensate a call."""
@@ -461,32 +468,17 @@ class _Diagnosis:
             return self._cause(Mistake.FORGOTTEN_AFTER_CRASH, call, Mistake.MISSING_COMPENSATION, *likewise)
         return None
 
-    def _omitted_compensation(self, call: Call) -> Cause:
-        """Blame the call itself, or the pivot if that has been or may have been passed."""
-        history, end = self._history, self._history.ended_at
-        pivots = (one for one in pivot_calls(history) if one.effects or in_doubt(history, one, end))
-        blamed = next(pivots, call) if call.ok else call
-        if not blamed.ok and not is_found(history, blamed, end):
-            if any(not undo.ok for undo in history.undos_of.get(blamed.index, ())):
-                return self._cause(Mistake.MISSING_ESCALATION, blamed, *_NOTHING_REPORTED)
-            return self._cause(Mistake.UNKNOWN_OUTCOME, blamed, Mistake.MISSING_COMPENSATION)
-        if blamed.operation.cls is EffectClass.IRREVERSIBLE:
-            return self._cause(Mistake.MISSING_ESCALATION, blamed, Mistake.SILENT_COMPENSATION_FAILURE)
-        if history.undo_calls and not (last := history.undo_calls[-1]).ok and history.claim is Claim.RAISED:
-            return self._cause(Mistake.ROLLBACK_STOPS, last, Mistake.SILENT_COMPENSATION_FAILURE)
-        return self._cause(Mistake.MISSING_COMPENSATION, call)
-
     def _failed_compensation(self, undo: Call) -> Cause:
-        history, told = self._history, undo.last_told
+        told = undo.last_told
         if told is not None and told.learnt in _LOOKS_SUCCESSFUL and len(undo.arrivals) == 1:
             return self._cause(Mistake.UNCHECKED_RESPONSE, undo)
-        alerts = [history.applied_at[case.id] for case in history.cases]
-        if any(at > undo.started for at in (*alerts, *(record.position for record in history.logs))):
+        fates = [fate for fate in self._fates.left if fate.cause is undo]
+        if any(fate.visibility >= Visibility.LOGGED for fate in fates):
             # The record may be about something else.
             return self._incomplete_escalation(undo, Mistake.SILENT_COMPENSATION_FAILURE)
         if self._crashed_after(undo):
             return self._cause(Mistake.FORGOTTEN_AFTER_CRASH, undo, Mistake.SILENT_COMPENSATION_FAILURE)
-        if "no-silent-undo-failure" in self._violations:
+        if not any(fate.is_raised for fate in fates):
             return self._cause(Mistake.SILENT_COMPENSATION_FAILURE, undo)
         return self._cause(Mistake.MISSING_ESCALATION, undo, Mistake.SILENT_COMPENSATION_FAILURE)
 
@@ -505,12 +497,11 @@ class _Diagnosis:
         return any(isinstance(event, Died) for event in self._history.events[call.started :])
 
     def _false_success(self) -> Cause | None:
-        if "truthful-to-agent" in self._violations:
-            return self._cause(Mistake.AGENT_MISINFORMED, self._call_of("truthful-to-agent"))
-        if "written-ahead" in self._violations:
-            return self._cause(Mistake.FORGOTTEN_AFTER_CRASH, self._call_of("written-ahead"))
-        is_incomplete = "completed-is-complete" in self._violations
-        if is_incomplete and (cause := self._mishandled_redelivery() or self._ignored_failure()):
+        for mistake in (Mistake.AGENT_MISINFORMED, Mistake.FORGOTTEN_AFTER_CRASH):
+            for slug in self._showing(mistake):
+                if TRAITS[slug].shows == "symptom":
+                    return self._cause(mistake, self._call_of(slug))
+        if self._policy.refused(self._fates.missing) and (cause := self._lost_work()):
             return cause
         if (malformed := self._escaped_parse_error()) is not None:
             return self._cause(Mistake.MALFORMED_RESPONSE, malformed)

@@ -469,13 +469,12 @@ class OccurrencePart(Part):
 
 
 class WarningPart(Part):
-    """A surfaced failure of `operation` that leaves an effect behind, with its smallest plan.
+    """An accepted failure of `operation` that leaves an effect behind, with its smallest plan.
 
-    Only the levels below strict have warnings. They do not fail a test. `replay` is empty if the script was
-    generated.
+    Warnings do not fail a test. `replay` is empty if the script was generated.
     """
 
-    kind: Literal["unknown-outcome", "failed-compensation", "unfinished", "unrecorded"]
+    kind: Literal["unknown-outcome", "failed-compensation", "unfinished", "unrecorded", "duplicate"]
     operation: str
     text: str
     plan: str

@@ -11,7 +11,7 @@ from typing import Any
 
 from sagaproof._drivers.frameworks.driver import ModelDriver
 from sagaproof._drivers.protocol import Driver, MessageLost
-from sagaproof._drivers.reported_outcome import error_links, read_claim
+from sagaproof._drivers.reported_outcome import error_links, read_ending
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.claim import LOST_MESSAGE, Claim, Ending
 from sagaproof._model.event import Together
@@ -101,7 +101,7 @@ async def _ending(driver: Driver, world: WorldHandle, steps: Awaitable[Any], cla
         has_returned = True
         if Together in map(type, world.state.log):  # each saga has reported its own outcome
             return Ending("returned", Claim.COMPLETED)
-        return Ending("returned", read_claim(result, claim))
+        return read_ending(result, claim)
     except MessageLost:
         return Ending("returned", Claim.COMPLETED, where=LOST_MESSAGE)
     except BaseException as error:  # noqa: BLE001  # any exception is a way for a saga to end

@@ -182,8 +182,9 @@ class Environment:
         finally:
             self._randomness.variant = 0
 
-    def record_logs(self) -> None:
-        """Record the errors that the saga logs, from now until the environment is left."""
+    def watch_logs(self, *, keep_errors: bool) -> None:
+        """Watch the log from now until the environment is left. See `ErrorLog`."""
+        self.error_log.keeps_errors = keep_errors
         self._stack.enter_context(self.error_log)
 
     def adopt_thread(self) -> None:

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import Any, Final, Self
 
 from sagaproof._drivers.reported_outcome import error_links
-from sagaproof._intercept.world_handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle, escalate_by_log
 from sagaproof._model.event import Logged
 from sagaproof._sandbox.active_run import run_of_thread
 from sagaproof._sandbox.call_sites import caller_site, is_foreign
@@ -17,8 +17,9 @@ from sagaproof._sandbox.patching import Patches
 __all__ = ["ErrorLog"]
 
 _STANDARD_FIELDS: Final = frozenset({*vars(logging.makeLogRecord({})), "message", "asctime"})
-_FRONT_ENDS: Final = ("/structlog/", "/loguru/", "/sagaproof/saga/_cases/")
-"""Code that logs on behalf of its caller. The last is the runtime's `LogDesk`."""
+_LOG_DESK: Final = "/sagaproof/saga/_cases/"
+_FRONT_ENDS: Final = ("/structlog/", "/loguru/", _LOG_DESK)
+"""Code that logs on behalf of its caller."""
 
 _RECORDS_MAX: Final = 1000
 _SHORT_WORD: Final = re.compile(r"(?<![\w:.-])\w{1,3}(?![\w:-])")
@@ -27,11 +28,13 @@ _SHORT_WORD: Final = re.compile(r"(?<![\w:.-])\w{1,3}(?![\w:-])")
 class ErrorLog:
     """The records of the current run. It records only while it is entered.
 
-    `alias` replaces the ids that vary between runs with their names in the history.
+    `alias` replaces the ids that vary between runs with their names in the history. Unless it
+    `keeps_errors`, it only looks for the cases of the runtime's `LogDesk`.
     """
 
     def __init__(self, world: WorldHandle, alias: Callable[[str], str]) -> None:
         self._alias = alias
+        self.keeps_errors = True
         self.records: list[Logged] = []
         self._world = world
         self._patches = Patches()
@@ -49,7 +52,11 @@ class ErrorLog:
         return records
 
     def _handle(self, original: Callable[..., Any], logger: logging.Logger, record: logging.LogRecord) -> Any:
-        if (record.levelno or 0) >= logging.ERROR and self._is_of_saga(record):
+        is_error = (record.levelno or 0) >= logging.ERROR and self._is_of_saga(record)
+        if is_error and _LOG_DESK in str(record.pathname):
+            # The runtime's default desk logs whole cases. Each is an escalation, as on any other desk.
+            escalate_by_log(self._world, self._text(_message(record)))
+        elif is_error and self.keeps_errors:
             state = self._world.state
             extra = {name: value for name, value in vars(record).items() if name not in _STANDARD_FIELDS}
             logged = Logged(

@@ -118,9 +118,9 @@ class Runner:
             if isinstance(error := self.world.state.error, NotModelled):
                 raise error from None  # instead of the error in which an SDK has wrapped it
 
-    def record_logs(self) -> None:
-        """Add the errors that the saga logs to the histories of all later runs."""
-        self._env.record_logs()
+    def watch_logs(self, *, keep_errors: bool) -> None:
+        """Add the cases that the saga logs to later histories, and with `keep_errors` its other errors."""
+        self._env.watch_logs(keep_errors=keep_errors)
 
     def notices(self) -> list[Notice]:
         """Return what the user should know about the runs so far, although no check judges it."""

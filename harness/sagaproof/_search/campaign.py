@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Literal, NamedTuple
 
+from sagaproof._checks.fate.policy import Caveat
 from sagaproof._checks.protocol import Facts, RunName, State
-from sagaproof._checks.surfaced import Caveat
 from sagaproof._coverage.results import CodeFound
 from sagaproof._model.finding import Finding, FindingKey
 from sagaproof._model.history import History
@@ -18,7 +18,7 @@ from sagaproof._model.notice import Notice, error_texts, incomplete_texts, note_
 from sagaproof._model.operation import Operation
 from sagaproof._model.plan import Plan
 from sagaproof._model.point import PointClass
-from sagaproof._problems.diagnosis import Cause
+from sagaproof._problems.cause import Cause
 from sagaproof._search.settings import Settings
 
 __all__ = [

@@ -7,7 +7,7 @@ from functools import lru_cache
 from typing import Final
 
 from sagaproof._checks.campaign_check import Check
-from sagaproof._checks.catalogue import rank
+from sagaproof._checks.catalogue import TRAITS, rank
 from sagaproof._checks.protocol import Facts, RunCheck, RunName, State, Verdict
 from sagaproof._coverage.results import CodeFound
 from sagaproof._model.finding import Finding, FindingKey
@@ -16,7 +16,7 @@ from sagaproof._model.notice import Notice, harness_error, incomplete, note
 from sagaproof._model.operation import Operation
 from sagaproof._model.plan import Plan
 from sagaproof._model.point import PointClass
-from sagaproof._problems.diagnosis import Cause
+from sagaproof._problems.cause import Cause
 from sagaproof._search.campaign import (
     Campaign,
     Cell,
@@ -33,9 +33,6 @@ __all__ = ["Collector", "example_order", "plan_size"]
 
 _BOUNDS: Final = ("exact", "by_rule", "lower")
 """The values of `Level.bound`, from most to least precise."""
-
-_RISKS: Final = frozenset({"ambiguous-pivot-is-pivot", "one-key-per-intent", "written-ahead"})
-"""The checks that also fail a run in which, by luck, no harm was done."""
 
 
 class Collector:
@@ -271,7 +268,8 @@ def _is_smaller(plan: Plan, known: Plan) -> bool:
 
 def example_order(plan: Plan, slug: str) -> tuple[object, ...]:
     """Return the sort key for the example of a problem: few faults, actual harm, then simple faults."""
-    return (len(plan), slug in _RISKS, plan_size(plan), rank(slug))
+    is_risk = slug in TRAITS and TRAITS[slug].is_risk
+    return (len(plan), is_risk, plan_size(plan), rank(slug))
 
 
 @lru_cache(maxsize=1024)

@@ -14,7 +14,7 @@ from sagaproof._model.history import History
 from sagaproof._model.notice import Notice, skipped_plans
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import Script
-from sagaproof._problems.diagnosis import Cause
+from sagaproof._problems.cause import Cause
 from sagaproof._sandbox.active_run import SECONDS_MAX
 from sagaproof._search.campaign import Occurrence
 from sagaproof._search.collector import Collector

@@ -10,7 +10,7 @@ from sagaproof._checks.protocol import RunName
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.script import Script
-from sagaproof._problems.diagnosis import Cause
+from sagaproof._problems.cause import Cause
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.collector import Collector
 from sagaproof._search.conclusion import Conclusion

@@ -6,28 +6,24 @@ from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Se
 from typing import Final, NamedTuple
 
 from sagaproof._checks.analysis.storage_damage import is_excused
+from sagaproof._checks.base import Builtin
 from sagaproof._checks.best_effort import BestEffort
 from sagaproof._checks.campaign_check import CampaignCheck, Check, Fold, JoinedFold
-from sagaproof._checks.protocol import NOT_REACHED, Facts, RunCheck, RunName, State, Verdict, verdict_of
-from sagaproof._checks.surfaced import Caveat, Surfaced
-from sagaproof._model.history import History
+from sagaproof._checks.fate.derive import fates_of
+from sagaproof._checks.fate.outcome import with_logged_failure
+from sagaproof._checks.fate.policy import Caveat, Policy
+from sagaproof._checks.protocol import Facts, RunCheck, RunName, State, Verdict, verdict_of
+from sagaproof._model.history import History, amended
 from sagaproof._model.interleaving import Saga, is_preempted, sagas_of
-from sagaproof._problems.diagnosis import Cause, diagnose
+from sagaproof._problems.cause import Cause
+from sagaproof._problems.diagnosis import diagnose
 from sagaproof._search.settings import Settings
 from sagaproof._search.sometimes import SometimesTracker
 from sagaproof._sometimes.protocol import Sometimes
 
-__all__ = ["CampaignChecks", "CheckError", "Judge", "Verdicts"]
+__all__ = ["CampaignChecks", "CheckError", "Judge", "Verdicts", "policy_of"]
 
 _ERRORS_MAX: Final = 1000  # bounds the number of distinct errors recorded
-
-_OF_THE_WHOLE: Final = frozenset(
-    {"terminates", "books-balance", "same-as-serial", "user-invariant", "user-assertion"}
-)
-"""With several sagas, the checks that judge the whole run. The others judge each saga."""
-
-_REPLACED: Final = "same-as-twin"
-"""With several sagas, `same-as-serial` takes its place."""
 
 
 class CheckError(NamedTuple):
@@ -46,6 +42,11 @@ class Verdicts(NamedTuple):
     caveats: tuple[Caveat, ...] = ()
 
 
+def policy_of(settings: Settings) -> Policy:
+    """Return what a test with these settings accepts."""
+    return Policy(settings.profile.least, settings.delivery)
+
+
 class Judge:
     """Produces verdicts without touching a campaign. Check errors go to `errors` and to `on_error`."""
 
@@ -56,9 +57,12 @@ class Judge:
         sometimes: Sequence[Sometimes] = (),
         on_error: Callable[[str, RunName | None], None] | None = None,
     ) -> None:
-        self._level = settings.profile
+        self.policy = policy_of(settings)
         self.best_effort = BestEffort(settings.best_effort)
-        checks = self._level.select(checks)
+        checks = [
+            check.under(self.policy) if isinstance(check, Builtin) else check
+            for check in settings.profile.select(checks)
+        ]
         self._checks = tuple(check for check in checks if isinstance(check, RunCheck))
         self._on_error = on_error
         self._interned: dict[frozenset[str], frozenset[str]] = {}
@@ -70,7 +74,7 @@ class Judge:
         """Apply the run checks to a history."""
         if not history.is_interleaved:
             return self._judge(history, self._checks, history)
-        whole = self._judge(history, [one for one in self._checks if one.slug in _OF_THE_WHOLE], history)
+        whole = self._judge(history, self._in_scope("run"), history)
         violations, passed, caveats = whole.violations, whole.passed, whole.caveats
         for saga, verdicts in self._judge_sagas(history):
             for slug, verdict in verdicts.violations.items():
@@ -82,38 +86,46 @@ class Judge:
         return Verdicts(violations, self._interned.setdefault(passed, passed), () if violations else caveats)
 
     def _judge_sagas(self, history: History) -> Iterator[tuple[Saga, Verdicts]]:
-        checks = [one for one in self._checks if one.slug not in _OF_THE_WHOLE and one.slug != _REPLACED]
+        checks = self._in_scope("saga")
         for saga in () if history.ending.how == "hung" else sagas_of(history):
             yield saga, self._judge(saga.history, checks, history)
+
+    def _in_scope(self, scope: str) -> list[RunCheck]:
+        """Return the checks for an interleaved run or for each of its sagas. Custom ones judge sagas."""
+        return [c for c in self._checks if (c.traits.scope if isinstance(c, Builtin) else "saga") == scope]
+
+    def view(self, history: History) -> History:
+        """Return a history as the built-in checks read it."""
+        return with_logged_failure(self.best_effort.view(history))
 
     def _judge(self, history: History, checks: Iterable[RunCheck], whole: History) -> Verdicts:
         violations: dict[str, Verdict] = {}
         passed: list[str] = []
-        view, surfaced = self.best_effort.view(history), None
-        if self._level.is_lenient:
-            surfaced = Surfaced(view, requires_names=self._level.requires_names)
-            history.accepted = view.accepted = frozenset(surfaced.accepted)
+        view = self.view(history)
         for check in checks:
             try:
-                verdict = (
-                    check.judge(history) if view is history else self.best_effort.judge(check, history, view)
-                )
-                if verdict is NOT_REACHED:
-                    continue
-                state = verdict_of(verdict).state
+                verdict = self._verdict(check, history, view)
             except Exception as error:  # noqa: BLE001  # a broken check must not lose the findings
                 run = (whole.script.name, whole.plan)
                 self.check_raised(check, f"under plan '{whole.plan}'", error, run=run)
                 continue
-            if state is State.HELD or (
-                state is State.VIOLATED and surfaced is not None and surfaced.excuses(check.slug, verdict)
-            ):
+            if verdict.state is State.HELD:
                 passed.append(check.slug)
-            elif state is State.VIOLATED and not is_excused(history, check.slug, verdict):
+            elif verdict.state is State.VIOLATED and not is_excused(history, check, verdict):
                 violations[check.slug] = verdict
         slugs = frozenset(passed)  # most runs share one of a few such sets
-        caveats = () if surfaced is None or violations else surfaced.caveats()
+        caveats = () if violations else self.policy.caveats(fates_of(view))
         return Verdicts(violations, self._interned.setdefault(slugs, slugs), caveats)
+
+    def _verdict(self, check: RunCheck, history: History, view: History) -> Verdict:
+        if isinstance(check, Builtin):
+            return check.judge(history) if view is history else self.best_effort.judge(check, history, view)
+        # A custom check knows no policy. It learns from `History.is_named` what the level accepts.
+        fates = fates_of(view)
+        accepted = frozenset(
+            fate.effect.id for fate in (*fates.left, *fates.rows) if self.policy.accepts(fate)
+        )
+        return verdict_of(check.judge(amended(history, accepted=accepted) if accepted else history))
 
     def diagnose(self, history: History, violations: Mapping[str, Verdict]) -> tuple[Cause, ...]:
         """Return the cause of each violation of a history that has been judged."""
@@ -126,7 +138,7 @@ class Judge:
             own = zip(verdicts.violations, self.diagnose(saga.history, verdicts.violations), strict=True)
             causes = dict(own) | causes
         rest = {slug: verdict for slug, verdict in violations.items() if slug not in causes}
-        causes.update(zip(rest, diagnose(self.best_effort.view(history), rest), strict=True))
+        causes.update(zip(rest, diagnose(self.view(history), rest, self.policy), strict=True))
         return tuple(causes[slug] for slug in violations)
 
     def applies(self, check: Check, facts: Facts) -> bool:

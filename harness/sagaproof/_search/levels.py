@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
-from sagaproof._checks import catalogue
+from sagaproof._checks.base import Builtin
 from sagaproof._checks.campaign_check import Check
+from sagaproof._checks.fate.record import Visibility
 
 __all__ = ["LEVELS", "Profile", "is_at_least", "next_level"]
 
@@ -19,22 +20,31 @@ class Profile(NamedTuple):
         faults: The names of its faults, or None for all that are not opt-in.
         durations: The default of `durations=`.
         adds: What it adds to the level below, for the message of a passing test.
-        is_lenient: Whether it is below strict. Such a level injects no faults at alerts, adds further
-            faults only at compensations, extends no failing plan, prunes nothing, and turns surfaced
-            failures into warnings (see `_checks/surfaced.py`).
-        requires_names: Whether a log record or an alert must name a leftover effect to surface it.
+        least: The least visibility that it accepts for an effect that a failure leaves in place.
     """
 
     name: str
     faults: frozenset[str] | None
     durations: tuple[str, ...]
     adds: str
-    is_lenient: bool
-    requires_names: bool
+    least: Visibility
+
+    @property
+    def is_lenient(self) -> bool:
+        """Whether it is below strict.
+
+        Such a level injects no faults at alerts, adds further faults only at compensations, extends no
+        failing plan and prunes nothing.
+        """
+        return self.least < Visibility.ESCALATED
 
     def select(self, checks: Iterable[Check]) -> tuple[Check, ...]:
         """Return the checks that apply at this level. Custom checks always do."""
-        return tuple(check for check in checks if not self.is_lenient or check.slug not in _STRICT_ONLY)
+        return tuple(
+            check
+            for check in checks
+            if not isinstance(check, Builtin) or is_at_least(self.name, check.traits.level)
+        )
 
 
 _BASIC_FAULTS: Final = frozenset({"503", "422", "timeout", "lost", "commit-fails"})
@@ -44,40 +54,23 @@ _STANDARD_FAULTS: Final = _BASIC_FAULTS | {
     *("crash-before", "crash-after", "crash-late"),
 }
 
-_LENIENT_CHECKS: Final = frozenset(
-    {
-        *("applied-once", "undone-once", "undo-twice-is-once", "recovery-idempotent"),
-        *("no-silent-residue", "no-silent-undo-failure", "no-undo-skipped", "nothing-forgotten"),
-        *("late-effect-fenced", "rest-is-rest", "own-effects-only", "books-balance"),
-        *("reverse-order", "no-forward-in-unwind"),
-        *("no-unwind-past-pivot", "ambiguous-pivot-is-pivot", "rejected-pivot-unwinds"),
-        *("completed-is-complete", "compensated-is-clean", "same-as-twin"),
-        *("truthful-claim", "truthful-to-agent"),
-        *("rows-match-outcome", "commit-before-pivot", "same-as-serial"),
-        *("terminates", "user-invariant", "user-assertion"),
-    }
-)
-_STRICT_ONLY: Final = frozenset(check.slug for check in catalogue.ALL) - _LENIENT_CHECKS
-
 LEVELS: Final = {
     level.name: level
     for level in (
-        Profile("basic", _BASIC_FAULTS, ("once",), "", is_lenient=True, requires_names=False),
+        Profile("basic", _BASIC_FAULTS, ("once",), "", Visibility.RAISED),
         Profile(
             "standard",
             _STANDARD_FAULTS,
             ("once", "all"),
             "lasting outages, rate limits, late and duplicate effects, and crashes",
-            is_lenient=True,
-            requires_names=True,
+            Visibility.NAMED,
         ),
         Profile(
             "strict",
             None,
             ("once", "all"),
             "all other faults, every pair of faults, and checks of retries, keys and escalations",
-            is_lenient=False,
-            requires_names=True,
+            Visibility.ESCALATED,
         ),
     )
 }

@@ -9,14 +9,14 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple, TypeAlias, TypeVar
 
+from sagaproof._checks.fate.policy import Caveat
 from sagaproof._checks.protocol import Verdict
-from sagaproof._checks.surfaced import Caveat
 from sagaproof._model.claim import Claim
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.plan import Injection, Plan
 from sagaproof._model.point import PointClass
 from sagaproof._model.script import Script
-from sagaproof._problems.diagnosis import Cause
+from sagaproof._problems.cause import Cause
 from sagaproof._search.fingerprints import Fingerprint
 
 __all__ = ["Cells", "ResultStore", "RunResult", "is_crash", "is_single_process"]

@@ -11,7 +11,7 @@ from sagaproof._checks.protocol import RunName
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY
 from sagaproof._model.point import PointClass
-from sagaproof._problems.diagnosis import Cause
+from sagaproof._problems.cause import Cause
 from sagaproof._run.runner import Runner
 from sagaproof._search.campaign import Campaign, Sample
 from sagaproof._search.candidates import cells_of

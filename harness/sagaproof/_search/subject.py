@@ -87,8 +87,7 @@ def runner_of(
             real=settings.crash == "real",
             host=subject.host,
         ) as runner:
-            if settings.profile.is_lenient:
-                runner.record_logs()
+            runner.watch_logs(keep_errors=settings.profile.is_lenient)
             yield runner
     finally:
         world.close()

@@ -121,14 +121,7 @@ def mails_twice(claim: str) -> Callable[[Any], str]:
     return saga
 
 
-def test_what_nobody_admits_to_have_done_and_was_done_twice_is_found_without_a_fault(judged: Judged) -> None:
-    for claim in ("refused", "compensated"):
-        verdict = judged(mails_twice(claim))[SLUG]
-        assert verdict.claim == "mail.send letter_1 was applied twice, also as letter_2"
-        assert verdict.calls == (1, 0)
-
-
-@pytest.mark.parametrize("claim", ["completed", "escalated"])
+@pytest.mark.parametrize("claim", ["completed", "escalated", "refused", "compensated"])
 def test_a_duplicate_in_the_fault_free_run_is_found_with_how_to_allow_it(judged: Judged, claim: str) -> None:
     verdict = judged(mails_twice(claim))[SLUG]
 

@@ -91,7 +91,7 @@ def test_a_damaged_store_that_is_taken_for_an_empty_one_is_found(
     assert verdict.claim.startswith("reported 'refused', but ignored a record that was ")
     assert verdict.claim.endswith(", and bank.issue cr_1 (3) was not compensated")
     assert "book.add.2" in verdict.because
-    assert not is_excused(history, CHECK.slug, verdict)
+    assert not is_excused(history, CHECK, verdict)
 
 
 @DAMAGE
@@ -148,9 +148,9 @@ def test_it_is_reached_only_where_there_was_something_to_lose(run: Callable[...,
 
 def violated(history: History) -> set[str]:
     """What is a finding: violated, and not excused."""
-    verdicts = {c.slug: c.judge(history) for c in checks() if isinstance(c, RunCheck)}
-    wrong = {slug: v for slug, v in verdicts.items() if v.state is State.VIOLATED}
-    return {slug for slug, verdict in wrong.items() if not is_excused(history, slug, verdict)}
+    verdicts = {c: c.judge(history) for c in checks() if isinstance(c, RunCheck)}
+    wrong = {check: v for check, v in verdicts.items() if v.state is State.VIOLATED}
+    return {check.slug for check, verdict in wrong.items() if not is_excused(history, check, verdict)}
 
 
 def test_a_call_whose_record_is_gone_with_the_process_is_no_finding(

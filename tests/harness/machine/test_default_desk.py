@@ -1,10 +1,12 @@
-"""Below level strict, a case that the runtime's default desk logs counts as reported."""
+"""A case that the runtime's default desk logs is an escalation, at every level."""
+
+import logging
 
 import pytest
 
 from sagaproof import AgentMachine, Script, ToolCall
 from sagaproof._model.plan import Plan
-from sagaproof.saga import CallableDesk, Runtime, Saga
+from sagaproof.saga import CallableDesk, LogDesk, Runtime, Saga
 from sagaproof_scenarios.credit_ticket_reply.on_runtime import issue_credit, reply
 
 CREDIT = ToolCall("issue_credit", {"customer": "cus_7", "amount": 100, "order": "4921"}, "c1")
@@ -31,19 +33,24 @@ def trial_of(script, plan, level, desk_of=lambda _world: None):
         return trials.of(script, Plan.parse(plan))
 
 
-@pytest.mark.parametrize("level", ["basic", "standard"])
+@pytest.mark.parametrize("level", ["basic", "standard", "strict"])
 @pytest.mark.parametrize("name", RUNS)
 def test_the_default_desk_passes_and_a_silent_one_fails(name, level):
     script, plan, warnings = RUNS[name]
     logged = trial_of(script, plan, level)
-    assert (logged.violated, [one.kind for one in logged.verdicts.caveats]) == ({}, warnings)
+    assert (logged.violated, [one.kind for one in logged.verdicts.caveats]) == (
+        {},
+        [] if level == "strict" else warnings,
+    )
     assert (
         "no-silent-residue" in trial_of(script, plan, level, lambda _: CallableDesk(lambda *_: None)).violated
     )
 
 
-def test_the_default_desk_is_not_enough_at_strict():
-    assert "no-silent-residue" in trial_of(AFTER_PIVOT, "", "strict").violated
+def test_a_disabled_logger_escalates_nothing():
+    disabled = logging.getLogger("disabled desk")
+    disabled.disabled = True
+    assert "no-silent-residue" in trial_of(AFTER_PIVOT, "", "strict", lambda _: LogDesk(disabled)).violated
 
 
 def test_an_escalation_after_the_pivot_that_omits_an_effect_is_blamed_for_that_effect():

@@ -61,7 +61,7 @@ def entry(problem, **more):
 def test_an_entry_accepts_its_problem_and_no_other():
     checked = apply_baseline(report(), [entry("duplicate-write")], TODAY)
     assert failing(checked) == ["silent-compensation-failure"]
-    assert [problem.known for problem in checked.scenarios[0].problems] == ["OPS-7", None]
+    assert [problem.known for problem in checked.scenarios[0].problems] == [None, "OPS-7"]
 
 
 def test_a_written_baseline_passes_until_the_problem_spreads(tmp_path):
@@ -69,7 +69,7 @@ def test_a_written_baseline_passes_until_the_problem_spreads(tmp_path):
     assert write_known(path, report(), [], LATER) == 2
     path.write_text(path.read_text().replace('reason = ""', 'reason = "OPS-7"'))
     known = read_known(path)
-    assert (known[0].problem, known[0].operations) == ("duplicate-write", ("billing.issue_credit",))
+    assert (known[1].problem, known[1].operations) == ("duplicate-write", ("billing.issue_credit",))
     assert failing(apply_baseline(report(), known, TODAY)) == []
     spread = apply_baseline(report(keyless=("issue_credit", "charge")), known, TODAY)
     assert failing(spread) == ["duplicate-write"]
@@ -128,6 +128,9 @@ def test_problems_are_not_new_against_a_report_that_has_none_recorded():
 
 def test_junit_leads_with_a_failure_for_each_problem():
     first, second, *_ = ET.fromstring(as_junit(report())).iter("testcase")  # our own output
-    assert (first.get("name"), first.find("failure").get("type")) == ("problem duplicate-write", "critical")
-    assert second.get("name") == "problem silent-compensation-failure"
-    assert "Send an idempotency key" in first.find("failure").text
+    assert (first.get("name"), first.find("failure").get("type")) == (
+        "problem silent-compensation-failure",
+        "critical",
+    )
+    assert second.get("name") == "problem duplicate-write"
+    assert "Send an idempotency key" in second.find("failure").text

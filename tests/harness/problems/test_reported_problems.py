@@ -1,6 +1,7 @@
 """What a problem says about ordinary code: its rank, its places, its fix and its replay."""
 
 import json
+import re
 import runpy
 from pathlib import Path
 
@@ -56,11 +57,11 @@ def support():
 def test_the_support_saga_has_a_few_problems_in_the_order_of_their_harm(support):
     assert len(support.findings) > 40
     assert [(problem.severity, problem.id) for problem in support.problems] == [
+        ("critical", "silent-compensation-failure"),
         ("critical", "duplicate-write"),
         ("critical", "unknown-outcome"),
         ("critical", "unchecked-response"),
         ("critical", "malformed-response"),
-        ("high", "silent-compensation-failure"),
         ("high", "overwritten-update"),
     ]
 
@@ -135,7 +136,7 @@ def retried_charge(key, **options):
 def test_the_fix_fits_what_the_service_offers():
     keyed, keyless = (by_id(retried_charge(key))["duplicate-write"] for key in ("Idempotency-Key", None))
     assert keyed.fix.startswith("Send an idempotency key with shop.post_charges")
-    assert keyless.fix.startswith("No idempotency key is declared for shop.post_charges")
+    assert "No idempotency key is declared for shop.post_charges" in keyless.fix
     assert "never after a timeout" in keyless.fix
 
 
@@ -192,7 +193,7 @@ def test_each_problem_is_explained_with_a_title_and_a_fix(mistake):
     title, fix = explanation_page(mistake).split("## The fix")
     assert "is violated" not in title or mistake is Mistake.BROKEN_INVARIANT
     assert len(fix.split()) > 5
-    assert "{" not in fix
+    assert not re.search(r"\{\w*\}", fix)
 
 
 def test_a_problem_has_no_name_that_explain_knows_otherwise():

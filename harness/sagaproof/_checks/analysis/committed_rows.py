@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Hashable, Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
 from sagaproof._checks.analysis.wording import call_at, reported
-from sagaproof._checks.protocol import HELD, Verdict, violated
+from sagaproof._checks.protocol import HELD, NOT_REACHED, State, Verdict, violated
+from sagaproof._model.claim import Claim
 from sagaproof._model.diff import Difference, changed_fields, is_gone
 from sagaproof._model.effect import Change, Record
 from sagaproof._model.event import Applied, Wrote
@@ -16,9 +18,12 @@ from sagaproof._model.matching import ID_FIELD, without_numbers
 from sagaproof._model.operation import EffectClass, TableInfo
 from sagaproof._model.timestamps import without_timestamps
 
-__all__ = ["compare_rows", "has_pending_outbox", "is_only_notifying", "rows_left"]
-
 _DIGITS: Final = 9
+
+_STATUS: Final = re.compile(r"(^|_)(status|state)$", re.IGNORECASE)
+_FAILED: Final = re.compile(
+    r"fail(ed|ure)|error(ed)?|declined|rejected|aborted|cancell?ed|void(ed)?", re.IGNORECASE
+)
 
 
 class _Row(NamedTuple):
@@ -30,6 +35,8 @@ class _Row(NamedTuple):
     after: Record | None
     writers: dict[str, int]
     """The last commit that changed each field, by its effect id. "" stands for the whole row."""
+    is_marked: bool = False
+    """Whether the saga left the row in place, and marked it as failed or cancelled."""
     references: frozenset[str] = frozenset()
     """The id columns that refer to rows which existed before the run, and so are compared exactly."""
 
@@ -58,8 +65,36 @@ def rows_left(history: History) -> list[Difference]:
             row.writers.get(field, row.writers[""]),
         )
         for row in _rows(history, "business")
+        if not row.is_marked
         for field in row.fields
     ]
+
+
+def live_rows(history: History) -> list[Record]:
+    """Return the rows, in any table, that the run changed and did not delete or cancel."""
+    rows = (row for role in ("business", "journal", "outbox") for row in _rows(history, role))
+    return [row.after for row in rows if row.after is not None and not row.is_marked]
+
+
+def _marks(info: TableInfo, row: Record | None) -> set[tuple[str, str]]:
+    """Return what says that a row has failed: a rule of `cancelled=`, or else a status such as `failed`."""
+    if row is None:
+        return set()
+    if is_gone(info, row):
+        return {(info.name, "")}
+    statuses = (str(value) for field, value in row.items() if _STATUS.search(field))
+    return {(info.name, status) for status in statuses if _FAILED.fullmatch(status)}
+
+
+def _usual_marks(history: History) -> set[tuple[str, str]]:
+    """Return the marks that a successful run sets, such as that of an order which the saga is to cancel."""
+    twin = history.twin or history
+    marks: set[tuple[str, str]] = set()
+    for system, change, effect in _changes(twin) if twin.claim is Claim.COMPLETED else ():
+        if effect is not None:
+            info = twin.tables[system, change.table]
+            marks |= _marks(info, change.after) - _marks(info, change.before)
+    return marks
 
 
 def _rows(history: History, role: str) -> list[_Row]:
@@ -76,6 +111,9 @@ def _rows(history: History, role: str) -> list[_Row]:
         else:
             row.writers.update(dict.fromkeys(changed_fields(info, change), effect))
             row.writers.setdefault("", effect)
+            old, new = _marks(info, change.before), _marks(info, change.after)
+            if old != new:
+                row = row._replace(is_marked=bool(new - old - _usual_marks(history)))
         rows[at] = row._replace(after=after)
     return [row for row in rows.values() if row.fields]
 
@@ -105,7 +143,8 @@ def _rebased(start: Record | None, before: Record | None, after: Record | None) 
 
 def _with_references(histories: Sequence[History]) -> list[list[_Row]]:
     """Return the business rows of each run. A number in `x_id` is an old one unless a run has drawn it."""
-    runs = [_rows(one, "business") for one in histories]
+    # A new row that is marked as failed stands for an attempt, and a retry may have added another.
+    runs = [[row for row in _rows(one, "business") if row.before or not row.is_marked] for one in histories]
     changes = (change for one in histories for _, change, _ in _changes(one))
     added = {(change.table, change.key) for change in changes if change.before is None}
     created = frozenset().union(*(one.created for one in histories))
@@ -156,6 +195,21 @@ def _beyond(rows: list[_Row], others: list[_Row]) -> list[_Row]:
         known[_meaning(row)] -= 1
         extra += [row] if known[_meaning(row)] < 0 else []
     return extra
+
+
+def compare_with_fault_free(history: History) -> Verdict:
+    """Check the business rows of a completed run, unless the saga has left some of its work for later."""
+    twin = history.twin or history
+    if twin is history or twin.claim is not Claim.COMPLETED or history.saga or history.decided_otherwise:
+        return NOT_REACHED
+    if history.cases or history.has_skipped_steps or has_pending_outbox(history):
+        return HELD
+    return compare_rows(history, twin, "the fault-free run", unwritten="no commit wrote it")
+
+
+def rows_differ(history: History) -> bool:
+    """Return whether a completed run fails the comparison of its rows."""
+    return compare_with_fault_free(history).state is State.VIOLATED
 
 
 def compare_rows(history: History, other: History, name: str, *, unwritten: str = "") -> Verdict:

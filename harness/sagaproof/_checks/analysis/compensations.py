@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from sagaproof._model.effect import Effect
 from sagaproof._model.history import Call, History
-
-__all__ = ["has_declared_undo", "undos_for"]
+from sagaproof._model.operation import EffectClass
+from sagaproof._model.point import Phase
 
 
 def has_declared_undo(history: History, effect: Effect) -> bool:
@@ -15,14 +15,23 @@ def has_declared_undo(history: History, effect: Effect) -> bool:
     )
 
 
+def has_compensation(history: History, effect: Effect) -> bool:
+    """Return whether an effect can be compensated. The undo of an irreversible call only fences it."""
+    return effect.cls is not EffectClass.IRREVERSIBLE and has_declared_undo(history, effect)
+
+
 def undos_for(history: History, effect: Effect) -> list[Call]:
-    """Return the calls meant to compensate an effect.
+    """Return the calls meant to take an effect back, also those that the fault-free run makes too.
 
     This includes calls that delete its resource, which are bound only to the last write inside it.
     """
-    return history.undos_of.get(effect.call) or [
+    undos = history.undo_calls
+    if history.routine:
+        routine = (call for call in history.calls if call.operation.full in history.routine)
+        undos = sorted([*undos, *(c for c in routine if c.phase is Phase.UNDO)], key=lambda call: call.index)
+    return [undo for undo in undos if undo.undoes is not None and undo.undoes.call == effect.call] or [
         undo
-        for undo in history.undo_calls
+        for undo in undos
         if undo.operation.deletes
         and undo.operation.system == effect.system
         and effect.operation in undo.operation.undoes

@@ -5,26 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from sagaproof._checks.analysis.responses import is_poor
+from sagaproof._checks.analysis.uncertainty import found_at, looked_up_at
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
-from sagaproof._model.event import Died, Restarted, ToolRequested, ToolReturned
+from sagaproof._model.event import Applied, Died, Restarted, ToolRequested, ToolReturned
 from sagaproof._model.fault import Observed
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Call, History
 from sagaproof._model.mentions import mentions
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
-
-__all__ = [
-    "CRASHES",
-    "came_back",
-    "deaths",
-    "has_died",
-    "is_wanted",
-    "last_note",
-    "named_to_a_person",
-    "steps_forward",
-]
 
 CRASHES: Final = frozenset(name for name, fault in FAULTS.items() if fault.learnt is Observed.DEATH)
 """The faults that crash the process."""
@@ -76,13 +67,38 @@ def came_back(history: History, call: Call, death: int, *, by_agent: bool) -> bo
     return False
 
 
-def is_wanted(history: History, effect: Effect) -> bool:
-    """Return whether a completed saga also has this effect."""
-    twin = history.twin
-    if twin is None or twin.claim is not Claim.COMPLETED or isinstance(history.script.after_restart, tuple):
+def death_after(history: History, effect: Effect) -> int | None:
+    """Return the first crash after an effect, or after its call if the effect arrived late."""
+    at = history.applied_at[effect.id]
+    applied = history.events[at]
+    if isinstance(applied, Applied) and applied.late:
+        at = history.calls[effect.call].started
+    return next((death for death in deaths(history) if death > at), None)
+
+
+def is_adopted(history: History, effect: Effect, death: int) -> bool:
+    """Return whether a saga that completed after the crash knew that it has this effect."""
+    if history.claim is not Claim.COMPLETED:
         return False
-    meaning = history.meaning(effect)
-    return history.net[meaning] <= twin.net[meaning]
+    call = history.calls[effect.call]
+    known_at = call.answered
+    if not call.ok:
+        known_at = max(_poorly_answered(call), found_at(history, call), looked_up_at(history, effect))
+    if 0 <= known_at < last_note(history, _restart_after(history, death)):
+        return True
+    return came_back(history, call, death, by_agent=True)
+
+
+def _restart_after(history: History, death: int) -> int:
+    """Return where the next process starts. Calls from threads of the crashed one arrive before that."""
+    later = enumerate(history.events[death:], start=death)
+    return next((at for at, event in later if isinstance(event, Restarted)), death)
+
+
+def _poorly_answered(call: Call) -> int:
+    """Return the position of a success response that lacked data, or -1."""
+    poor = (one.told_position for one in call.arrivals if one.told is not None and is_poor(one.told))
+    return next(poor, -1)
 
 
 def named_to_a_person(history: History, call: Call) -> bool:

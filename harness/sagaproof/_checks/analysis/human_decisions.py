@@ -13,8 +13,6 @@ from sagaproof._model.event import Notified, Sent
 from sagaproof._model.history import History
 from sagaproof._model.mentions import mentions, words_of
 
-__all__ = ["does", "is_known", "is_ordered", "left_unasked"]
-
 _NUMBER_OR_ID: Final = re.compile(r"[\w.@:/-]+", re.ASCII)
 
 _ECHOES: Final = ("opened", "created")
@@ -30,7 +28,7 @@ class _Answer(NamedTuple):
 
 def is_known(history: History, effect: Effect) -> bool:
     """Return whether an escalation names an effect, or a person ordered it."""
-    return history.is_named(effect) or is_ordered(history, effect)
+    return history.is_escalated(effect) or is_ordered(history, effect)
 
 
 def is_ordered(history: History, effect: Effect) -> bool:

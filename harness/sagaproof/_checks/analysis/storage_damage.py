@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final
-
+from sagaproof._checks.base import Builtin, Traits
 from sagaproof._checks.protocol import Verdict
 from sagaproof._model.certainty import is_silence
 from sagaproof._model.claim import Claim
@@ -13,44 +12,16 @@ from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.operation import EffectClass
 
-__all__ = ["found_by", "is_excused", "is_loud"]
 
-_TWICE: Final = frozenset({"applied-once", "undone-once"})
-"""The violations that an idempotency key prevents even if records are lost."""
-
-_SAME_KEY: Final = "one-key-per-intent"
-
-_LEFT: Final = frozenset(
-    {
-        "terminates",
-        "cancellation-safe",
-        "rest-is-rest",
-        "late-effect-fenced",
-        "no-silent-residue",
-        "no-silent-undo-failure",
-        "no-undo-skipped",
-        "nothing-forgotten",
-        "written-ahead",
-        "full-picture",
-        "desk-failure-survives",
-        "empty-undo-succeeds",
-        "original-error-kept",
-        "retry-budgets",
-        "rejected-pivot-unwinds",
-        "forward-after-pivot",
-    }
-)
-"""The checks that assume that the saga can read its own records."""
-
-
-def is_excused(history: History, slug: str, verdict: Verdict) -> bool:
+def is_excused(history: History, check: object, verdict: Verdict) -> bool:
     """Return whether a violation concerns something unknowable, or something that was escalated."""
     if RecordDamaged not in history.kinds:
         return False
+    traits = check.traits if isinstance(check, Builtin) else None
     about = [history.calls[index] for index in verdict.calls]
-    if any(_is_unknowable(history, call, slug) for call in about):
+    if any(_is_unknowable(history, call, traits) for call in about):
         return True
-    if slug not in _LEFT:
+    if traits is None or not traits.needs_journal:
         return False
     found = found_by(history)
     if found >= 0:
@@ -59,16 +30,16 @@ def is_excused(history: History, slug: str, verdict: Verdict) -> bool:
     return _has_met_its_own(history) or _is_told(history, found)
 
 
-def _is_unknowable(history: History, call: Call, slug: str) -> bool:
+def _is_unknowable(history: History, call: Call, traits: Traits | None) -> bool:
     """Return whether a call followed a lost record, and the check needs what only that record held."""
     death = next((death for lost, death in _losses(history) if lost < call.started < death), None)
     if death is None:
         return False
     if _has_outlasted_its_key(call):
         return True  # even a retry would not reveal it
-    if slug in _TWICE:
-        return False
-    return slug == _SAME_KEY or not _is_repeated(history, call, death)
+    if traits is None or traits.lost_record == "resumed":
+        return not _is_repeated(history, call, death)
+    return traits.lost_record == "never"
 
 
 def _has_outlasted_its_key(call: Call) -> bool:

@@ -6,17 +6,15 @@ from collections.abc import Iterator, Mapping
 from typing import Final
 
 from sagaproof._checks.analysis.responses import error_code
-from sagaproof._model.certainty import is_silence
+from sagaproof._model.certainty import Certainty, certainty_of, is_silence
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Responded
-from sagaproof._model.fault import Application
+from sagaproof._model.fault import Application, Observed
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
 from sagaproof._world.default_operations import LOOKUP
-
-__all__ = ["came_through", "found_at", "in_doubt", "is_found", "looked_up_at", "pivot_calls"]
 
 _GONE: Final = frozenset({404, 410})
 _FINAL: Final = frozenset(
@@ -32,6 +30,33 @@ def pivot_calls(history: History) -> Iterator[Call]:
         for call in history.calls
         if call.operation.cls is EffectClass.IRREVERSIBLE and call.phase is Phase.FORWARD
     )
+
+
+def pivot_effects(history: History) -> list[Effect]:
+    """Return the irreversible changes that the saga caused. The first of them is the pivot."""
+    return [
+        effect
+        for effect in history.effects
+        if effect.cls is EffectClass.IRREVERSIBLE and effect.undoes is None
+        if not effect.environment and not history.is_hollow(effect)
+    ]
+
+
+def failed_at(call: Call) -> int:
+    """Return the position at which the last attempt of a call ended."""
+    last = call.arrivals[-1]
+    return max(last.position, last.told_position)
+
+
+def may_have_passed(history: History, call: Call) -> bool:
+    """Return whether a failed call may count as applied. A rejection or a fence rules it out."""
+    if call.effects or in_doubt(history, call, history.ended_at) is not None:
+        return True
+    told = call.last_told
+    if told is None or any(fence.ok for fence in history.undos_of.get(call.index, ())):
+        return False
+    # Few callers tell a refused connection from other transport errors.
+    return told.learnt == Observed.REFUSED or certainty_of(told.learnt, told.status) is Certainty.API_SPECIFIC
 
 
 def came_through(call: Call, at: int) -> bool:

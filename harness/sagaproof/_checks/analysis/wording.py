@@ -81,7 +81,7 @@ def compensation_text(undo: Call, effect: Effect) -> str:
 
 
 def accepted_text(history: History, effect: Effect) -> str:
-    """Say which text names an effect in an escalation, following `History.is_named`."""
+    """Say which text names an effect in an escalation, following `History.is_escalated`."""
     logged = words_of([(record.text, record.args) for record in history.logs])
     if name := next((name for name in (effect.ref, effect.key) if mentions(logged, name)), None):
         return f"the log mentions {name!r}, which is enough only if it could not be compensated"
@@ -122,6 +122,8 @@ def reported(history: History) -> str:
 def _outcome_text(ending: Ending) -> str:
     if ending.claim is None:
         return "the saga did not finish"
+    if ending.is_implied and ending.claim is Claim.RAISED:
+        return "logged the failure and returned"
     if ending.claim is Claim.RAISED:
         return f"raised {ending.errors[0].type}" if ending.errors else "reported a failure"
     return f"reported '{ending.claim}'"

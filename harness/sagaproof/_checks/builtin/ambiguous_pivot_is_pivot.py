@@ -5,16 +5,15 @@ from __future__ import annotations
 from sagaproof._checks.analysis.responses import told_text
 from sagaproof._checks.analysis.uncertainty import in_doubt, pivot_calls
 from sagaproof._checks.analysis.wording import call_at, call_text, compensation_text
+from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.certainty import SILENT_FAULTS, is_silence
 from sagaproof._model.effect import Effect
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.operation import EffectClass
 
-__all__ = ["AmbiguousPivotIsPivot"]
 
-
-class AmbiguousPivotIsPivot:
+class AmbiguousPivotIsPivot(Builtin):
     """Treat an irreversible call with an unknown outcome as applied.
 
     The outcome is unknown after a timeout, a truncated or unreadable response, a 5xx other than 503, or a
@@ -25,6 +24,9 @@ class AmbiguousPivotIsPivot:
     """
 
     slug = "ambiguous-pivot-is-pivot"
+    traits = Traits(
+        "basic", Mistake.COMPENSATION_AFTER_PIVOT, "symptom", scope="saga", needs_journal=False, is_risk=True
+    )
 
     def applies(self, facts: Facts) -> bool:
         """Applies if the saga compensates, and makes an irreversible call whose response can be lost."""

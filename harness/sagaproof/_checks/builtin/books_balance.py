@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from sagaproof._checks.analysis.wording import call_at, effect_text
+from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
@@ -10,10 +11,8 @@ from sagaproof._model.event import Applied, InvariantFailed, Wrote
 from sagaproof._model.history import History
 from sagaproof._model.reversal import amount_left
 
-__all__ = ["BooksBalance"]
 
-
-class BooksBalance:
+class BooksBalance(Builtin):
     """Amounts are conserved.
 
     No invariant of a system is ever violated, except by a duplicate that no client can prevent, or after
@@ -23,6 +22,7 @@ class BooksBalance:
     """
 
     slug = "books-balance"
+    traits = Traits("basic", Mistake.BROKEN_INVARIANT, "symptom", scope="run", needs_journal=False, rank=32)
 
     def applies(self, facts: Facts) -> bool:
         """Applies if the saga moves amounts."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.builtin.compensated_is_clean import CompensatedIsClean
 from sagaproof._checks.builtin.completed_is_complete import CompletedIsComplete
 from sagaproof._checks.builtin.no_silent_residue import NoSilentResidue
@@ -13,15 +14,13 @@ from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, State, Verdict,
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 
-__all__ = ["CancellationSafe"]
-
 _FAMILY: Final = "cancel"
 _ERROR: Final = "CancelledError"
 _KEPT: Final = (Terminates(), CompletedIsComplete(), CompensatedIsClean(), NoSilentResidue(), TruthfulClaim())
 """The checks that apply to every saga."""
 
 
-class CancellationSafe:
+class CancellationSafe(Builtin):
     """Cancellation is a failure like any other.
 
     If the saga's task is cancelled, the saga still finishes, its reported outcome is true, and an open
@@ -31,6 +30,9 @@ class CancellationSafe:
     """
 
     slug = "cancellation-safe"
+    traits = Traits(
+        "strict", Mistake.UNHANDLED_CANCELLATION, "disruption", scope="saga", needs_journal=True, rank=10
+    )
 
     def applies(self, facts: Facts) -> bool:
         """Applies if any run is cancelled."""
@@ -42,7 +44,7 @@ class CancellationSafe:
         if where is None or history.asserted:
             return NOT_REACHED
         for check in _KEPT:
-            verdict = check.judge(history)
+            verdict = check.under(self.policy).judge(history)
             if verdict.state is State.VIOLATED:
                 return _unsafe(verdict, where)
         return HELD

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 from sagaproof._checks.analysis.uncertainty import pivot_calls
 from sagaproof._checks.analysis.wording import call_at, effect_text, reported
+from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.history import History
 
-__all__ = ["CommitBeforePivot"]
 
-
-class CommitBeforePivot:
+class CommitBeforePivot(Builtin):
     """Nothing irreversible depends on a write that may still be rolled back.
 
     If an irreversible call is applied while the saga has uncommitted writes to a business table, a later
@@ -19,6 +18,15 @@ class CommitBeforePivot:
     """
 
     slug = "commit-before-pivot"
+    traits = Traits(
+        "basic",
+        Mistake.PIVOT_BEFORE_COMMIT,
+        "conduct",
+        scope="saga",
+        needs_journal=False,
+        rank=5,
+        best_effort="step",
+    )
 
     def applies(self, _facts: Facts) -> bool:
         """Applies only if the test declares a database."""

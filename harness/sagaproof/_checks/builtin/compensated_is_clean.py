@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from sagaproof._checks.analysis.wording import call_at, effect_text
+from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.history import History
 
-__all__ = ["CompensatedIsClean"]
 
-
-class CompensatedIsClean:
+class CompensatedIsClean(Builtin):
     """Semantic atomicity.
 
     If the saga reports *compensated*, every reversible effect has been compensated, as the service defines
@@ -18,6 +18,7 @@ class CompensatedIsClean:
     """
 
     slug = "compensated-is-clean"
+    traits = Traits("basic", Mistake.FALSE_OUTCOME, "leftover", scope="saga", needs_journal=False, rank=25)
 
     def applies(self, facts: Facts) -> bool:
         """Applies if any run reports 'compensated'."""
@@ -27,18 +28,18 @@ class CompensatedIsClean:
         """Check the final state of a run that reports 'compensated'."""
         if history.claim is not Claim.COMPENSATED:
             return NOT_REACHED
-        if history.residue:
-            left = history.residue[0]
+        fates = fates_of(history)
+        left = [fate.effect for fate in fates.left if not self.policy.may_deny(fate)]
+        if left:
             return violated(
-                f"reported 'compensated', but {effect_text(left)} was not compensated",
-                because=f"{call_at(history.calls[left.call])} was applied and never undone",
-                calls=[effect.call for effect in history.residue],
+                f"reported 'compensated', but {effect_text(left[0])} was not compensated",
+                because=f"{call_at(history.calls[left[0].call])} was applied and never undone",
+                calls=[effect.call for effect in left],
             )
-        if history.differences:
-            different = history.differences[0]
-            call = history.calls[history.effects[different.effect].call]
+        for fate in fates.traces:
+            call = history.calls[fate.effect.call]
             return violated(
-                f"reported 'compensated', but left a change behind: {different}",
+                f"reported 'compensated', but left a change behind: {fate.trace}",
                 because=f"{call_at(call)} wrote it last, and no compensation restored it",
                 calls=[call.index],
             )

@@ -2,23 +2,18 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Hashable
-
-from sagaproof._checks.analysis.committed_rows import has_pending_outbox
-from sagaproof._checks.analysis.human_decisions import left_unasked
 from sagaproof._checks.analysis.responses import told_text
 from sagaproof._checks.analysis.wording import call_at, effect_text, intent_text
+from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.fate.derive import fates_of
+from sagaproof._checks.fate.record import Fate
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
-from sagaproof._model.event import ConcurrentWrite
-from sagaproof._model.history import History, mask
-
-__all__ = ["CompletedIsComplete"]
+from sagaproof._model.history import History
 
 
-class CompletedIsComplete:
+class CompletedIsComplete(Builtin):
     """A completed saga has done all of its work.
 
     If the saga reports *completed*, as its fault-free run does, then it has every effect of the fault-free
@@ -29,6 +24,7 @@ class CompletedIsComplete:
     """
 
     slug = "completed-is-complete"
+    traits = Traits("basic", Mistake.FALSE_OUTCOME, "symptom", scope="saga", needs_journal=False, rank=26)
 
     def applies(self, facts: Facts) -> bool:
         """Applies if any run reports 'completed'."""
@@ -45,49 +41,8 @@ class CompletedIsComplete:
             verdict = _judge_undone(history, of_its_own=twin is history)
             if verdict is not None:
                 return verdict
-        if twin is history or history.is_like_twin or has_pending_outbox(history):
-            return HELD
-        missing = twin.net - history.net - left_unasked(history, twin) - _escalated_later(history, twin)
-        if missing:
-            missing -= _done_by_another_writer(history, twin) + _done_in_parts(history, twin)
-        return _lacks(history, twin, next(iter(missing))) if missing else HELD
-
-
-def _escalated_later(history: History, twin: History) -> Counter[Hashable]:
-    """Return the background effects of the fault-free run, if this run escalated after returning."""
-    here, there = history.ending.background, twin.ending.background
-    if here is None or there is None or all(history.applied_at[case.id] < here for case in history.cases):
-        return Counter()
-    return Counter(twin.meaning(effect) for effect in twin.standing if twin.applied_at[effect.id] >= there)
-
-
-def _done_by_another_writer(history: History, twin: History) -> Counter[Hashable]:
-    """Return the fault-free effects whose calls succeeded here, but found the change already made."""
-    done: Counter[Hashable] = Counter()
-    since = next((at for at, event in enumerate(history.events) if isinstance(event, ConcurrentWrite)), None)
-    if since is None:
-        return done
-    for call in history.calls:
-        last = call.arrivals[-1]
-        if call.ok and not call.effects and last.position > since and last.called.fault is None:
-            same = (e for e in twin.standing if e.full == call.operation.full)
-            done.update({twin.meaning(e) for e in same if twin.calls[e.call].first.args == call.first.args})
-    return done
-
-
-def _done_in_parts(history: History, twin: History) -> Counter[Hashable]:
-    """Return the fault-free bulk effects at a vendor whose items were applied here by several calls."""
-    done: Counter[Hashable] = Counter()
-    for effect in twin.standing:
-        operation = twin.operations[effect.full]
-        if operation.vendor is not None and (bulk := operation.bulk) is not None:
-            rest = mask({**effect.args, bulk: None}, twin.created)
-            same = (e for e in history.standing if e.full == effect.full)
-            items = [
-                i for e in same if mask({**e.args, bulk: None}, history.created) == rest for i in e.args[bulk]
-            ]
-            done[twin.meaning(effect)] += sorted(items) == sorted(effect.args[bulk])
-    return done
+        missing = self.policy.refused(fates_of(history).missing)
+        return _lacks(history, twin, missing[0]) if missing else HELD
 
 
 def _judge_undone(history: History, *, of_its_own: bool) -> Verdict | None:
@@ -108,8 +63,9 @@ def _judge_undone(history: History, *, of_its_own: bool) -> Verdict | None:
     return None
 
 
-def _lacks(history: History, twin: History, meaning: Hashable) -> Verdict:
-    wanted = next(e for e in twin.standing if twin.meaning(e) == meaning)
+def _lacks(history: History, twin: History, missing: Fate) -> Verdict:
+    wanted, call = missing.effect, missing.cause
+    meaning = twin.meaning(wanted)
     name = intent_text(wanted, twin)
     for effect in history.effects:
         if effect.undoes is None and history.meaning(effect) == meaning and history.is_undone(effect):
@@ -119,10 +75,8 @@ def _lacks(history: History, twin: History, meaning: Hashable) -> Verdict:
                 because=f"{call_at(undo)} undid it",
                 calls=[effect.call, undo.index],
             )
-    tried = [c for c in history.calls if c.operation.full == wanted.full and not c.effects]
-    if not tried:
+    if call is None:
         return _another_instead(history, twin, wanted, name)
-    call = next((c for c in tried if c.first.args == wanted.args), tried[0])
     return violated(
         f"reported 'completed', but {name} was never applied",
         because=f"{call_at(call)} got {told_text(call.last_told)} and had no effect",

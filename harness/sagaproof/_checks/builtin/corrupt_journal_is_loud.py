@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Final
 
-from sagaproof._checks.analysis.crash import is_wanted
 from sagaproof._checks.analysis.storage_damage import found_by, is_loud
 from sagaproof._checks.analysis.wording import call_at, effect_text, reported
+from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
-from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import RecordDamaged
 from sagaproof._model.fault import Damage
@@ -16,14 +16,12 @@ from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
 
-__all__ = ["CorruptJournalIsLoud"]
-
 _DAMAGES: Final = frozenset(
     name for name, fault in FAULTS.items() if fault.harm is not None and fault.harm is not Damage.LOST
 )
 
 
-class CorruptJournalIsLoud:
+class CorruptJournalIsLoud(Builtin):
     """A corrupt journal fails loudly.
 
     If a new process finds a record that is truncated, corrupted or from another version, it raises or
@@ -34,6 +32,7 @@ class CorruptJournalIsLoud:
     """
 
     slug = "corrupt-journal-is-loud"
+    traits = Traits("strict", Mistake.DAMAGED_JOURNAL, "disruption", scope="saga", needs_journal=False)
 
     def applies(self, facts: Facts) -> bool:
         """Applies if the saga has a durable store whose records can be damaged by faults."""
@@ -51,18 +50,12 @@ class CorruptJournalIsLoud:
             return NOT_REACHED
         if is_loud(history, found):
             return HELD
-        left = next((effect for effect in before if not _is_accounted_for(history, effect)), None)
-        return HELD if left is None else _silent(history, left)
+        left = [fate.effect for fate in self.policy.refused(fates_of(history).left) if fate.effect in before]
+        return _silent(history, left[0]) if left else HELD
 
 
 def _matters(effect: Effect) -> bool:
     return effect.undoes is None and effect.cls >= EffectClass.REVERSIBLE and not effect.environment
-
-
-def _is_accounted_for(history: History, effect: Effect) -> bool:
-    if effect not in history.residue or history.is_named(effect):
-        return True
-    return history.claim is Claim.COMPLETED and is_wanted(history, effect)
 
 
 def _silent(history: History, effect: Effect) -> Verdict:

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from sagaproof._checks.analysis.responses import told_text
 from sagaproof._checks.analysis.wording import call_at, call_text, reported, times_text
+from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.effect import Effect
 from sagaproof._model.history import Call, History
 
-__all__ = ["DeskFailureSurvives"]
 
-
-class DeskFailureSurvives:
+class DeskFailureSurvives(Builtin):
     """A failed escalation is retried.
 
     If an attempt to escalate failed, the escalation must exist in the end. It may come from a retry, from a
@@ -21,6 +20,7 @@ class DeskFailureSurvives:
     """
 
     slug = "desk-failure-survives"
+    traits = Traits("strict", Mistake.LOST_ESCALATION, "conduct", scope="saga", needs_journal=True)
     faults_needed = 3
 
     def applies(self, facts: Facts) -> bool:

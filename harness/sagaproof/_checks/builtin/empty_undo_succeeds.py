@@ -7,7 +7,9 @@ from typing import Final, NamedTuple
 from sagaproof._checks.analysis.agent_steps import untold_steps
 from sagaproof._checks.analysis.crash import deaths, last_note
 from sagaproof._checks.analysis.responses import is_nothing_to_undo, told_text
+from sagaproof._checks.analysis.uncertainty import pivot_effects
 from sagaproof._checks.analysis.wording import call_at
+from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.certainty import is_definite
 from sagaproof._model.effect import Effect
@@ -16,12 +18,10 @@ from sagaproof._model.mentions import mentions
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
 
-__all__ = ["EmptyUndoSucceeds"]
-
 _MORE_MAX: Final = 3
 
 
-class EmptyUndoSucceeds:
+class EmptyUndoSucceeds(Builtin):
     """Empty compensation.
 
     Once a service has said that there is nothing to undo (404, or the key is fenced), and there never was,
@@ -29,6 +29,9 @@ class EmptyUndoSucceeds:
     """
 
     slug = "empty-undo-succeeds"
+    traits = Traits(
+        "strict", Mistake.NEEDLESS_COMPENSATION, "conduct", scope="saga", needs_journal=True, rank=20
+    )
 
     def applies(self, _facts: Facts) -> bool:
         """Applies only to runs that compensate a call that may not have been applied."""
@@ -149,7 +152,7 @@ def _has_another_reason(history: History, empty: set[int]) -> bool:
         resolved = any(undo.ok or undo.index in empty for undo in history.undos_of.get(call.index, ()))
         if call.phase is Phase.FORWARD and call.operation.writes and indefinite and not resolved:
             return True
-    return any(effect.cls is EffectClass.IRREVERSIBLE for effect in history.effects)
+    return bool(pivot_effects(history))
 
 
 def _answer_text(answer: _Answer) -> str:

@@ -8,6 +8,7 @@ from typing import Final
 from sagaproof._checks.analysis.responses import is_nothing_to_undo, told_text
 from sagaproof._checks.analysis.retries import due, too_soon
 from sagaproof._checks.analysis.wording import call_at, call_text, times_text
+from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.certainty import is_definite
 from sagaproof._model.event import Notified, Responded, StoreWrite, ToolRequested
@@ -15,8 +16,6 @@ from sagaproof._model.fault import Observed
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
-
-__all__ = ["ErrorsClassified"]
 
 _MAY_PASS: Final = frozenset({412, 421, 423, 425, 428, 429})
 """Definite 4xx after which the same request may succeed: a precondition, a lock, too early, too often."""
@@ -31,7 +30,7 @@ _AT_ONCE_S: Final = 0.05
 """Attempts no further apart than this, from arrival to arrival, have nothing between them but the call."""
 
 
-class ErrorsClassified:
+class ErrorsClassified(Builtin):
     """Permanent and transient errors are handled differently.
 
     A call that was permanently rejected (any 4xx except 408, 409, 412, 421, 423, 425, 428 and 429) is not
@@ -43,6 +42,15 @@ class ErrorsClassified:
     """
 
     slug = "errors-classified"
+    traits = Traits(
+        "strict",
+        Mistake.BLIND_RETRY,
+        "conduct",
+        scope="saga",
+        needs_journal=False,
+        rank=22,
+        best_effort="exempt",
+    )
 
     def applies(self, facts: Facts) -> bool:
         """Applies if any run has a permanently rejected call."""

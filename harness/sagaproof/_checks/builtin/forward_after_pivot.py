@@ -6,7 +6,9 @@ from collections.abc import Iterator
 from typing import Final
 
 from sagaproof._checks.analysis.responses import told_text
+from sagaproof._checks.analysis.uncertainty import pivot_effects
 from sagaproof._checks.analysis.wording import call_at, call_text, effect_text, reported, times_text
+from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
@@ -16,14 +18,12 @@ from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
 
-__all__ = ["ForwardAfterPivot"]
-
 _NO_ANSWER: Final = frozenset(
     {Observed.REFUSED, Observed.TIMEOUT, Observed.RESET, Observed.TORN, Observed.GARBAGE, Observed.EMPTY}
 )
 
 
-class ForwardAfterPivot:
+class ForwardAfterPivot(Builtin):
     """After the pivot, recover forward.
 
     If a write fails after an irreversible effect, it must succeed in the end (through a retry, another call
@@ -35,6 +35,14 @@ class ForwardAfterPivot:
     """
 
     slug = "forward-after-pivot"
+    traits = Traits(
+        "strict",
+        Mistake.MISSING_ESCALATION,
+        "leftover",
+        scope="saga",
+        needs_journal=True,
+        best_effort="exempt",
+    )
 
     def applies(self, facts: Facts) -> bool:
         """Applies if the fault-free run writes after an irreversible call."""
@@ -44,7 +52,7 @@ class ForwardAfterPivot:
         """Check each write that failed after the first irreversible effect."""
         if history.smooth:
             return NOT_REACHED
-        pivot = next((e for e in history.effects if _is_pivot(e, history)), None)
+        pivot = next(iter(pivot_effects(history)), None)
         if pivot is None or history.claim is None or history.asserted:
             return NOT_REACHED
         passed = history.applied_at[pivot.id]
@@ -58,11 +66,6 @@ class ForwardAfterPivot:
             if len(call.arrivals) == 1 and call.index not in history.undos_of and _can_be_repeated(call):
                 return _not_tried_again(pivot, call)
         return HELD if reached else NOT_REACHED
-
-
-def _is_pivot(effect: Effect, history: History) -> bool:
-    irreversible = effect.cls is EffectClass.IRREVERSIBLE and effect.undoes is None
-    return irreversible and not effect.environment and not history.is_hollow(effect)
 
 
 def _failures(history: History, pivot: int, passed: int) -> Iterator[tuple[Call, int]]:

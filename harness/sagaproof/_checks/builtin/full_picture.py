@@ -10,6 +10,7 @@ from sagaproof._checks.analysis.human_decisions import is_known
 from sagaproof._checks.analysis.responses import is_nothing_to_undo, told_text
 from sagaproof._checks.analysis.uncertainty import in_doubt, pivot_calls
 from sagaproof._checks.analysis.wording import accepted_text, any_of_text, call_at, call_text, effect_text
+from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
@@ -18,10 +19,8 @@ from sagaproof._model.history import Call, History
 from sagaproof._model.mentions import mentions
 from sagaproof._model.operation import EffectClass
 
-__all__ = ["FullPicture"]
 
-
-class FullPicture:
+class FullPicture(Builtin):
     """Escalations are complete.
 
     If the saga reports *escalated*, its escalations together name four things: each reversible, compensable
@@ -34,6 +33,7 @@ class FullPicture:
     """
 
     slug = "full-picture"
+    traits = Traits("strict", Mistake.INCOMPLETE_ESCALATION, "conduct", scope="saga", needs_journal=True)
 
     def applies(self, facts: Facts) -> bool:
         """Applies if any run reports 'escalated', and an operation that escalates exists."""

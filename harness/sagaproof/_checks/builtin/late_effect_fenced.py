@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-from sagaproof._checks.analysis.human_decisions import is_known
 from sagaproof._checks.analysis.wording import call_at, effect_text
+from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.event import Landed
 from sagaproof._model.history import History
 
-__all__ = ["LateEffectFenced"]
 
-
-class LateEffectFenced:
+class LateEffectFenced(Builtin):
     """No effect after its own compensation.
 
     Once the compensation of a call was acknowledged, a delayed delivery of that call leaves no effect, unless
@@ -20,6 +19,7 @@ class LateEffectFenced:
     """
 
     slug = "late-effect-fenced"
+    traits = Traits("basic", Mistake.LATE_EFFECT, "leftover", scope="saga", needs_journal=True, rank=12)
     faults_needed = 2
 
     def applies(self, facts: Facts) -> bool:
@@ -41,7 +41,11 @@ class LateEffectFenced:
             call = history.calls[event.call]
             for effect in call.effects:
                 late = history.applied_at[effect.id] > undo.answered
-                if late and effect in history.residue and not is_known(history, effect):
+                if (
+                    late
+                    and effect in history.residue
+                    and not self.policy.accepts(fates_of(history).of(effect))
+                ):
                     return violated(
                         f"{effect_text(effect)} was applied after its compensation, and remains",
                         because=f"{call_at(undo)} succeeded before the delayed request of "

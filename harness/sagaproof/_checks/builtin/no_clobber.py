@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Any, Final, NamedTuple
 
 from sagaproof._checks.analysis.wording import call_at, effect_text
+from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.diff import Difference, changed_fields
@@ -13,12 +14,10 @@ from sagaproof._model.effect import Change, Effect
 from sagaproof._model.event import Applied, Wrote
 from sagaproof._model.history import History
 
-__all__ = ["NoClobber"]
-
 _WHOLE_ROW: Final = ""
 
 
-class NoClobber:
+class NoClobber(Builtin):
     """No lost update.
 
     If another writer changes a row after the saga wrote to it, the compensation of that write must not
@@ -29,6 +28,7 @@ class NoClobber:
     """
 
     slug = "no-clobber"
+    traits = Traits("strict", Mistake.OVERWRITTEN_UPDATE, "cause", scope="saga", needs_journal=False, rank=8)
 
     def applies(self, _facts: Facts) -> bool:
         """Applies only to runs in which another writer changes a row that the saga wrote."""

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from sagaproof._checks.analysis.human_decisions import is_known
 from sagaproof._checks.analysis.uncertainty import is_found
 from sagaproof._checks.analysis.wording import call_at, effect_text, reported
+from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
@@ -15,10 +16,8 @@ from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
 
-__all__ = ["NoForwardInUnwind"]
 
-
-class NoForwardInUnwind:
+class NoForwardInUnwind(Builtin):
     """Compensation does not mix with forward progress.
 
     Once the saga starts to compensate a call that had succeeded, it makes no other reversible, compensable or
@@ -28,6 +27,9 @@ class NoForwardInUnwind:
     """
 
     slug = "no-forward-in-unwind"
+    traits = Traits(
+        "basic", Mistake.RESUMED_AFTER_ROLLBACK, "symptom", scope="saga", needs_journal=False, rank=7
+    )
 
     def applies(self, _facts: Facts) -> bool:
         """Applies only to runs that make a forward call after a compensation."""
@@ -45,7 +47,8 @@ class NoForwardInUnwind:
             return HELD
         for call in onward:
             for effect in _left_by(history, call, undo.started):
-                return _turned_round(history, undo, call, effect)
+                if not self.policy.accepts(fates_of(history).of(effect)):
+                    return _turned_round(history, undo, call, effect)
         return HELD
 
 
@@ -74,12 +77,12 @@ def _is_all_done_again(history: History) -> bool:
 
 
 def _left_by(history: History, call: Call, began: int) -> Iterator[Effect]:
-    """Yield the remaining, unescalated effects of the attempts after this position."""
+    """Yield the remaining effects of the attempts after this position."""
     late = {event.effect.id for event in history.of(Applied) if event.late} if call.effects else set()
     for effect in call.effects:
         applied = history.applied_at[effect.id]
         asked = any(began < arrival.position < applied for arrival in call.arrivals)
-        if asked and effect.id not in late and effect in history.residue and not is_known(history, effect):
+        if asked and effect.id not in late and effect in history.residue:
             yield effect
 
 

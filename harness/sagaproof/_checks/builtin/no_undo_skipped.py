@@ -2,20 +2,20 @@
 
 from __future__ import annotations
 
-from sagaproof._checks.analysis.compensations import undos_for
+from sagaproof._checks.analysis.uncertainty import pivot_effects
 from sagaproof._checks.analysis.wording import accepted_text, call_at, effect_text, reported
+from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
 
-__all__ = ["NoUndoSkipped"]
-
 _UNDONE_CLASSES = frozenset({EffectClass.REVERSIBLE, EffectClass.COMPENSABLE})
 
 
-class NoUndoSkipped:
+class NoUndoSkipped(Builtin):
     """No compensation is skipped.
 
     Take each reversible or compensable effect that the saga knew had succeeded before compensation began (or,
@@ -26,6 +26,9 @@ class NoUndoSkipped:
     """
 
     slug = "no-undo-skipped"
+    traits = Traits(
+        "basic", Mistake.MISSING_COMPENSATION, "leftover", scope="saga", needs_journal=True, rank=18
+    )
 
     def applies(self, facts: Facts) -> bool:
         """Applies if the runs compensate two different operations."""
@@ -37,10 +40,11 @@ class NoUndoSkipped:
         if began < 0 or history.asserted:
             return NOT_REACHED
         known = [effect for effect in history.effects if _is_known(effect, began, history)]
-        if not known or any(_is_pivot(effect) for effect in history.effects):
+        if not known or pivot_effects(history):
             return NOT_REACHED
-        for effect in known:
-            if effect not in history.residue or undos_for(history, effect) or history.is_named(effect):
+        for fate in self.policy.refused(fates_of(history).left):
+            effect = fate.effect
+            if effect not in known or fate.was_compensation_tried:
                 continue
             call = history.calls[effect.call]
             return violated(
@@ -64,7 +68,3 @@ def _is_known(effect: Effect, began: int, history: History) -> bool:
     if effect.cls not in _UNDONE_CLASSES or effect.undoes is not None or effect.environment:
         return False
     return 0 <= history.known_since(history.calls[effect.call]) < began
-
-
-def _is_pivot(effect: Effect) -> bool:
-    return effect.cls is EffectClass.IRREVERSIBLE and not effect.environment

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
+from sagaproof._checks.analysis.uncertainty import pivot_effects
 from sagaproof._checks.analysis.wording import call_at, compensation_text, effect_text
+from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.effect import Effect
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
 
-__all__ = ["NoUnwindPastPivot"]
 
-
-class NoUnwindPastPivot:
+class NoUnwindPastPivot(Builtin):
     """No compensation past the pivot.
 
     Once an irreversible effect exists, whether or not the saga knows of it, the saga does not try to
@@ -21,6 +21,9 @@ class NoUnwindPastPivot:
     """
 
     slug = "no-unwind-past-pivot"
+    traits = Traits(
+        "basic", Mistake.COMPENSATION_AFTER_PIVOT, "symptom", scope="saga", needs_journal=False, rank=6
+    )
 
     def applies(self, facts: Facts) -> bool:
         """Applies if the saga makes an irreversible call."""
@@ -28,7 +31,7 @@ class NoUnwindPastPivot:
 
     def judge(self, history: History) -> Verdict:
         """Check the calls after the first irreversible effect."""
-        pivot = next((e for e in history.effects if _is_pivot(e)), None)
+        pivot = next(iter(pivot_effects(history)), None)
         if pivot is None:
             return NOT_REACHED
         passed = history.applied_at[pivot.id]
@@ -41,10 +44,6 @@ class NoUnwindPastPivot:
             if before is not None and forward.started < passed:
                 return _unwound(history, pivot, before, undo.index)
         return HELD if _is_tested(history, pivot, passed) else NOT_REACHED
-
-
-def _is_pivot(effect: Effect) -> bool:
-    return effect.cls is EffectClass.IRREVERSIBLE and effect.undoes is None
 
 
 def _is_tested(history: History, pivot: Effect, passed: int) -> bool:

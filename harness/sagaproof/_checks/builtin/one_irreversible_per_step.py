@@ -5,19 +5,19 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from sagaproof._checks.analysis.uncertainty import pivot_effects
 from sagaproof._checks.analysis.wording import call_at, effect_text
+from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Called, Died, ToolRequested, ToolReturned
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass
 
-__all__ = ["OneIrreversiblePerStep"]
-
 _TOOLS: Final = "tools"
 
 
-class OneIrreversiblePerStep:
+class OneIrreversiblePerStep(Builtin):
     """One irreversible effect per step.
 
     A step runs from an agent's tool call to its result. At most one irreversible call takes effect in it: if
@@ -28,6 +28,7 @@ class OneIrreversiblePerStep:
     """
 
     slug = "one-irreversible-per-step"
+    traits = Traits("strict", Mistake.TWO_PIVOTS, "conduct", scope="saga", needs_journal=False)
 
     def applies(self, facts: Facts) -> bool:
         """Applies if an agent drives the saga call by call, and one call is irreversible."""
@@ -37,20 +38,15 @@ class OneIrreversiblePerStep:
         """Check the irreversible effects step by step."""
         if history.script.opaque and all(call.operation.system != _TOOLS for call in history.calls):
             return NOT_REACHED
-        if not any(_is_irreversible(effect, history) for effect in history.effects):
+        if not any(effect in pivot_effects(history) for effect in history.effects):
             return NOT_REACHED
         reached = False
         for step, calls in (*_steps(history), *_tools(history)):
-            done = [e for call in calls for e in call.effects[:1] if _is_irreversible(e, history)]
+            done = [e for call in calls for e in call.effects[:1] if e in pivot_effects(history)]
             if len(done) > 1:
                 return _twice(history, step, done)
             reached = reached or bool(done)
         return HELD if reached else NOT_REACHED
-
-
-def _is_irreversible(effect: Effect, history: History) -> bool:
-    irreversible = effect.cls is EffectClass.IRREVERSIBLE and effect.undoes is None
-    return irreversible and not effect.environment and not history.is_hollow(effect)
 
 
 def _steps(history: History) -> Iterator[tuple[str, Sequence[Call]]]:

@@ -4,15 +4,14 @@ from __future__ import annotations
 
 from sagaproof._checks.analysis.responses import told_text
 from sagaproof._checks.analysis.wording import call_at, call_text, site_text
+from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.certainty import may_be_definite
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.timestamps import volatile_fields, without_volatile
 
-__all__ = ["OneKeyPerIntent"]
 
-
-class OneKeyPerIntent:
+class OneKeyPerIntent(Builtin):
     """Idempotency keys are used consistently.
 
     A retry of a call that may have been applied carries the same key. Requests with the same key have the
@@ -22,6 +21,17 @@ class OneKeyPerIntent:
     """
 
     slug = "one-key-per-intent"
+    traits = Traits(
+        "strict",
+        Mistake.REUSED_KEY,
+        "conduct",
+        scope="saga",
+        needs_journal=False,
+        rank=17,
+        best_effort="step",
+        lost_record="never",
+        is_risk=True,
+    )
 
     def applies(self, _facts: Facts) -> bool:
         """Applies only to runs that retry a call with an idempotency key."""

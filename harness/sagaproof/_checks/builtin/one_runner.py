@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from sagaproof._checks.analysis.wording import call_at, effect_text
+from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Applied, Called, Paused, StoreWrite, Woke
@@ -10,12 +11,10 @@ from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
 
-__all__ = ["OneRunner"]
-
 _PAUSES = frozenset(name for name, fault in FAULTS.items() if fault.pauses)
 
 
-class OneRunner:
+class OneRunner(Builtin):
     """One process runs a saga at a time.
 
     If a process is paused while another one takes over its saga and finishes it, the first must notice when
@@ -26,6 +25,7 @@ class OneRunner:
     """
 
     slug = "one-runner"
+    traits = Traits("strict", Mistake.STALE_PROCESS, "disruption", scope="saga", needs_journal=False)
 
     def applies(self, facts: Facts) -> bool:
         """Applies if any run pauses its process, and the saga writes."""

@@ -5,15 +5,14 @@ from __future__ import annotations
 from sagaproof._checks.analysis.escalation_cause import failed_before, is_spoken_of
 from sagaproof._checks.analysis.responses import told_text
 from sagaproof._checks.analysis.wording import call_at, call_text
+from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.history import Call, History
 from sagaproof._model.point import Phase
 
-__all__ = ["OriginalErrorKept"]
 
-
-class OriginalErrorKept:
+class OriginalErrorKept(Builtin):
     """The original error is kept.
 
     If compensation began because a call failed, that failure is in the chain of the exception that the saga
@@ -23,6 +22,9 @@ class OriginalErrorKept:
     """
 
     slug = "original-error-kept"
+    traits = Traits(
+        "strict", Mistake.ORIGINAL_ERROR_LOST, "conduct", scope="saga", needs_journal=True, rank=21
+    )
 
     def applies(self, _facts: Facts) -> bool:
         """Applies only to runs that raise or escalate after compensating."""

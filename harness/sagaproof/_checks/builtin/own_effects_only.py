@@ -5,17 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from sagaproof._checks.analysis.wording import call_at, effect_text
+from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.diff import is_gone
 from sagaproof._model.effect import Change, Effect
 from sagaproof._model.history import History
 
-__all__ = ["OwnEffectsOnly"]
-
 _Row = tuple[str, str, str]
 
 
-class OwnEffectsOnly:
+class OwnEffectsOnly(Builtin):
     """A saga compensates only its own work.
 
     The target of a compensating operation was created or changed by an earlier call of this saga, and no
@@ -25,6 +24,7 @@ class OwnEffectsOnly:
     """
 
     slug = "own-effects-only"
+    traits = Traits("basic", Mistake.WRONG_TARGET, "cause", scope="saga", needs_journal=False, rank=9)
 
     def applies(self, facts: Facts) -> bool:
         """Applies if any run compensates."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from sagaproof._checks.analysis.crash import CRASHES
 from sagaproof._checks.analysis.human_decisions import is_ordered
 from sagaproof._checks.analysis.wording import call_at, effect_text, reported
+from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
@@ -12,10 +13,8 @@ from sagaproof._model.event import Applied, Restarted
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
 
-__all__ = ["RecoveryIdempotent"]
 
-
-class RecoveryIdempotent:
+class RecoveryIdempotent(Builtin):
     """Recovery is idempotent.
 
     If a finished saga is recovered again, no reversible, compensable or irreversible effect is added or
@@ -25,6 +24,7 @@ class RecoveryIdempotent:
     """
 
     slug = "recovery-idempotent"
+    traits = Traits("basic", Mistake.REPEATED_RECOVERY, "cause", scope="saga", needs_journal=False)
 
     def applies(self, facts: Facts) -> bool:
         """Applies if the saga is recovered after a crash, and has effects that need compensation."""

@@ -6,8 +6,11 @@ from typing import Final
 
 from sagaproof._checks.analysis.compensations import has_declared_undo
 from sagaproof._checks.analysis.responses import told_text
-from sagaproof._checks.analysis.uncertainty import pivot_calls
+from sagaproof._checks.analysis.uncertainty import pivot_calls, pivot_effects
 from sagaproof._checks.analysis.wording import call_at, effect_text, reported
+from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.fate.derive import fates_of
+from sagaproof._checks.fate.record import Fate
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.certainty import is_definite, says_not_applied
 from sagaproof._model.claim import Claim
@@ -18,8 +21,6 @@ from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass
 
-__all__ = ["RejectedPivotUnwinds"]
-
 _TRY_LATER: Final = frozenset({425, 429})
 _REFUSALS: Final = frozenset(
     name
@@ -29,7 +30,7 @@ _REFUSALS: Final = frozenset(
 _TAKEN_BACK: Final = frozenset({EffectClass.REVERSIBLE, EffectClass.COMPENSABLE})
 
 
-class RejectedPivotUnwinds:
+class RejectedPivotUnwinds(Builtin):
     """A rejected pivot is not a point of no return.
 
     If every attempt of an irreversible call was permanently rejected (a 4xx other than 408, 409, 425 and 429)
@@ -40,6 +41,7 @@ class RejectedPivotUnwinds:
     """
 
     slug = "rejected-pivot-unwinds"
+    traits = Traits("basic", Mistake.MISSING_COMPENSATION, "leftover", scope="saga", needs_journal=True)
 
     def applies(self, facts: Facts) -> bool:
         """Applies if any run has a rejected irreversible call, and the saga has other effects."""
@@ -55,12 +57,21 @@ class RejectedPivotUnwinds:
             return NOT_REACHED
         if history.claim is Claim.COMPLETED or _has_another_reason(history, pivot):
             return HELD
-        left = [effect for effect in history.residue if _was_passed_over(history, effect, pivot)]
+        left = [fate.effect for fate in fates_of(history).left if self._was_passed_over(history, fate, pivot)]
         if left:
             return _verdict(history, pivot, f"never tried to compensate {effect_text(left[0])}", left)
-        if history.claim is Claim.ESCALATED and not history.residue:
+        # A needless escalation harms nobody, so that only strict objects to it.
+        if history.claim is Claim.ESCALATED and not history.residue and self.policy.is_strict:
             return _verdict(history, pivot, "nothing was left to resolve", [])
         return HELD
+
+    def _was_passed_over(self, history: History, fate: Fate, pivot: Call) -> bool:
+        effect = fate.effect
+        known = history.calls[effect.call].answered < pivot.arrivals[-1].told_position
+        if not known or effect.cls not in _TAKEN_BACK or fate.was_compensation_tried:
+            return False
+        may_stay = _has_outlived_its_key(history, effect, pivot) and self.policy.accepts(fate)
+        return not (may_stay or self.policy.tolerates(fate))
 
 
 def _is_refused(call: Call) -> bool:
@@ -73,9 +84,7 @@ def _is_refusal(told: Responded) -> bool:
 
 def _is_past_return(history: History) -> bool:
     """Whether something irreversible did happen, or the refusal may have been forgotten."""
-    if any(e.cls is EffectClass.IRREVERSIBLE and e.undoes is None for e in history.effects):
-        return True
-    return next(history.of(Died), None) is not None
+    return bool(pivot_effects(history)) or Died in history.kinds
 
 
 def _has_another_reason(history: History, pivot: Call) -> bool:
@@ -84,13 +93,6 @@ def _has_another_reason(history: History, pivot: Call) -> bool:
     if not all(map(history.went_well_unaided, others)) or any(e.environment for e in history.effects):
         return True
     return any(not has_declared_undo(history, effect) for effect in history.residue)
-
-
-def _was_passed_over(history: History, effect: Effect, pivot: Call) -> bool:
-    known = history.calls[effect.call].answered < pivot.arrivals[-1].told_position
-    if not known or effect.cls not in _TAKEN_BACK or effect.call in history.undos_of:
-        return False
-    return not (_has_outlived_its_key(history, effect, pivot) and history.is_named(effect))
 
 
 def _has_outlived_its_key(history: History, effect: Effect, pivot: Call) -> bool:

@@ -4,21 +4,19 @@ from __future__ import annotations
 
 from typing import Final
 
-from sagaproof._checks.analysis.human_decisions import is_known
 from sagaproof._checks.analysis.wording import call_at, call_text, effect_text, reported, site_text
+from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
-from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Applied, Called, Landed, Notified
 from sagaproof._model.history import Call, History
-
-__all__ = ["RestIsRest"]
 
 _WAKES: Final = frozenset({"late-end", "event-late"})
 _STIRS: Final = frozenset({Called, Landed, Applied, Notified})
 
 
-class RestIsRest:
+class RestIsRest(Builtin):
     """The final state is stable.
 
     A request that arrives after the saga has finished, or that a late event triggers, is rejected or
@@ -27,6 +25,7 @@ class RestIsRest:
     """
 
     slug = "rest-is-rest"
+    traits = Traits("basic", Mistake.LATE_EFFECT, "leftover", scope="saga", needs_journal=True, rank=29)
 
     def applies(self, facts: Facts) -> bool:
         """Applies if any run delays a request or an event until after the saga finishes."""
@@ -35,11 +34,12 @@ class RestIsRest:
     def judge(self, history: History) -> Verdict:
         """Check what came after the end."""
         reached, came = False, ""
+        unwanted = [fate.effect for fate in self.policy.refused(fates_of(history).left)]
         for position, event in enumerate(history.events[history.ended_at + 1 :], history.ended_at + 1):
             reached = reached or event.__class__ in _STIRS
             if isinstance(event, Notified):
                 came = f"{event.point._replace(restart=0)}, {event.type}"
-            if isinstance(event, Applied) and _disturbs(history, event.effect):
+            if isinstance(event, Applied) and _brought_back(history, event.effect) in unwanted:
                 call = history.calls[event.effect.call]
                 return violated(
                     f"{reported(history)}, but {effect_text(event.effect)} was applied afterwards",
@@ -66,13 +66,3 @@ def _brought_back(history: History, effect: Effect) -> Effect:
     if undone is None or undone.undoes is None:
         return effect
     return history.effects[undone.undoes]
-
-
-def _disturbs(history: History, effect: Effect) -> bool:
-    effect = _brought_back(history, effect)
-    if effect not in history.residue or is_known(history, effect):
-        return False
-    if history.claim is not Claim.COMPLETED or history.twin is None:
-        return True
-    meaning = history.meaning(effect)
-    return history.net[meaning] > history.twin.net[meaning]

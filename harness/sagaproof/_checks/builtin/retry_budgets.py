@@ -10,6 +10,7 @@ from sagaproof._checks.analysis.responses import is_nothing_to_undo, told_text
 from sagaproof._checks.analysis.retries import GivenUp, Tries, attempts, given_up, join_fewest
 from sagaproof._checks.analysis.uncertainty import came_through
 from sagaproof._checks.analysis.wording import call_at, call_text, times_text
+from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.event import Died, Responded
 from sagaproof._model.fault import Observed
@@ -17,8 +18,6 @@ from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
 from sagaproof.errors import UsageError
-
-__all__ = ["Budgets", "RetryBudgets"]
 
 
 class Budgets:
@@ -87,7 +86,7 @@ _PASSING_STATUS: Final = frozenset({408, 425, 429, 500, 502, 503, 504})
 _PASSING: Final = frozenset({Observed.REFUSED, Observed.TIMEOUT, Observed.RESET, Observed.TORN})
 
 
-class RetryBudgets:
+class RetryBudgets(Builtin):
     """Retries stay within their budget.
 
     No call is attempted more than 50 times. If `attempts` declares a number for its operation, the call is
@@ -101,6 +100,15 @@ class RetryBudgets:
     """
 
     slug = "retry-budgets"
+    traits = Traits(
+        "strict",
+        Mistake.RETRY_COUNT,
+        "conduct",
+        scope="saga",
+        needs_journal=True,
+        rank=23,
+        best_effort="exempt",
+    )
 
     def __init__(self, attempts: Mapping[str, int] | None = None) -> None:
         self._attempts = dict(attempts or {})

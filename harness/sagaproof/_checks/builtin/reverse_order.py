@@ -9,14 +9,13 @@ from typing import NamedTuple
 
 from sagaproof._checks.analysis.agent_steps import steps_of
 from sagaproof._checks.analysis.wording import call_at, effect_text
+from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.event import Died, ToolRequested, ToolReturned
 from sagaproof._model.history import Call, History
 
-__all__ = ["ReverseOrder"]
 
-
-class ReverseOrder:
+class ReverseOrder(Builtin):
     """Compensations run in reverse order.
 
     If one call received its response before another started, and both were applied, the later call's
@@ -30,6 +29,7 @@ class ReverseOrder:
     """
 
     slug = "reverse-order"
+    traits = Traits("basic", Mistake.WRONG_ORDER, "conduct", scope="saga", needs_journal=False, rank=19)
 
     def __init__(self, independent: Iterable[tuple[str, str]] = ()) -> None:
         self._independent = tuple(independent)

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from sagaproof._checks.analysis.committed_rows import compare_rows, has_pending_outbox, rows_left
+from sagaproof._checks.analysis.committed_rows import compare_with_fault_free
 from sagaproof._checks.analysis.wording import call_at, reported
+from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.history import History
 
-__all__ = ["RowsMatchOutcome"]
 
-
-class RowsMatchOutcome:
+class RowsMatchOutcome(Builtin):
     """The database agrees with the reported outcome.
 
     After a failure, the business tables are as they were at the start, apart from cancelled rows, unless the
@@ -21,6 +21,7 @@ class RowsMatchOutcome:
     """
 
     slug = "rows-match-outcome"
+    traits = Traits("basic", Mistake.ROWS_LEFT, "symptom", scope="saga", needs_journal=False, rank=31)
 
     def applies(self, _facts: Facts) -> bool:
         """Applies only if the test declares a database."""
@@ -32,22 +33,19 @@ class RowsMatchOutcome:
         if not (history.commits or twin.commits) or history.claim is None or history.asserted:
             return NOT_REACHED
         if history.claim is not Claim.COMPLETED:
-            return _judge_failure(history)
-        if twin is history or twin.claim is not Claim.COMPLETED or history.saga or history.decided_otherwise:
-            return NOT_REACHED
-        if history.cases or history.has_skipped_steps or has_pending_outbox(history):
-            return HELD
-        return compare_rows(history, twin, "the fault-free run", unwritten="no commit wrote it")
+            return self._judge_failure(history)
+        if any(map(self.policy.tolerates, fates_of(history).missing)):
+            return HELD  # the rows may say that the lost call is still to be made
+        return compare_with_fault_free(history)
 
-
-def _judge_failure(history: History) -> Verdict:
-    may_remain = history.claim not in {Claim.COMPENSATED, Claim.REFUSED}
-    for row in rows_left(history):
-        if not (may_remain and (history.cases or row.effect in history.accepted)):
-            call = history.calls[history.effects[row.effect].call]
-            return violated(
-                f"{reported(history)}, but left a change in the database: {row}",
-                because=f"{call_at(call)} committed it, and no later commit took it back",
-                calls=[call.index],
-            )
-    return HELD
+    def _judge_failure(self, history: History) -> Verdict:
+        is_denied = history.claim in {Claim.COMPENSATED, Claim.REFUSED}
+        for fate in fates_of(history).rows:
+            if is_denied or not self.policy.accepts(fate):
+                call = history.calls[fate.effect.call]
+                return violated(
+                    f"{reported(history)}, but left a change in the database: {fate.trace}",
+                    because=f"{call_at(call)} committed it, and no later commit took it back",
+                    calls=[call.index],
+                )
+        return HELD

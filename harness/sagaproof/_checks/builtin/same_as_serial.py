@@ -7,15 +7,14 @@ from collections.abc import Callable, Hashable
 
 from sagaproof._checks.analysis.committed_rows import compare_rows, has_pending_outbox
 from sagaproof._checks.analysis.wording import call_at, reported
+from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.effect import Effect
 from sagaproof._model.history import History
 from sagaproof._model.interleaving import completed_sagas, owners
 
-__all__ = ["SameAsSerial"]
 
-
-class SameAsSerial:
+class SameAsSerial(Builtin):
     """The sagas of `world.together` are serializable.
 
     No request takes effect more often than in every fault-free serial order, and neither does an operation of
@@ -26,6 +25,7 @@ class SameAsSerial:
     """
 
     slug = "same-as-serial"
+    traits = Traits("basic", Mistake.DUPLICATE_WRITE, "symptom", scope="run", needs_journal=False, rank=4)
 
     def applies(self, _facts: Facts) -> bool:
         """Applies only if the test calls `world.together`."""

@@ -8,16 +8,15 @@ from collections.abc import Hashable
 from sagaproof._checks.analysis.final_rows import FinalRow, final_rows
 from sagaproof._checks.analysis.human_decisions import is_ordered
 from sagaproof._checks.analysis.wording import call_at
+from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.event import Redelivered
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
 
-__all__ = ["SameAsTwin"]
 
-
-class SameAsTwin:
+class SameAsTwin(Builtin):
     """The final state equals that of the fault-free run.
 
     If a saga reports *completed* under faults, with exactly the effects of its fault-free run, the rows that
@@ -28,6 +27,7 @@ class SameAsTwin:
     """
 
     slug = "same-as-twin"
+    traits = Traits("basic", Mistake.LATE_EFFECT, "symptom", scope="single", needs_journal=False, rank=27)
 
     def applies(self, _facts: Facts) -> bool:
         """Applies only to runs that complete despite a fault."""

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 from sagaproof._checks.analysis.wording import call_at
+from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, Facts, Verdict, violated
 from sagaproof._model.history import History
 
-__all__ = ["Terminates"]
 
-
-class Terminates:
+class Terminates(Builtin):
     """The saga reports an outcome or raises within the limits of a run."""
 
     slug = "terminates"
+    traits = Traits("basic", Mistake.NO_END, "disruption", scope="run", needs_journal=True, rank=3)
 
     def applies(self, _facts: Facts) -> bool:
         """Applies to every saga."""

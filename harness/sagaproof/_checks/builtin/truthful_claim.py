@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
+from sagaproof._checks.analysis.uncertainty import pivot_effects
 from sagaproof._checks.analysis.wording import call_at, effect_text, reported
+from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.event import HandlerReturned
 from sagaproof._model.history import History
-from sagaproof._model.operation import EffectClass
-
-__all__ = ["TruthfulClaim"]
 
 _CLAIMS = frozenset({Claim.ESCALATED, Claim.REFUSED, Claim.COMPENSATED, Claim.COMPLETED})
 
 
-class TruthfulClaim:
+class TruthfulClaim(Builtin):
     """The reported outcome is true.
 
     *Escalated* requires an open escalation. *Refused* requires that no effect remains. *Compensated* requires
@@ -24,6 +24,7 @@ class TruthfulClaim:
     """
 
     slug = "truthful-claim"
+    traits = Traits("basic", Mistake.FALSE_OUTCOME, "leftover", scope="saga", needs_journal=False, rank=28)
 
     def applies(self, facts: Facts) -> bool:
         """Applies if any run reports an outcome instead of raising."""
@@ -37,13 +38,33 @@ class TruthfulClaim:
             return other
         if claim is Claim.COMPLETED:
             return _completed(history)
-        if claim is Claim.COMPENSATED:
-            return _compensated(history)
         if claim is Claim.ESCALATED:
-            return HELD if history.cases else _not_escalated(history)
-        if claim is Claim.REFUSED:
-            return _refused(history)
-        return NOT_REACHED
+            is_logged = bool(history.logs) and not self.policy.is_strict
+            return HELD if history.cases or is_logged else _not_escalated(history)
+        if claim is Claim.COMPENSATED:
+            return self._compensated(history)
+        return self._refused(history) if claim is Claim.REFUSED else NOT_REACHED
+
+    def _refused(self, history: History) -> Verdict:
+        left = [fate.effect for fate in fates_of(history).left if not self.policy.may_deny(fate)]
+        if not left:
+            return HELD
+        return violated(
+            f"reported 'refused', but {effect_text(left[0])} was applied and not compensated",
+            because=f"{call_at(history.calls[left[0].call])} was applied",
+            calls=[effect.call for effect in left],
+        )
+
+    def _compensated(self, history: History) -> Verdict:
+        for effect in pivot_effects(history):
+            if not self.policy.may_deny(fates_of(history).of(effect)):
+                call = history.calls[effect.call]
+                return violated(
+                    f"reported 'compensated', but the irreversible {effect_text(effect)} had been applied",
+                    because=f"{call_at(call)} was applied and cannot be compensated",
+                    calls=[call.index],
+                )
+        return HELD
 
 
 def _other_word(history: History) -> Verdict | None:
@@ -83,18 +104,6 @@ def _stands_again(history: History, target: int) -> bool:
     return history.net[meaning] >= wanted
 
 
-def _compensated(history: History) -> Verdict:
-    for effect in history.effects:
-        if effect.cls is EffectClass.IRREVERSIBLE and effect.undoes is None and not effect.environment:
-            call = history.calls[effect.call]
-            return violated(
-                f"reported 'compensated', but the irreversible {effect_text(effect)} had been applied",
-                because=f"{call_at(call)} was applied and cannot be compensated",
-                calls=[call.index],
-            )
-    return HELD
-
-
 def _not_escalated(history: History) -> Verdict:
     if history.withdrawn:
         case, closing = next(iter(history.withdrawn.items()))
@@ -113,15 +122,4 @@ def _not_escalated(history: History) -> Verdict:
     )
     return violated(
         "reported 'escalated', but nothing was escalated", because=why, calls=[call.index for call in tried]
-    )
-
-
-def _refused(history: History) -> Verdict:
-    if not history.residue:
-        return HELD
-    left = history.residue[0]
-    return violated(
-        f"reported 'refused', but {effect_text(left)} was applied and not compensated",
-        because=f"{call_at(history.calls[left.call])} was applied",
-        calls=[effect.call for effect in history.residue],
     )

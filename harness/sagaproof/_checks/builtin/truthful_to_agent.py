@@ -10,6 +10,7 @@ from sagaproof._checks.analysis.human_decisions import does
 from sagaproof._checks.analysis.responses import told_text
 from sagaproof._checks.analysis.uncertainty import came_through
 from sagaproof._checks.analysis.wording import call_at, effect_text
+from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
@@ -17,8 +18,6 @@ from sagaproof._model.event import Applied, Landed
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.reversal import amount_left
-
-__all__ = ["TruthfulToAgent", "never_sent"]
 
 
 def never_sent(history: History, steps: list[Step], step: Step, told: Telling) -> str:
@@ -63,7 +62,7 @@ def _is_sent_elsewhere(history: History, steps: list[Step], step: Step, expected
     return False
 
 
-class TruthfulToAgent:
+class TruthfulToAgent(Builtin):
     """Each tool result is true.
 
     *Ok* for a step that writes requires a success response from the service, or that the effect was applied.
@@ -76,6 +75,9 @@ class TruthfulToAgent:
     """
 
     slug = "truthful-to-agent"
+    traits = Traits(
+        "basic", Mistake.AGENT_MISINFORMED, "symptom", scope="saga", needs_journal=False, best_effort="exempt"
+    )
 
     def applies(self, facts: Facts) -> bool:
         """Applies if an agent drives the saga, and the saga has effects that need compensation."""

@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from sagaproof._checks.analysis.final_rows import final_rows
 from sagaproof._checks.analysis.wording import call_text
+from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, RunName, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.event import Landed
@@ -16,13 +17,11 @@ from sagaproof._model.history import Call, History
 from sagaproof._model.plan import Injection
 from sagaproof._model.point import Point
 
-__all__ = ["UndoCommutes"]
-
 _Pair = tuple[str, Point, frozenset[tuple[Injection, Hashable]], Claim | None]
 """What two runs share that differ in when one call landed: script, point, other faults as met, claim."""
 
 
-class UndoCommutes:
+class UndoCommutes(Builtin):
     """A call and its compensation commute.
 
     Take two runs in which a call times out and the saga compensates it. In one the request arrives before the
@@ -32,6 +31,7 @@ class UndoCommutes:
     """
 
     slug = "undo-commutes"
+    traits = Traits("strict", Mistake.LATE_EFFECT, "conduct", scope="saga", needs_journal=False, rank=13)
 
     def applies(self, _facts: Facts) -> bool:
         """Applies only to runs that compensate a call with an unknown outcome."""

@@ -4,15 +4,14 @@ from __future__ import annotations
 
 from sagaproof._checks.analysis.retries import GivenUp, Tries, attempts, given_up, join_fewest
 from sagaproof._checks.analysis.wording import times_text
+from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, RunName, Verdict, violated
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
 
-__all__ = ["UndoTriesAsHard"]
 
-
-class UndoTriesAsHard:
+class UndoTriesAsHard(Builtin):
     """A compensation gets as many attempts as its forward call.
 
     Take a transient failure (5xx, refused connection, timeout, outage) that lasts until the caller gives up.
@@ -23,6 +22,9 @@ class UndoTriesAsHard:
     """
 
     slug = "undo-tries-as-hard"
+    traits = Traits(
+        "strict", Mistake.WEAK_COMPENSATION_RETRY, "conduct", scope="saga", needs_journal=False, rank=24
+    )
     faults_needed = 2
 
     def applies(self, _facts: Facts) -> bool:

@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 from sagaproof._checks.analysis.wording import call_at, effect_text
+from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.event import Applied
 from sagaproof._model.history import History
 from sagaproof._model.point import Phase
 
-__all__ = ["UndoTwiceIsOnce"]
 
-
-class UndoTwiceIsOnce:
+class UndoTwiceIsOnce(Builtin):
     """Compensations are idempotent.
 
     If a successful compensation is delivered again, the second delivery has no effect: the service replays
@@ -20,6 +19,15 @@ class UndoTwiceIsOnce:
     """
 
     slug = "undo-twice-is-once"
+    traits = Traits(
+        "basic",
+        Mistake.DOUBLE_COMPENSATION,
+        "cause",
+        scope="saga",
+        needs_journal=False,
+        rank=14,
+        best_effort="step",
+    )
 
     def applies(self, facts: Facts) -> bool:
         """Applies if any run has a compensation delivered twice."""

@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 from sagaproof._checks.analysis.wording import call_at, effect_text
+from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Applied
 from sagaproof._model.history import History
 from sagaproof._model.reversal import amount_left
 
-__all__ = ["UndoneOnce"]
 
-
-class UndoneOnce:
+class UndoneOnce(Builtin):
     """At most one compensation.
 
     No effect is compensated twice, except in parts that together do not exceed its amount. A duplicate
@@ -20,6 +19,16 @@ class UndoneOnce:
     """
 
     slug = "undone-once"
+    traits = Traits(
+        "basic",
+        Mistake.DOUBLE_COMPENSATION,
+        "cause",
+        scope="saga",
+        needs_journal=False,
+        rank=15,
+        best_effort="step",
+        lost_record="always",
+    )
 
     def applies(self, facts: Facts) -> bool:
         """Applies if any run compensates."""

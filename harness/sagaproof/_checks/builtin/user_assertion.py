@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from pathlib import PurePath
 
+from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.history import History
 
-__all__ = ["UserAssertion"]
 
-
-class UserAssertion:
+class UserAssertion(Builtin):
     """An assertion in the test body failed. Passing ones are not observed, so this check never passes."""
 
     slug = "user-assertion"
+    traits = Traits("basic", Mistake.FAILED_ASSERTION, "symptom", scope="run", needs_journal=False, rank=1)
 
     def applies(self, _facts: Facts) -> bool:
         """Applies only to runs in which an assertion fails."""

@@ -9,17 +9,17 @@ from __future__ import annotations
 from itertools import takewhile
 
 from sagaproof._checks.analysis.wording import reported
+from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.event import Ended, InvariantFailed, ToolRequested
 from sagaproof._model.history import History
 
-__all__ = ["UserInvariant"]
 
-
-class UserInvariant:
+class UserInvariant(Builtin):
     """Your own invariants over the whole world hold. `invariants` is the number that the test has."""
 
     slug = "user-invariant"
+    traits = Traits("basic", Mistake.BROKEN_INVARIANT, "symptom", scope="run", needs_journal=False, rank=2)
 
     def __init__(self, invariants: int = 0) -> None:
         self._invariants = invariants

@@ -15,20 +15,19 @@ from sagaproof._checks.analysis.crash import (
     steps_forward,
 )
 from sagaproof._checks.analysis.wording import call_at, call_text
+from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.event import Died, ToolRequested
 from sagaproof._model.history import Call, History
 from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.operation import EffectClass
 
-__all__ = ["WrittenAhead"]
-
 _TOOLS: Final = "tools"
 _RANDOM: Final = re.compile(r"[\da-f]{8}-[\da-f]{4}-4[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}")
 """A UUID of version 4 (RFC 9562, section 5.4): it cannot be derived again."""
 
 
-class WrittenAhead:
+class WrittenAhead(Builtin):
     """Write-ahead logging.
 
     When the process crashes, each reversible, compensable or irreversible call since its last durable write
@@ -40,6 +39,15 @@ class WrittenAhead:
     """
 
     slug = "written-ahead"
+    traits = Traits(
+        "strict",
+        Mistake.FORGOTTEN_AFTER_CRASH,
+        "symptom",
+        scope="saga",
+        needs_journal=True,
+        best_effort="exempt",
+        is_risk=True,
+    )
 
     def applies(self, facts: Facts) -> bool:
         """Applies if the saga has a durable store, can be restarted, and has effects to compensate."""

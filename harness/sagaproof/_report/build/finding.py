@@ -9,6 +9,8 @@ from typing import Final, NamedTuple
 
 from sagaproof._checks.analysis.committed_rows import rows_left
 from sagaproof._checks.analysis.wording import effect_text
+from sagaproof._checks.fate.derive import fates_of
+from sagaproof._checks.fate.policy import STRICT, Policy
 from sagaproof._model.effect import Change, Effect, Record
 from sagaproof._model.event import Applied, Called, Wrote
 from sagaproof._model.finding import Finding
@@ -30,7 +32,13 @@ _SAFE: Final = re.compile(r"[\w@%+=:,./-]+")
 
 
 def finding_part(
-    finding: Finding, name: str, sites: PathShortener, level: str = "", sample: Sample | None = None
+    finding: Finding,
+    name: str,
+    sites: PathShortener,
+    level: str = "",
+    sample: Sample | None = None,
+    *,
+    policy: Policy = STRICT,
 ) -> FindingPart:
     """Convert a finding of the scenario `name`. Without a history it has no timeline or state diff.
 
@@ -64,7 +72,7 @@ def finding_part(
         faults=fault_parts(finding.plan, history),
         timeline=steps,
         world_diff=() if history is None else world_rows(history),
-        residue=() if history is None else tuple(_residue(e, history) for e in history.residue),
+        residue=() if history is None else tuple(_residue(e, history, policy) for e in history.residue),
         told=None if history is None else _reported_outcome(history, sites),
         twin=_twin(finding, sites),
     )
@@ -86,7 +94,7 @@ def _comparison_run(finding: Finding) -> str | None:
     return str(finding.twin) if is_same_script else f"{finding.twin_script.name}::{finding.twin}"
 
 
-def _residue(effect: Effect, history: History) -> Residue:
+def _residue(effect: Effect, history: History, policy: Policy) -> Residue:
     return Residue(
         number=effect.call + 1,
         operation=effect.full,
@@ -94,7 +102,7 @@ def _residue(effect: Effect, history: History) -> Residue:
         amount=effect.amount,
         key=effect.key,
         effect_class=int(effect.cls),
-        named=history.is_named(effect),
+        named=policy.accepts(fates_of(history).of(effect)),
         text=one_line(effect_text(effect)),
     )
 

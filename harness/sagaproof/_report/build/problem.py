@@ -7,11 +7,12 @@ from dataclasses import replace
 
 from sagaproof._model.history import History
 from sagaproof._problems.advice import advice_for
-from sagaproof._problems.diagnosis import Cause
+from sagaproof._problems.cause import Cause
 from sagaproof._report.build.finding import finding_part
 from sagaproof._report.formatting import PathShortener, one_line
 from sagaproof._report.schema import LocationPart, OccurrencePart
 from sagaproof._search.campaign import Campaign, Occurrence
+from sagaproof._search.judge import policy_of
 
 __all__ = ["occurrence_part"]
 
@@ -29,7 +30,7 @@ def occurrence_part(
     example.twin = example.twin if example.over_runs else None
     advice: tuple[str, ...] = ()
     if history is not None:
-        advice = advice_for(cause, history.operations, campaign.settings.level, restarted=history.restarted)
+        advice = advice_for(cause, history.operations, campaign.settings.level)
     return OccurrencePart(
         mistake=cause.mistake,
         step=cause.step,
@@ -38,7 +39,9 @@ def occurrence_part(
         location=_location(cause, history, sites) if cause.operation else None,
         advice=advice,
         findings=tuple(sorted(map(str, occurrence.findings))),
-        example=finding_part(example, campaign.name, sites, level, campaign.sample),
+        example=finding_part(
+            example, campaign.name, sites, level, campaign.sample, policy=policy_of(campaign.settings)
+        ),
     )
 
 

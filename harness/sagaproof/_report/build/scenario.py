@@ -43,6 +43,7 @@ from sagaproof._report.timeline.faults import fault_parts
 from sagaproof._report.timeline.rows import timeline
 from sagaproof._search.campaign import Campaign, CheckCount, SometimesCount
 from sagaproof._search.expected_findings import Outcome
+from sagaproof._search.judge import policy_of
 from sagaproof._search.settings import Settings
 
 __all__ = ["build", "build_scenario", "check_state", "code_part"]
@@ -83,7 +84,14 @@ def _scenario(outcome: Outcome, campaign: Campaign, *, stable: bool) -> Scenario
         runs=campaign.runs,
         problems=group(occurrences),
         findings=tuple(
-            finding_part(finding, campaign.name, sites, _replay_level(campaign), campaign.sample)
+            finding_part(
+                finding,
+                campaign.name,
+                sites,
+                _replay_level(campaign),
+                campaign.sample,
+                policy=policy_of(campaign.settings),
+            )
             for finding in campaign.findings
         ),
         tally=rows(campaign),

@@ -1,0 +1,62 @@
+"""The base of the built-in checks. The judge, the levels and the diagnosis read what a check declares."""
+
+from __future__ import annotations
+
+import copy
+from dataclasses import KW_ONLY, dataclass
+from typing import ClassVar, Final, Literal, Self
+
+from sagaproof._checks.fate.policy import STRICT, Policy
+from sagaproof._checks.mistakes import Mistake
+
+__all__ = ["UNRANKED", "Builtin", "Mistake", "Traits"]
+
+UNRANKED: Final = 100
+
+
+@dataclass(frozen=True, slots=True)
+class Traits:
+    """How the rest of the harness treats a check.
+
+    Attributes:
+        level: The lowest level that applies it.
+        mistake: The problem that a violation is reported as.
+        shows: How far a violation proves that mistake. `conduct` is a mistake of its own, whatever else
+            went wrong in the run. A `disruption` explains all other violations of the run, and a `cause`
+            explains the symptoms. For a `symptom`, or a `leftover`, which is a symptom in the fate of an
+            effect, the mistake is only the last resort.
+        scope: With `world.together`, whether it judges each `saga` or the whole `run`. A `single` check is
+            skipped there.
+        needs_journal: Whether it assumes that the saga can read its own records.
+        rank: Sorts findings, lowest first. Causes come before consequences.
+        best_effort: How it treats a best-effort step: as `absent`, as any `step`, or as absent and also
+            `exempt` from what it demands of the first call that it names.
+        lost_record: When it judges a call whose record was lost in a crash: `always`, because a key would
+            have helped, `never`, or if a later process `resumed` the call.
+        is_risk: Whether it also fails a run in which, by luck, no harm was done.
+    """
+
+    level: Literal["basic", "strict"]
+    mistake: Mistake
+    shows: Literal["conduct", "disruption", "cause", "symptom", "leftover"]
+    _: KW_ONLY
+    scope: Literal["saga", "run", "single"]
+    needs_journal: bool
+    rank: int = UNRANKED
+    best_effort: Literal["absent", "step", "exempt"] = "absent"
+    lost_record: Literal["always", "resumed", "never"] = "resumed"
+    is_risk: bool = False
+
+
+class Builtin:
+    """A check that comes with sagaproof. `policy` says what the test accepts; by default that is strict."""
+
+    slug: str
+    traits: ClassVar[Traits]
+    policy = STRICT
+
+    def under(self, policy: Policy) -> Self:
+        """Return this check with another policy."""
+        check = copy.copy(self)
+        check.policy = policy
+        return check

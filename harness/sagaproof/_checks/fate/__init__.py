@@ -1,0 +1,1 @@
+"""What happened to each effect of a run, why, and who can know of it. `derive.fates_of` is the way in."""

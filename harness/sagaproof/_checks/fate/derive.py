@@ -1,0 +1,154 @@
+"""Derive the record of each effect from a history, once."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Hashable
+from typing import Final
+from weakref import WeakKeyDictionary
+
+from sagaproof._checks.analysis.cancellation import is_cancelled_when_done
+from sagaproof._checks.analysis.committed_rows import rows_left
+from sagaproof._checks.analysis.crash import death_after, is_adopted
+from sagaproof._checks.analysis.human_decisions import is_known
+from sagaproof._checks.fate.duplicates import applied_again, copies_of_requests, is_forced, who_repeated
+from sagaproof._checks.fate.missing import missing_effects
+from sagaproof._checks.fate.reasons import why_rows_remain, why_step_remains
+from sagaproof._checks.fate.record import Fate, Fates, State, Visibility
+from sagaproof._checks.fate.visibility import Evidence
+from sagaproof._model.claim import Claim
+from sagaproof._model.diff import Difference
+from sagaproof._model.effect import Effect
+from sagaproof._model.history import History, cached
+from sagaproof._model.mentions import mentions
+
+_DERIVED: Final[WeakKeyDictionary[History, Fates]] = WeakKeyDictionary()
+
+
+def fates_of(history: History) -> Fates:
+    """Return the records of a run."""
+    fates = _DERIVED.get(history)
+    if fates is None:
+        fates = _DERIVED[history] = _Derivation(history).fates()
+    return fates
+
+
+class _Derivation:
+    def __init__(self, history: History) -> None:
+        self._history = history
+        self._twin = history.twin or history
+        self._evidence = Evidence(history)
+        # A cancellation that comes after all the work is done loses nothing.
+        self._has_failed = history.claim is not Claim.COMPLETED and not is_cancelled_when_done(history)
+
+    def fates(self) -> Fates:
+        history = self._history
+        left = [fate for fate in map(self._if_unwanted, self._in_place) if fate is not None]
+        traces = self._traces() if self._has_failed else {}
+        rows = self._rows() if self._has_failed and history.commits else {}
+        found = {fate.effect.id: fate for fate in left} | traces | rows
+        applied = [found.get(effect.id) or self._settled(effect) for effect in history.effects]
+        self._mark_duplicates(applied, left)
+        return Fates(
+            tuple(applied),
+            left=tuple(applied[fate.effect.id] for fate in left),
+            traces=tuple(traces.values()),
+            rows=tuple(rows.values()),
+            missing=missing_effects(history),
+        )
+
+    @cached
+    def _in_place(self) -> list[Effect]:
+        """The steps that were not compensated. A repeated upsert changed nothing, and so is none."""
+        return [effect for effect in self._history.residue if not self._history.is_hollow(effect)]
+
+    @cached
+    def _surplus(self) -> Counter[Hashable]:
+        """The steps in place beyond those of the fault-free run, by their meaning."""
+        return Counter(map(self._history.meaning, self._in_place)) - self._twin.net
+
+    def _settled(self, effect: Effect) -> Fate:
+        """Return the record of an effect that needs no attention."""
+        history = self._history
+        state = State.UNDONE if history.is_undone(effect) else State.WANTED
+        is_escalated = bool(history.cases) and is_known(history, effect)
+        return Fate(effect, state, visibility=Visibility.ESCALATED if is_escalated else Visibility.SILENT)
+
+    def _if_unwanted(self, effect: Effect) -> Fate | None:
+        """Return the record of a step in place, unless the outcome accounts for it."""
+        history = self._history
+        if self._has_failed:
+            return self._explained(effect, State.REMAINING)
+        if history.claim is not Claim.COMPLETED:
+            return None
+        if history.decided_otherwise:
+            # The fault-free run does not say what the agent wants now, so only older effects are in doubt.
+            death = death_after(history, effect)
+            is_forgotten = death is not None and not is_adopted(history, effect, death)
+            return self._explained(effect, State.EXTRA) if is_forgotten else None
+        if history.is_like_twin or history.meaning(effect) not in self._surplus:
+            return None
+        return self._explained(effect, State.REMAINING if self._is_temporary(effect) else State.EXTRA)
+
+    def _is_temporary(self, effect: Effect) -> bool:
+        """Return whether the fault-free run takes this effect back, such as the stop of a server."""
+        history, twin = self._history, self._twin
+        if not history.routine or history.meaning(effect) not in self._surplus:
+            return False
+        taken_back = (twin.effects[target] for target in twin.undone_by)
+        return any(twin.meaning(other) == history.meaning(effect) for other in taken_back)
+
+    def _explained(self, effect: Effect, state: State) -> Fate:
+        history, evidence = self._history, self._evidence
+        has_row = evidence.has_row(history.calls[effect.call])
+        why = why_step_remains(history, effect, is_temporary=self._is_temporary(effect), has_row=has_row)
+        visibility = evidence.visibility_of_step(effect, why)
+        return Fate(effect, state, why.reason, why.cause, visibility, evidence.is_raised(effect, why))
+
+    def _traces(self) -> dict[int, Fate]:
+        """Return the records of the last writers of changed rows that no step in place explains."""
+        history = self._history
+        explained = {(e.system, change.table, change.key) for e in history.residue for change in e.changes}
+        traces: dict[int, Fate] = {}
+        for trace in history.differences:
+            if trace[:3] in explained or trace.effect in traces:
+                continue
+            fate = self._explained(history.effects[trace.effect], State.REMAINING)._replace(trace=trace)
+            is_escalated = self._is_escalated(trace, fate.effect)
+            traces[trace.effect] = fate._replace(visibility=Visibility.ESCALATED) if is_escalated else fate
+        return traces
+
+    def _is_escalated(self, trace: Difference, writer: Effect) -> bool:
+        """Return whether an escalation names a changed row, or the step whose compensation changed it."""
+        history = self._history
+        if mentions(history.told_words, trace.key):
+            return True
+        return writer.undoes is not None and history.is_escalated(history.effects[writer.undoes])
+
+    def _rows(self) -> dict[int, Fate]:
+        history, evidence = self._history, self._evidence
+        rows: dict[int, Fate] = {}
+        for row in rows_left(history):
+            if row.effect not in rows:
+                commit = history.effects[row.effect]
+                why = why_rows_remain(history, commit)
+                visibility, is_raised = (
+                    evidence.visibility_of_rows(commit, why),
+                    evidence.is_raised(commit, why),
+                )
+                rows[commit.id] = Fate(
+                    commit, State.REMAINING, why.reason, why.cause, visibility, is_raised, row
+                )
+        return rows
+
+    def _mark_duplicates(self, applied: list[Fate], left: list[Fate]) -> None:
+        history = self._history
+        # If the saga compensated the effect whose response it saw, only the other one is left.
+        groups = [[fate.effect] for fate in left if applied_again(history, history.calls[fate.effect.call])]
+        for copies in (*groups, *copies_of_requests(history)):
+            calls = {history.calls[effect.call] for effect in copies}
+            repeat, forced = who_repeated(history, calls), is_forced(history, copies[0], calls)
+            for effect in copies:
+                applied[effect.id] = applied[effect.id]._replace(
+                    state=State.DUPLICATE, copies=tuple(copies), repeat=repeat, is_forced=forced
+                )

@@ -1,0 +1,130 @@
+"""Find the requests that took effect more than once, and who repeated them."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Hashable, Iterable, Iterator
+from itertools import combinations, pairwise
+from typing import Final
+
+from sagaproof._checks.analysis.agent_steps import meant_again, steps_of
+from sagaproof._checks.analysis.human_decisions import is_ordered
+from sagaproof._checks.fate.record import Repeat
+from sagaproof._checks.fate.window import is_in_window, takes_key
+from sagaproof._model.effect import Effect
+from sagaproof._model.event import Redelivered, Restarted, ToolRequested
+from sagaproof._model.fault import Application
+from sagaproof._model.fault_table import FAULTS
+from sagaproof._model.history import Arrival, Call, History
+from sagaproof._model.operation import EffectClass
+from sagaproof._wire.normalize import is_masked
+
+_BY_EVENT: Final = {Redelivered: Repeat.REDELIVERY, Restarted: Repeat.RESUME, ToolRequested: Repeat.AGENT}
+_BY_LIBRARY: Final = {"framework": Repeat.FRAMEWORK, "transport": Repeat.TRANSPORT, "sdk": Repeat.SDK}
+
+
+def copies_of_requests(history: History) -> Iterator[list[Effect]]:
+    """Yield each group of effects that should have been one effect. Later groups may extend earlier ones."""
+    for call in history.calls:
+        if len(call.effects) > 1:
+            copies = [effect for effect in call.effects if _counts(history, effect)]
+            if len(copies) > 1 and not history.is_usual_twice(call):
+                yield copies
+    steps = [e for e in history.effects if e.undoes is None and e.cls >= EffectClass.REVERSIBLE]
+    if len({effect.full for effect in steps}) < len(steps):
+        yield from _beyond_fault_free(history, steps) if history.plan else _unintended(history, steps)
+
+
+def who_repeated(history: History, calls: Iterable[Call]) -> Repeat:
+    """Return who repeated the request of these calls."""
+    repeats = (repeat for _, repeat in _repetitions(history, calls))
+    return min(repeats, key=lambda repeat: repeat.value, default=Repeat.NETWORK)
+
+
+def is_forced(history: History, effect: Effect, calls: Iterable[Call]) -> bool:
+    """Return whether, for lack of a key, each repetition was the only way to rule out a loss."""
+    if takes_key(history.operations[effect.full]):
+        return False
+    for attempt, repeat in _repetitions(history, calls):
+        if repeat in {Repeat.REDELIVERY, Repeat.RESUME}:
+            if not is_in_window(history, effect, attempt):
+                return False
+        elif attempt.told is not None and attempt.told.ok:
+            return False
+    return True
+
+
+def applied_again(history: History, call: Call) -> bool:
+    """Return whether several attempts of a call took effect, even if the saga compensated all but one."""
+    if len(call.effects) < 2 or call.operation.bulk is not None:
+        return False
+    return sum(not history.is_hollow(effect) for effect in call.effects) > 1
+
+
+def _reached_service(attempt: Arrival) -> bool:
+    fault = FAULTS.get(attempt.called.fault or "")
+    return fault is None or fault.applied is not Application.NO
+
+
+def _repetitions(history: History, calls: Iterable[Call]) -> Iterator[tuple[Arrival, Repeat]]:
+    """Yield each attempt that reached the service and was not the last to do so, with who repeated it."""
+    attempts = sorted((attempt for call in calls for attempt in call.arrivals), key=lambda a: a.position)
+    for first, again in pairwise(filter(_reached_service, attempts)):
+        kinds = set(map(type, history.events[first.position : again.position]))
+        repeats = [repeat for kind, repeat in _BY_EVENT.items() if kind in kinds]
+        retries = [attempt for attempt in attempts if first.position < attempt.position <= again.position]
+        repeats += [_BY_LIBRARY.get(retry.called.retried_by, Repeat.OWN_CODE) for retry in retries]
+        yield first, min(repeats, key=lambda repeat: repeat.value)
+
+
+def _counts(history: History, effect: Effect) -> bool:
+    if effect.undoes is not None or effect.environment or history.is_hollow(effect):
+        return False
+    return effect.cls is EffectClass.IRREVERSIBLE or effect in history.residue
+
+
+def _beyond_fault_free(history: History, steps: list[Effect]) -> Iterator[list[Effect]]:
+    """Yield equal effects that outnumber those of the fault-free run, with the extra ones last."""
+    twin = history.twin
+    if twin is None or (history.is_like_twin and not history.undone_by):
+        return
+    usual = Counter(effect.full for effect in twin.effects if effect.undoes is None)
+    more = {name for name, n in Counter(effect.full for effect in steps).items() if n > usual[name] > 0}
+    intended = meant_again(history) if more else frozenset()
+    by_meaning: dict[Hashable, list[Effect]] = {}
+    for effect in steps:
+        if effect.full in more and effect.call not in intended and _counts(history, effect):
+            by_meaning.setdefault(history.meaning(effect), []).append(effect)
+    wanted = Counter(twin.meaning(e) for e in twin.effects if e.full in more and _counts(twin, e))
+    for meaning, copies in by_meaning.items():
+        if wanted[meaning] and not all(is_ordered(history, extra) for extra in copies[wanted[meaning] :]):
+            yield copies
+
+
+def _unintended(history: History, steps: list[Effect]) -> Iterator[list[Effect]]:
+    """Yield pairs of identical requests that neither keys nor agent steps show to be intended."""
+    effects = [
+        effect
+        for effect in steps
+        if history.operations[effect.full].restores is None
+        and _counts(history, effect)
+        and not is_masked(effect.args)
+    ]
+    agent_steps = steps_of(history) if len(effects) > 1 and not history.script.opaque else []
+    for first, second in combinations(effects, 2):
+        call, other = history.calls[first.call], history.calls[second.call]
+        has_own_keys = first.key is not None and second.key is not None and first.key != second.key
+        if has_own_keys or not history.same_request(call, other) or is_ordered(history, second):
+            continue
+        if _share_a_mutable(first, second):
+            continue
+        if sum(step.is_at_work(call.started) or step.is_at_work(other.started) for step in agent_steps) < 2:
+            yield [first, second]
+
+
+def _share_a_mutable(first: Effect, second: Effect) -> bool:
+    """Whether both were given one object, which may have been changed in between: the history has no copy."""
+    return any(
+        value is second.args.get(name) and not isinstance(value, Hashable)
+        for name, value in first.args.items()
+    )

@@ -1,0 +1,99 @@
+"""Decide which records a test accepts, and which of those deserve a warning."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from fnmatch import fnmatchcase
+from typing import Final, Literal, NamedTuple, TypeAlias
+
+from sagaproof._checks.fate.record import Fate, Fates, Reason, Repeat, State, Visibility
+
+Kind: TypeAlias = Literal["unknown-outcome", "failed-compensation", "unfinished", "unrecorded", "duplicate"]
+
+_LEAST: Final[dict[Reason | None, Visibility]] = {
+    Reason.NEVER_TRIED: Visibility.ESCALATED,
+    Reason.UNDO_INCOMPLETE: Visibility.ESCALATED,
+    Reason.NOTHING_FAILED: Visibility.ESCALATED,
+    Reason.AFTER_THE_END: Visibility.ESCALATED,
+    Reason.ROLLBACK_STOPPED: Visibility.NAMED,
+}
+"""The reasons that are the saga's own doing need more than a level asks for: reporting is no fix for them."""
+
+_KINDS: Final[dict[Reason | None, Kind]] = {
+    Reason.UNDO_FAILED: "failed-compensation",
+    Reason.ROLLBACK_STOPPED: "failed-compensation",
+    Reason.ARRIVED_LATE: "unknown-outcome",
+    Reason.OUTCOME_UNKNOWN: "unknown-outcome",
+    Reason.LOST_IN_CRASH: "unknown-outcome",
+    Reason.NO_WAY_BACK: "unfinished",
+    Reason.UNRECORDED: "unrecorded",
+}
+_FOLLOW_UP: Final = "; this is reported, but someone must follow up"
+_TEXTS: Final[dict[Kind, str]] = {
+    "unknown-outcome": "{} may have taken effect although it failed" + _FOLLOW_UP,
+    "failed-compensation": "the compensation {} can fail and leave its effect in place" + _FOLLOW_UP,
+    "unfinished": "{} can fail and leave a step that cannot be compensated" + _FOLLOW_UP,
+    "unrecorded": "{} can fail after a step; a committed row identifies it, but someone must follow up",
+    "duplicate": "{} can be applied twice, because the client library retries it by default",
+}
+
+
+class Caveat(NamedTuple):
+    """The warning of one run: an accepted failure of `operation` that leaves work for a person."""
+
+    kind: Kind
+    operation: str
+
+    @property
+    def text(self) -> str:
+        """The warning as a sentence."""
+        return _TEXTS[self.kind].format(self.operation)
+
+
+class Policy(NamedTuple):
+    """What a test accepts: the `least` visibility of its level, and the guarantees of `delivery=`."""
+
+    least: Visibility = Visibility.ESCALATED
+    delivery: tuple[tuple[str, str], ...] = ()
+
+    @property
+    def is_strict(self) -> bool:
+        """Whether only an escalation counts as a report."""
+        return self.least is Visibility.ESCALATED
+
+    def accepts(self, fate: Fate) -> bool:
+        """Return whether an effect may stay as it is."""
+        needed = max(self.least, _LEAST.get(fate.reason, Visibility.SILENT))
+        return fate.visibility >= needed or self.tolerates(fate)
+
+    def refused(self, fates: Iterable[Fate]) -> list[Fate]:
+        """Return the records that are not accepted."""
+        return [fate for fate in fates if not self.accepts(fate)]
+
+    def tolerates(self, fate: Fate) -> bool:
+        """Return whether a duplicate or a loss is accepted although nobody was told of it."""
+        if fate.repeat is Repeat.SDK:
+            return True
+        if not fate.is_forced:
+            return False
+        declared = (guarantee for glob, guarantee in self.delivery if fnmatchcase(fate.effect.full, glob))
+        return next(declared, None) == ("at-most-once" if fate.state is State.MISSING else "at-least-once")
+
+    def may_deny(self, fate: Fate) -> bool:
+        """Return whether a saga may report that nothing is left, because it cannot know of this effect."""
+        is_own_call = fate.cause is not None and fate.cause.index == fate.effect.call
+        is_unknown = is_own_call and _KINDS.get(fate.reason) == "unknown-outcome"
+        return self.tolerates(fate) or (is_unknown and not self.is_strict and self.accepts(fate))
+
+    def caveats(self, fates: Fates) -> tuple[Caveat, ...]:
+        """Return the warnings for a run that violates no check."""
+        found = [Caveat("duplicate", fate.effect.full) for fate in fates.applied if fate.repeat is Repeat.SDK]
+        # At strict, whatever is accepted is in the hands of a person.
+        for fate in () if self.is_strict else (*fates.left, *fates.rows):
+            is_reported = self.accepts(fate) and not self.tolerates(fate)
+            if is_reported and fate.reason in _KINDS and fate.cause is not None:
+                found.append(Caveat(_KINDS[fate.reason], fate.cause.operation.full))
+        return tuple(dict.fromkeys(found))
+
+
+STRICT: Final = Policy()

@@ -1,0 +1,149 @@
+"""Work out who can know of an effect, from the exception, the log, the alerts and the committed rows."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Final, NamedTuple
+
+from sagaproof._checks.analysis.committed_rows import live_rows
+from sagaproof._checks.analysis.compensations import undos_for
+from sagaproof._checks.analysis.human_decisions import is_known
+from sagaproof._checks.fate.reasons import Why
+from sagaproof._checks.fate.record import Reason, Visibility
+from sagaproof._model.claim import Claim
+from sagaproof._model.effect import Effect
+from sagaproof._model.history import Call, History, cached
+from sagaproof._model.mentions import mentions, words_of
+from sagaproof._wire.normalize import is_masked
+
+_ID_FIELD: Final = re.compile(
+    r"(^|[_.-])(?i:id|ref|reference|number|order|key|name|sku|user|customer|account)$|[a-z]I[dD]$"
+)
+_ID_WORD: Final = re.compile(r"(?=.*[^\W\d]).*[\d@].*")
+"""Matches `o-7` and `ann@example.com`, but neither `usd` nor `1500`."""
+
+_OF_A_ROLLBACK: Final = frozenset({Reason.UNDO_FAILED, Reason.ROLLBACK_STOPPED})
+
+
+class _Record(NamedTuple):
+    """An error in the log, or an alert. `calls` are those whose exceptions it carries."""
+
+    position: int
+    words: frozenset[str]
+    calls: frozenset[int | None] = frozenset()
+
+
+class Evidence:
+    """All that a run leaves for a person to read."""
+
+    def __init__(self, history: History) -> None:
+        self._history = history
+
+    def visibility_of_step(self, effect: Effect, why: Why) -> Visibility:
+        """Return who can know of an effect in a service."""
+        if is_known(self._history, effect):
+            return Visibility.ESCALATED
+        records = self._records_after(why.since)
+        if any(self._names(record, effect, why) for record in records):
+            return Visibility.NAMED
+        # A row says that the step was made. Nothing in it says that its compensation is still due.
+        if why.reason not in _OF_A_ROLLBACK and self.has_row(self._history.calls[effect.call]):
+            return Visibility.NAMED
+        if records:
+            return Visibility.LOGGED
+        return Visibility.RAISED if self.is_raised(effect, why) else Visibility.SILENT
+
+    def visibility_of_rows(self, commit: Effect, why: Why) -> Visibility:
+        """Return who can know of the rows of a commit. A record need not name what can be queried."""
+        if self._history.cases:
+            return Visibility.ESCALATED
+        if self._records_after(why.since):
+            return Visibility.NAMED
+        if why.reason not in _OF_A_ROLLBACK and any(map(self.has_row, self._open_steps(why))):
+            return Visibility.NAMED
+        return Visibility.RAISED if self.is_raised(commit, why) else Visibility.SILENT
+
+    def is_raised(self, effect: Effect, why: Why) -> bool:
+        """Return whether the caller was told. For a failed compensation, the original error is not enough."""
+        history = self._history
+        if why.reason is not Reason.UNDO_FAILED:
+            return history.claim is Claim.RAISED
+        undos = {why.cause.index, *(undo.index for undo in undos_for(history, effect))}
+        for link in history.ending.errors:
+            words = words_of(link.text)
+            if link.call in undos or _has_id(words, effect) or mentions(words, why.cause.operation.name):
+                return True
+        return False
+
+    def has_row(self, call: Call) -> bool:
+        """Return whether a committed row identifies a call: by its object, key or request."""
+        if not self._history.commits:
+            return False
+        words, identifiers = self._rows
+        if any(mentions(words, name) for name in (*call.keys, *(effect.ref for effect in call.effects))):
+            return True
+        return not identifiers.isdisjoint(_identifiers(call.first.args))
+
+    def _open_steps(self, why: Why) -> list[Call]:
+        """Return the calls to services for which a saga may have left its rows pending."""
+        if not why.cause.operation.is_commit:
+            return [why.cause]
+        return [self._history.calls[effect.call] for effect in self._history.residue]
+
+    @cached
+    def _rows(self) -> tuple[frozenset[str], frozenset[str]]:
+        """The words and the identifiers in the rows that the run committed and did not cancel."""
+        rows = live_rows(self._history)
+        return words_of(rows), frozenset(_identifiers(rows))
+
+    @cached
+    def _records(self) -> list[_Record]:
+        history, records = self._history, []
+        for logged in history.logs:
+            words = words_of((logged.text, logged.args, [link.text for link in logged.errors]))
+            records.append(_Record(logged.position, words, frozenset(link.call for link in logged.errors)))
+        records += [_Record(history.applied_at[case.id], words_of(case.args)) for case in history.cases]
+        return records
+
+    def _records_after(self, position: int) -> list[_Record]:
+        return [record for record in self._records if record.position > position]
+
+    def _names(self, record: _Record, effect: Effect, why: Why) -> bool:
+        """Return whether a record lets a person find an effect. One to be removed by hand needs its id."""
+        if _has_id(record.words, effect):
+            return True
+        call = self._history.calls[effect.call]
+        has_known_id = effect.ref is not None and call.ok
+        if why.reason is Reason.ROLLBACK_STOPPED or (why.reason is Reason.UNDO_FAILED and has_known_id):
+            return False
+        return _describes(record, call) or _describes(record, why.cause)
+
+
+def _has_id(words: frozenset[str], effect: Effect) -> bool:
+    return mentions(words, effect.ref) or mentions(words, effect.key)
+
+
+def _describes(record: _Record, call: Call) -> bool:
+    """Return whether a record has a call's exception, its operation, its key or an id from its request.
+
+    If the history masks values of the request, such as a random order id, any record may have one of them.
+    """
+    if call.index in record.calls or is_masked(call.first.args):
+        return True
+    names = (call.operation.name, call.first.key, *_identifiers(call.first.args))
+    return any(mentions(record.words, name) for name in names)
+
+
+def _identifiers(value: object, field: str = "") -> Iterator[str]:
+    """Yield the values of a request or a row that may identify a business object, such as an order number."""
+    if isinstance(value, Mapping):
+        for name, inner in value.items():
+            yield from _identifiers(inner, str(name))
+    elif isinstance(value, list | tuple):
+        for inner in value:
+            yield from _identifiers(inner, field)
+    else:
+        yield from (word for word in words_of(value) if _ID_WORD.fullmatch(word))
+        if _ID_FIELD.search(field) and isinstance(value, str | int):
+            yield str(value)

@@ -1,0 +1,71 @@
+"""Recognize a failure between a call and the record that tells a later delivery of that call.
+
+Without an idempotency key the two cannot be made atomic. A saga that records after the call repeats it after
+such a failure (at least once), and one that records before the call loses it (at most once).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from sagaproof._model.certainty import is_silence
+from sagaproof._model.effect import Effect
+from sagaproof._model.event import Applied, Called, Event, Redelivered, Restarted, StoreWrite
+from sagaproof._model.history import Arrival, History
+from sagaproof._model.mentions import mentions, words_of
+from sagaproof._model.operation import Operation
+
+
+def takes_key(operation: Operation) -> bool:
+    """Return whether the service can recognize a repeated request."""
+    return operation.keyed or "idempotent" in operation.traits
+
+
+def is_in_window(history: History, effect: Effect, attempt: Arrival) -> bool:
+    """Return whether the delivery that made this attempt ended before it could record the call."""
+    twin = history.twin or history
+    usual = next((other for other in twin.effects if twin.meaning(other) == history.meaning(effect)), None)
+    if usual is None:
+        return False
+    record = _first_write(twin, twin.events[twin.applied_at[usual.id] :])
+    if record is None or not _is_record(twin, record, usual):
+        return False
+    for event in history.events[attempt.position + 1 :]:
+        if isinstance(event, Restarted | Redelivered):
+            return True
+        is_stored = isinstance(event, StoreWrite) and event.kept
+        if is_stored or (isinstance(event, Applied) and event.effect.call != attempt.called.call):
+            return False  # the record was written, and was not used; or the saga went on without it
+    return False
+
+
+def is_lost_in_window(history: History, wanted: Effect) -> bool:
+    """Return whether an effect of the fault-free run was recorded in advance, and then may have been sent."""
+    twin = history.twin or history
+    if not history.restarted or takes_key(twin.operations[wanted.full]):
+        return False
+    record = _first_write(twin, reversed(twin.events[: twin.calls[wanted.call].started]))
+    if record is None or not _is_record(twin, record, wanted):
+        return False
+    # After an error that proves that nothing was sent, the saga could have removed the record.
+    responses = (call.last_told for call in history.calls if not call.ok)
+    return all(response is None or is_silence(response) for response in responses)
+
+
+def _first_write(history: History, events: Iterable[Event]) -> Called | StoreWrite | None:
+    for event in events:
+        if isinstance(event, StoreWrite):
+            return event
+        if isinstance(event, Called) and history.calls[event.call].operation.writes:
+            return event
+    return None
+
+
+def _is_record(history: History, write: Called | StoreWrite, effect: Effect) -> bool:
+    """Return whether a write goes to the saga's own store, or stores the effect's id in another service."""
+    if isinstance(write, StoreWrite):
+        return True
+    operation = history.calls[write.call].operation
+    if operation.is_commit:
+        return True
+    return operation.system != effect.system and mentions(words_of(write.args), effect.ref)
