@@ -96,6 +96,9 @@ class Judge:
 
     def view(self, history: History) -> History:
         """Return a history as the built-in checks read it."""
+        if history.logs and self.policy.is_strict:
+            # Strict asks for escalations. A runner that a machine shares with lower levels has the log too.
+            history = amended(history, logs=())
         return with_logged_failure(self.best_effort.view(history))
 
     def _judge(self, history: History, checks: Iterable[RunCheck], whole: History) -> Verdicts:
