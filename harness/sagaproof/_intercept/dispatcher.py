@@ -15,6 +15,7 @@ from sagaproof._intercept.forwarding import forward, send_to_app
 from sagaproof._intercept.interceptors import Result, intercepting
 from sagaproof._intercept.methods import intercepting_methods
 from sagaproof._intercept.socket_addresses import is_loopback
+from sagaproof._intercept.turns import Turns
 from sagaproof._model.fault import REDIRECTS, Observed
 from sagaproof._sandbox.call_sites import caller_site
 from sagaproof._sandbox.greenlet_bridge import bridged, wait
@@ -84,7 +85,7 @@ class Dispatcher:
         self._entry: tuple[str, int] | None = None
         self._undeclared: dict[str, str] = {}
         self._ports: dict[tuple[str, int], ObservedSystem] = {}
-        self._locks: dict[asyncio.AbstractEventLoop, asyncio.Lock] = {}
+        self._turns: dict[asyncio.AbstractEventLoop, Turns] = {}
 
     def __enter__(self) -> Self:
         self._stack.enter_context(intercepting(self, smtp=self._hosts.has_smtp))
@@ -106,7 +107,7 @@ class Dispatcher:
         application under test.
         """
         self._is_observing, self._is_strict, self._entry = True, strict, entry
-        self._undeclared, self._ports, self._locks = {}, {}, {}
+        self._undeclared, self._ports, self._turns = {}, {}, {}
         try:
             with ExitStack() as stack:
                 for system in self.observed:
@@ -290,18 +291,16 @@ class Dispatcher:
             admission = gate.admit(system, delivery, timeout_s, awaits=True)
             return await gate.reply_async(admission, gate.resolve(admission))
         # Any step may deliver a late call to an async backend.
-        return await bridged(lambda: wait(self._one_at_a_time(gate, system, delivery, timeout_s)))
+        return await bridged(lambda: wait(self._reply_in_turn(gate, system, delivery, timeout_s)))
 
-    async def _one_at_a_time(
+    async def _reply_in_turn(
         self, gate: Gate, system: System, delivery: Delivery, timeout_s: float | None
     ) -> Reply:
-        """Forward concurrent calls in order, so that the timing of sockets cannot change the history."""
-        lock = self._locks.setdefault(asyncio.get_running_loop(), asyncio.Lock())
-        async with lock:
+        turns = self._turns.setdefault(asyncio.get_running_loop(), Turns())
+        async with turns.take(system.name, delivery.key):
             admission = gate.admit(system, delivery, timeout_s, awaits=True)
             reply = gate.resolve(admission, user_code=True)
-        async with lock:  # the calls that are waiting go first
-            pass
+        await turns.let_others_go()
         return await gate.reply_async(admission, reply)
 
 

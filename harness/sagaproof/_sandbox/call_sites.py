@@ -25,12 +25,14 @@ __all__ = [
     "sites_of_loop",
     "stacks",
     "tasks_of_user",
+    "waits_within_loop",
 ]
 
 
 _HERE: Final = str(Path(__file__).resolve().parent.parent)
 _DECORATOR_FRAMES_MAX: Final = 2
 _PLACES_MAX: Final = 4096
+_LOOP_WAITS: Final = frozenset({"asyncio.locks", "asyncio.queues", "asyncio.tasks"})
 _FOREIGN: Final = tuple(
     {_HERE, *(sysconfig.get_paths()[name] for name in ("purelib", "platlib", "stdlib", "platstdlib"))}
 )
@@ -163,6 +165,20 @@ def site_of_task(task: asyncio.Task[Any]) -> str:
 def tasks_of_user(loop: asyncio.AbstractEventLoop) -> list[asyncio.Task[Any]]:
     """The tasks of a loop that are suspended in the user's code."""
     return [task for task in asyncio.all_tasks(loop) if any(map(is_of_user, _awaiting(task.get_coro())))]
+
+
+def waits_within_loop(coroutine: Any) -> bool:
+    """Whether a suspended coroutine sleeps, or waits for other tasks on behalf of the user's code.
+
+    If not, it may be waiting for a socket or a thread. Libraries use asyncio's events for that too.
+    """
+    frames = list(_awaiting(coroutine))
+    if not frames or frames[-1].f_globals.get("__name__") not in _LOOP_WAITS:
+        return False
+    if frames[-1].f_code is asyncio.sleep.__code__:
+        return True
+    callers = [frame for frame in frames if frame.f_globals.get("__name__") not in _LOOP_WAITS]
+    return bool(callers) and is_of_user(callers[-1])
 
 
 def _awaiting(coroutine: Any) -> Iterator[FrameType]:

@@ -9,19 +9,22 @@ from __future__ import annotations
 import asyncio
 import contextvars
 import types
-from collections.abc import Awaitable, Callable, Generator
+from collections.abc import Awaitable, Callable, Generator, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from typing import Any, TypeVar
 
 from greenlet import getcurrent, greenlet
 
-__all__ = ["bridged", "is_bridged", "wait"]
+__all__ = ["bridged", "is_bridged", "on_suspension", "wait"]
 
 T = TypeVar("T")
 
 
 class _Bridge(greenlet):
     """A greenlet in which `wait` can suspend the task that started it."""
+
+    on_suspend: Callable[[Awaitable[Any]], None] | None = None
 
 
 @types.coroutine
@@ -49,10 +52,23 @@ def is_bridged() -> bool:
     return isinstance(getcurrent(), _Bridge)
 
 
+@contextmanager
+def on_suspension(callback: Callable[[Awaitable[Any]], None]) -> Iterator[None]:
+    """Below `bridged`, call back with the awaitable of `wait` whenever it is about to wait for a future."""
+    bridge = getcurrent()
+    assert isinstance(bridge, _Bridge)
+    outer, bridge.on_suspend = bridge.on_suspend, callback
+    try:
+        yield
+    finally:
+        bridge.on_suspend = outer
+
+
 def wait(awaitable: Awaitable[T]) -> T:
     """Await from synchronous code: in the calling task below `bridged`, else in a new loop and thread."""
-    parent = getcurrent().parent
-    if parent is None or not is_bridged():
+    bridge = getcurrent()
+    parent = bridge.parent
+    if parent is None or not isinstance(bridge, _Bridge):
         with ThreadPoolExecutor(1) as pool:
             return pool.submit(contextvars.copy_context().run, asyncio.run, _result_of(awaitable)).result()
     steps = awaitable.__await__()
@@ -63,6 +79,8 @@ def wait(awaitable: Awaitable[T]) -> T:
             suspended = resume(argument)
         except StopIteration as stop:
             return stop.value  # type: ignore[no-any-return]
+        if suspended is not None and bridge.on_suspend is not None:
+            bridge.on_suspend(awaitable)
         try:
             resume, argument = steps.send, parent.switch(suspended)
         except BaseException as error:  # noqa: BLE001  # passed on, cancellation included
