@@ -89,7 +89,8 @@ class Operation:
 
     `key_lifetime_s` is how long its system remembers an idempotency key. `deletes` lists the writes inside
     the resource that this operation deletes, each with the parameter that names the resource. `vendor` is
-    set for the operations of a dialect.
+    set for the operations of a dialect. If its compensation takes several calls, `undo_parts` has their
+    operations.
     """
 
     system: str
@@ -108,6 +109,7 @@ class Operation:
     key_lifetime_s: float = inf
     deletes: tuple[tuple[str, str], ...] = ()
     vendor: Vendor | None = None
+    undo_parts: tuple[str, ...] = ()
     full: str = field(init=False, default="")
 
     def __post_init__(self) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import inspect
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 from ipaddress import ip_address
@@ -22,17 +22,6 @@ _PARAMETER: Final = re.compile(r"\{([^\W\d]\w*)\}")
 _VARIABLE: Final = re.compile(r"\$(\w+)(/.*)?")
 _VERSION: Final = re.compile(r"v\d+(\.\d+)?|api|[\d.-]+")
 _NAME: Final = re.compile(r"[A-Za-z_]\w*", re.ASCII)
-_UPSERTS: Final = frozenset(
-    {
-        "PUT",
-        "DELETE",
-        "s3.PutObject",
-        "s3.CopyObject",
-        "s3.DeleteObject",
-        "dynamodb.PutItem",
-        "dynamodb.DeleteItem",
-    }
-)
 _GENERIC_WORDS: Final = frozenset({"api", "www", "url", "uri", "base", "endpoint", "host", "fake", "mock"})
 
 
@@ -120,11 +109,11 @@ class Write:
     """A call that changes something. See `write`."""
 
     route: Route
-    undo: Route | None
+    undos: tuple[Route, ...]
     ref: str | Callable[[Any], object] | None
     by: str | None
     irreversible: bool
-    upsert: bool
+    upsert: bool | None
     alert: bool
     key: str | bool | None
     name: str | None
@@ -147,7 +136,7 @@ class ObservedService:
     @property
     def routes(self) -> list[Route]:
         """Every declared route."""
-        undos = [one.undo for one in self.writes if one.undo is not None]
+        undos = [undo for declared in self.writes for undo in declared.undos]
         return list(dict.fromkeys([*(one.route for one in self.writes), *undos, *self.reads]))
 
     @property
@@ -156,6 +145,11 @@ class ObservedService:
         if self.fixture is None:
             return isinstance(self.target, str) and self.target != AWS
         return any(route.method for route in self.routes)
+
+    @property
+    def is_aws(self) -> bool:
+        """Whether the service is AWS, as boto3 calls it."""
+        return isinstance(self.target, str) and self.target == AWS
 
     @property
     def is_object(self) -> bool:
@@ -172,7 +166,7 @@ class ObservedService:
 def write(
     route: str,
     *,
-    undo: str | None = None,
+    undo: str | Sequence[str] | None = None,
     ref: str | Callable[[Any], object] | None = None,
     by: str | None = None,
     irreversible: bool = False,
@@ -186,7 +180,7 @@ def write(
     `route` is `"POST /orders/{order_id}/holds"`, a method name, or an AWS operation (`"s3.PutObject"`).
     `undo` is the route that compensates it, and `by` the field of that call which names the object; the
     default is its last path parameter, or whichever field holds a known reference. An update can be its own
-    undo.
+    undo. A list of routes is a compensation that takes several calls, all of which have to succeed.
 
     `ref` says where the reference of the created object is: a dotted path into the response or the request
     (`"data.id"`; attributes and list indexes work too), a response header (`"Location"`), `"."` for the
@@ -194,13 +188,15 @@ def write(
     `id`.
 
     `irreversible` marks the pivot, such as an email. `upsert` says that repeating the call changes nothing
-    more; that is the default for PUT, DELETE, S3 objects and DynamoDB items.
-    `alert` marks a call that notifies a person. `key` replaces
-    the idempotency key of the service for this call, and `key=False` says that it has none. `name` is the
-    name of the operation in plans and reports.
+    more; that is the default for PUT, DELETE and idempotent AWS operations. `alert` marks a call that
+    notifies a person. `key` replaces the idempotency key of the service, or the token of an AWS operation,
+    and `key=False` says that the call has none. `name` is the name of the operation in plans and reports.
     """
-    parsed, inverse = Route.parse(route), None if undo is None else Route.parse(undo)
+    parsed, undos = Route.parse(route), _undo_routes(undo)
     problems = {
+        "has an empty list as its undo": undo is not None and not undos,
+        f"lists a route twice in undo={undo!r}": len(set(undos)) < len(undos),
+        f"is one of several routes in its own undo={undo!r}": parsed in undos and len(undos) > 1,
         "has an undo, so it is not irreversible": undo is not None and irreversible,
         "is an alert, which has no undo and is not the pivot": alert and (undo is not None or irreversible),
         "has by= but no undo=": by is not None and undo is None,
@@ -212,8 +208,13 @@ def write(
         if found:
             raise UsageError(f"write({route!r}) {problem}", advice="Remove or correct one of the options.")
     _check_name(name)
-    upsert = (parsed.method or parsed.path) in _UPSERTS or parsed == inverse if upsert is None else upsert
-    return Write(parsed, inverse, ref, by, irreversible, upsert, alert, key, name)
+    return Write(parsed, undos, ref, by, irreversible, upsert, alert, key, name)
+
+
+def _undo_routes(undo: object) -> tuple[Route, ...]:
+    if isinstance(undo, list | tuple):
+        return tuple(map(Route.parse, undo))
+    return () if undo is None else (Route.parse(undo),)
 
 
 def observed(

@@ -11,12 +11,11 @@ from typing import Any, Final, NamedTuple
 from sagaproof._model.fault import FORWARDED, NO_HTTP
 from sagaproof._model.field_paths import read_path
 from sagaproof._model.operation import EffectClass, Operation
+from sagaproof._wire.aws import AwsOperation, aws_operation
 from sagaproof._wire.declarations import ObservedService, Route, Write
 from sagaproof._wire.messages import Response, header
 from sagaproof._wire.normalize import leaves, plain, prints_itself
 from sagaproof._world.keys import LIFETIME_S
-
-__all__ = ["READ", "REF", "Endpoint", "endpoints_of", "link_of", "read_operation", "reference_of"]
 
 READ: Final = "read"
 """The operation of all reads that are not declared."""
@@ -24,18 +23,22 @@ READ: Final = "read"
 REF: Final = "<ref>"
 """The field that holds a reference; no request has a field of this name."""
 
-_DELETING: Final = re.compile(r"(\w+_)?(delete|remove|drop|discard)")
 _ID_FIELD: Final = re.compile(r"(data\.)?\w+(_id|Id|Arn)")
 
 
 class Endpoint(NamedTuple):
-    """A declared route: the write that it is, if any, and the writes that it compensates."""
+    """A declared route: the write that it is, if any, and the writes that it compensates.
+
+    `key` and `is_upsert` are as declared, or else as HTTP or the model of the `aws` operation says.
+    """
 
     route: Route
     operation: Operation
     write: Write | None
     undoes: tuple[Write, ...]
     key: str | None
+    is_upsert: bool
+    aws: AwsOperation
 
 
 def endpoints_of(spec: ObservedService) -> Iterator[Endpoint]:
@@ -44,33 +47,35 @@ def endpoints_of(spec: ObservedService) -> Iterator[Endpoint]:
     names = _operation_names(spec.routes, writes)
     for route, name in names.items():
         write = writes.get(route)
-        undoes = {names[one.route]: one for one in spec.writes if one.undo == route}
+        undoes = {names[forward.route]: forward for forward in spec.writes if route in forward.undos}
         if name in undoes:
             yield _endpoint(spec, route, name, write, {})
             yield _endpoint(spec, route, f"undo_{name}", None, undoes)
-        else:
-            endpoint = _endpoint(spec, route, name, write, undoes)
-            inside = tuple((names[one.route], at) for one in spec.writes if (at := _inside(one, route)))
-            yield endpoint._replace(operation=replace(endpoint.operation, deletes=inside))
+            continue
+        endpoint = _endpoint(spec, route, name, write, undoes)
+        inside = tuple((names[inner.route], at) for inner in spec.writes if (at := _inside(inner, route)))
+        parts = () if write is None or len(write.undos) < 2 else tuple(names[undo] for undo in write.undos)
+        yield endpoint._replace(operation=replace(endpoint.operation, deletes=inside, undo_parts=parts))
 
 
 def _inside(write: Write, route: Route) -> str | None:
     """If `route` deletes a resource that `write` writes into, return the write's parameter that names it.
 
-    A write whose undo is no deletion, such as a payment with its refund, outlasts the resource. A method has
-    no path, so a write must name it as its undo, and the parameter as its `ref`.
+    Over HTTP the paths tell, and a write whose undo is no deletion, such as a payment with its refund,
+    outlasts the resource. A method has no path, so a write must name it as its only undo, and the parameter
+    as its `ref`.
     """
-    if route.method != "DELETE" and write.undo == route and isinstance(write.ref, str):
-        return write.ref if _DELETING.match(route.name) else None
+    if not route.method:
+        return write.ref if write.undos == (route,) and isinstance(write.ref, str) else None
     if route.method != "DELETE" or not route.parameters or write.irreversible or write.alert:
         return None
 
     def is_below(other: Route) -> bool:
         return _shape(other).startswith(_shape(route))
 
-    undo = write.undo
-    if undo is not None and not (is_below(undo) and (undo.method == "DELETE" or undo == write.route)):
-        return None
+    for undo in write.undos:
+        if not (is_below(undo) and (undo.method == "DELETE" or undo == write.route)):
+            return None
     is_inside = write.route != route and is_below(write.route)
     return write.route.parameters[len(route.parameters) - 1] if is_inside else None
 
@@ -87,21 +92,29 @@ def _endpoint(
     if write is not None and (write.alert or write.irreversible):
         cls = EffectClass.CONVERGENT if write.alert else EffectClass.IRREVERSIBLE
     own_key = None if write is None else write.key
-    key = own_key if isinstance(own_key, str) else spec.key
+    aws = aws_operation(route.path) if spec.is_aws else AwsOperation()
+    key = own_key if isinstance(own_key, str) else spec.key or aws.token
     if own_key is False or cls is EffectClass.READ:
         key = None
     operation = Operation(
         spec.name,
         name,
         cls,
-        ref=next(filter(None, map(link_of, undoes.values())), REF),
+        ref=next(filter(None, (link_of(forward, route) for forward in undoes.values())), REF),
         undoes=tuple(undoes),
         escalates=write is not None and write.alert,
         keyed=key is not None,
         traits=_traits(spec),
         key_lifetime_s=LIFETIME_S,
     )
-    return Endpoint(route, operation, write, tuple(undoes.values()), key)
+    is_upsert = write is not None and _is_upsert(write, aws)
+    return Endpoint(route, operation, write, tuple(undoes.values()), key, is_upsert, aws)
+
+
+def _is_upsert(write: Write, aws: AwsOperation) -> bool:
+    if write.upsert is not None:
+        return write.upsert
+    return write.route.method in {"PUT", "DELETE"} or write.route in write.undos or aws.is_idempotent
 
 
 def read_operation(spec: ObservedService) -> Operation:
@@ -124,13 +137,16 @@ def _operation_names(routes: list[Route], writes: Mapping[Route, Write]) -> dict
     return names
 
 
-def reference_of(write: Write, response: Response, fields: Mapping[str, Any]) -> object:
+def reference_of(write: Write, response: Response, fields: Mapping[str, Any], *, is_aws: bool) -> object:
     """Return the reference of the object that a write created, or None. `fields` are those of the request."""
-    return next(filter(_is_id, _candidates(write, response, response.decoded(), fields)), None)
+    return next(filter(_is_id, _candidates(write, response, fields, is_aws=is_aws)), None)
 
 
-def _candidates(write: Write, response: Response, result: Any, fields: Mapping[str, Any]) -> Iterator[object]:
+def _candidates(
+    write: Write, response: Response, fields: Mapping[str, Any], *, is_aws: bool
+) -> Iterator[object]:
     """Yield the values that may be the reference, the most likely first."""
+    result = response.decoded()
     if callable(write.ref):
         yield write.ref(result)
     elif write.ref == ".":
@@ -141,25 +157,36 @@ def _candidates(write: Write, response: Response, result: Any, fields: Mapping[s
         value = header(response.headers, write.ref)
         yield value.rstrip("/").rpartition("/")[2] if value and write.ref.lower() == "location" else value
     else:
-        link = link_of(write)
+        link = first_link(write)
         if link:
             yield read_path(fields, link)
         for name in filter(None, (link, "id")):
             yield read_path(result, name)
             yield read_path(result, f"data.{name}")
-        yield from _likely_ids(write, result, fields)
-        if write.undo is not None:
+        new = _new_ids(result, fields)
+        if is_aws:
+            yield from _aws_ids(write, result, fields, new)
+        if len(new) == 1:
+            yield from new
+        if write.undos:
             yield result
 
 
-def _likely_ids(write: Write, result: Any, fields: Mapping[str, Any]) -> Iterator[object]:
-    """Yield the key of an S3 object or a DynamoDB item, or the only id in a result that was not sent."""
+def _new_ids(result: Any, fields: Mapping[str, Any]) -> set[str]:
+    """Return the ids in a result that were not sent."""
+    sent = {value for _, value in leaves(plain(fields))}
+    return {value for path, value in leaves(plain(result)) if _ID_FIELD.fullmatch(path) and value not in sent}
+
+
+def _aws_ids(write: Write, result: Any, fields: Mapping[str, Any], new: set[str]) -> Iterator[object]:
+    """Yield the key of an S3 object or a DynamoDB item, and the new ids that an undo requires."""
     if write.route.path.startswith(("s3.", "dynamodb.")):
         yield from (value for _, value in leaves(plain(fields.get("Key") or fields.get("Item"))))
-    sent = {value for _, value in leaves(plain(fields))}
-    new = {value for path, value in leaves(plain(result)) if _ID_FIELD.fullmatch(path) and value not in sent}
-    if len(new) == 1:
-        yield from new
+    for undo in write.undos:
+        for name in aws_operation(undo.path).required:
+            value = read_path(result, name)
+            if isinstance(value, str) and value in new:
+                yield value
 
 
 def _is_id(value: object) -> bool:
@@ -169,7 +196,13 @@ def _is_id(value: object) -> bool:
     return prints_itself(value) and isinstance(plain(value), str | int)
 
 
-def link_of(write: Write) -> str | None:
-    """Return the field of the undo that names the object, if the declaration says which."""
-    parameters = [] if write.undo is None else write.undo.parameters
-    return write.by or (parameters[-1] if parameters else None)
+def link_of(write: Write, undo: Route) -> str | None:
+    """Return the field of an undo that names the object, if the declaration says which."""
+    if len(write.undos) > 1 and undo.parameters and write.by not in undo.parameters:
+        return undo.parameters[-1]  # `by` is meant for another call of this compensation
+    return write.by or (undo.parameters[-1] if undo.parameters else None)
+
+
+def first_link(write: Write) -> str | None:
+    """Return the first field by which an undo of this write names the object, if any."""
+    return next(filter(None, (link_of(write, undo) for undo in write.undos)), None)

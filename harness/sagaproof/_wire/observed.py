@@ -12,9 +12,18 @@ from sagaproof._model.history import mask
 from sagaproof._model.operation import Operation
 from sagaproof._wire.declarations import Address, ObservedService, Route, Write
 from sagaproof._wire.dialect import json_response
-from sagaproof._wire.endpoints import READ, REF, Endpoint, endpoints_of, link_of, read_operation, reference_of
+from sagaproof._wire.endpoints import (
+    READ,
+    REF,
+    Endpoint,
+    endpoints_of,
+    first_link,
+    link_of,
+    read_operation,
+    reference_of,
+)
 from sagaproof._wire.messages import AWS, Failure, Request, Response, Target, header
-from sagaproof._wire.normalize import Normalizer, leaves, plain
+from sagaproof._wire.normalize import Normalizer, is_masked, leaves, plain
 from sagaproof._world.delivery import Delivery, Handled
 from sagaproof._world.operation import Declared
 from sagaproof._world.system import System
@@ -24,6 +33,9 @@ from sagaproof.errors import UsageError
 __all__ = ["CANNED", "BackendFailed", "NotMocked", "ObservedSystem"]
 
 _NOT_APPLIED: Final = frozenset({307, 308})
+
+_PARTS_DONE: Final = "compensated by"
+"""The field of a row with the calls that have succeeded, while others of its compensation are missing."""
 
 CANNED: Final = json_response(200, {"id": "canned", "ok": True, "status": "succeeded", "data": {}})
 """The response to an undo or an alert that has no mock."""
@@ -152,13 +164,16 @@ class ObservedSystem(System):
         if self._writes_back(endpoint, args):
             endpoint = self._endpoints[f"undo_{operation.name}"]
             operation = endpoint.operation
+        is_unrelated = False
         if endpoint.undoes:
-            args[str(operation.ref)] = self._compensated(endpoint, fields)
-        return Delivery(operation.name, args, key, request=_Forwarded(request, fields))
+            ref = args[str(operation.ref)] = self._compensated(endpoint, fields)
+            is_unrelated = ref is None and self._is_for_other_object(endpoint, args)
+        forwarded = _Forwarded(request, fields)
+        return Delivery(operation.name, args, key, request=forwarded, is_for_other_object=is_unrelated)
 
     def _writes_back(self, endpoint: Endpoint, args: Mapping[str, Any]) -> bool:
         """Whether a call to a write that is its own undo compensates: no fault-free run makes that call."""
-        if endpoint.write is None or endpoint.write.undo != endpoint.route:
+        if endpoint.write is None or endpoint.route not in endpoint.write.undos:
             return False
         call = repr((endpoint.operation.name, mask(args, frozenset(self._references))))
         if self.is_fault_free:
@@ -183,7 +198,8 @@ class ObservedSystem(System):
         value = header(request.headers, endpoint.key) or read_path(fields, endpoint.key)
         if not value:
             return None
-        self._note(f"{self.name} is assumed to honour the idempotency key in {endpoint.key}, as declared")
+        if endpoint.key != endpoint.aws.token:
+            self._note(f"{self.name} is assumed to honour the idempotency key in {endpoint.key}, as declared")
         key = self.normalizer.identifier(operation.full, "key", value)
         # Many services scope keys by endpoint, so one key may serve several operations.
         entry = self.keys.get(key, self.clock.now())
@@ -191,10 +207,12 @@ class ObservedSystem(System):
 
     def _compensated(self, endpoint: Endpoint, fields: Mapping[str, Any]) -> str | None:
         """Return the reference of the object that an undo names."""
-        links = [link for one in endpoint.undoes if (link := link_of(one))]
+        links = [link for write in endpoint.undoes if (link := link_of(write, endpoint.route))]
         if not links:
             return self._inferred(endpoint, fields)
         if not any(link in fields or read_path(fields, link) is not None for link in links):
+            if any(len(write.undos) > 1 for write in endpoint.undoes):
+                return self._inferred(endpoint, fields)  # `by` is meant for another of its calls
             raise self._error(
                 f"by={links[0]!r} is not a field of {endpoint.route}",
                 f"Name the field that holds the reference; the call has {_listed(fields)}.",
@@ -208,13 +226,19 @@ class ObservedSystem(System):
         for value in values.values():
             if self.created_by(value) in endpoint.undoes:
                 return self.normalizer.known_as(value)
-        for row in reversed(self.effects.rows.values()):
+        rows = [row for row in self.effects.rows.values() if row["operation"] in endpoint.operation.undoes]
+        for row in reversed(rows):
             given = dict(leaves(row["arguments"]))
             shared = given.keys() & values.keys()
-            agrees = all(given[name] == values[name] for name in shared) and bool(shared or not values)
-            if agrees and row["operation"] in endpoint.operation.undoes:
+            if all(given[name] == values[name] for name in shared) and bool(shared or not values):
                 return None if row[REF] is None else str(row[REF])
         return None
+
+    def _is_for_other_object(self, undo: Endpoint, args: Mapping[str, Any]) -> bool:
+        """Whether an undo without a reference fits none of the effects that have no reference either."""
+        rows = [row for name in undo.operation.undoes for row in self.effects.where(operation=name)]
+        unnamed = [row["arguments"] for row in rows if row[REF] is None]
+        return bool(unnamed) and all(_names_another(undo, args, written) for written in unnamed)
 
     # Forwarding -----------------------------------------------------------------------------------------
 
@@ -257,39 +281,56 @@ class ObservedSystem(System):
         endpoint = self._endpoints.get(known.operation.name)
         if endpoint is None or not known.operation.writes or self._response.status in _NOT_APPLIED:
             return None
-        if endpoint.undoes and self._compensate(endpoint, delivery):
+        if endpoint.undoes and not delivery.is_for_other_object and self._compensate(endpoint, delivery):
             return None
-        return None if endpoint.write is None else self._record(endpoint.write, known.operation, delivery)
+        return None if endpoint.write is None else self._record(endpoint, endpoint.write, delivery)
 
-    def _record(self, write: Write, operation: Operation, delivery: Delivery) -> dict[str, str | None]:
+    def _record(self, endpoint: Endpoint, write: Write, delivery: Delivery) -> dict[str, str | None]:
+        operation = endpoint.operation
         value = None if write.alert else self._reference(write, delivery.request.fields)
         ref = None if value is None else self.normalizer.identifier(operation.full, "ref", value)
         row = {"operation": operation.name, REF: ref, "arguments": delivery.args}
         self._recorded.add(operation.name)
         if ref is not None:
             self._references[ref] = write
-        if write.upsert:
-            for key, other in self.effects.rows.items():
-                is_same_object = ref is not None and other[REF] == ref and write.undo is not None
-                if other["operation"] == operation.name and (
-                    is_same_object or other["arguments"] == delivery.args
-                ):
-                    self.effects.put(key, row)
-                    return {REF: ref}
-        self.effects.put(self.ids.next(operation.name) if ref is None or ref in self.effects else ref, row)
+        key = self._row_to_replace(write, row) if endpoint.is_upsert else None
+        if key is None:
+            key = self.ids.next(operation.name) if ref is None or ref in self.effects else ref
+        if self.effects.get(key) != row:  # a repeated upsert is no effect
+            self.effects.put(key, row)
         return {REF: ref}
 
+    def _row_to_replace(self, write: Write, row: Mapping[str, Any]) -> str | None:
+        """Return the key of the row that an upsert repeats or updates, if there is one."""
+        ref = row[REF]
+        for key, other in self.effects.rows.items():
+            if other["operation"] != row["operation"]:
+                continue
+            if ref is not None and other[REF] == ref and write.undos:
+                return key
+            # Some idempotent AWS operations are so only with an optional name. A new reference shows that.
+            is_new_object = self.spec.is_aws and write.upsert is None and other[REF] != ref
+            if other["arguments"] == row["arguments"] and not is_new_object:
+                return key
+        return None
+
     def _compensate(self, endpoint: Endpoint, delivery: Delivery) -> bool:
-        """Remove the row that an undo names; return whether it named an object of this run."""
+        """Apply an undo to the row that it names; return whether it named an object of this run."""
         operation = endpoint.operation
         ref = delivery.args[str(operation.ref)]
-        rows = [
+        keys = [
             key
             for key, row in self.effects.rows.items()
             if row["operation"] in operation.undoes and row[REF] == ref
+            if operation.name not in row.get(_PARTS_DONE, ())
         ]
-        if rows:
-            self.effects.drop(rows[-1])
+        if keys:
+            row = self.effects[keys[-1]]
+            done = [*row.get(_PARTS_DONE, ()), operation.name]
+            if set(done).issuperset(self._endpoints[row["operation"]].operation.undo_parts):
+                self.effects.drop(keys[-1])
+            else:
+                self.effects.patch(keys[-1], **{_PARTS_DONE: done})
             self._undo_results[operation.name, ref] = self._new_id(ref)
             return True
         is_entry = endpoint.route.method == "POST" and not endpoint.route.parameters
@@ -325,11 +366,11 @@ class ObservedSystem(System):
         """Read the reference of the object that a write created."""
         response = self._response
         try:
-            found = reference_of(write, response, fields)
+            found = reference_of(write, response, fields, is_aws=self.spec.is_aws)
         except Exception as error:
             problem = f"ref= of {write.route} raised {type(error).__name__}: {error}"
             raise self._error(problem, "It receives the decoded response.") from error
-        if found is None and (write.ref is not None or link_of(write)):
+        if found is None and (write.ref is not None or first_link(write)):
             given = "no reference was found" if write.ref is None else f"ref={write.ref!r} matches nothing"
             raise self._error(
                 f"{given} in the response to {write.route}",
@@ -344,6 +385,16 @@ class ObservedSystem(System):
 
     def _note(self, text: str) -> None:
         self.notes.setdefault(text)
+
+
+def _names_another(undo: Endpoint, args: Mapping[str, Any], written: Mapping[str, Any]) -> bool:
+    """Whether an undo and a write disagree on a parameter that AWS requires, such as the volume to attach."""
+    for name in undo.aws.required:
+        ours = {value for _, value in leaves(args.get(name))}
+        theirs = {value for _, value in leaves(written.get(name))}
+        if ours and theirs and ours.isdisjoint(theirs) and not is_masked({name: [args[name], written[name]]}):
+            return True
+    return False
 
 
 def _listed(value: object) -> str:

@@ -100,7 +100,7 @@ def advice_for_write(request: Request, path: str, system: ObservedSystem, *, aft
     """Return the declaration to add for a write to an observed service."""
     undo = as_undo(request, path, system.created_by) if after_fault else None
     write = None if undo is None else system.created_by(undo.ref)
-    if write is not None and write.undo is None:
+    if write is not None and not write.undos:
         return f"if it is the compensation, add {undo} to write({quoted(str(write.route))})"
     route = quoted(route_for(request.target.method, path))
     advice = f"add write({route}) to the writes of {system.name!r}, or reads=[{route}] if it changes nothing"

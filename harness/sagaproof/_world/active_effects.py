@@ -13,13 +13,15 @@ __all__ = ["ActiveEffects"]
 class ActiveEffects:
     """The effects of a run, indexed so that an undo can be bound to its target before it is applied."""
 
-    __slots__ = ("_by_field", "_by_ref", "_undone", "effects")
+    __slots__ = ("_by_field", "_by_ref", "_parts_left", "_undone", "effects")
 
     def __init__(self) -> None:
         self.effects: list[Effect] = []
         self._by_ref: dict[tuple[str, str, str | None], list[Effect]] = {}
         self._by_field: dict[tuple[str, str, str, str], list[Effect]] = {}
         self._undone: set[int] = set()
+        self._parts_left: dict[int, set[str]] = {}
+        """For each effect whose compensation takes several calls, the operations that it still needs."""
 
     def add(self, effect: Effect, operation: Operation) -> None:
         """Add an effect. If it undoes another one, that one is no longer active."""
@@ -31,8 +33,11 @@ class ActiveEffects:
                 if change.table == table:
                     at = (effect.system, table, change.key, field)
                     self._by_field.setdefault(at, []).append(effect)
+        if operation.undo_parts:
+            self._parts_left[effect.id] = set(operation.undo_parts)
         if effect.undoes is not None:
             self._undone.add(effect.undoes)
+            self._parts_left.get(effect.undoes, set()).discard(effect.operation)
 
     def bind(self, operation: Operation, args: Record) -> Binding | None:
         """Return the target of an undo, by its explicit reference or else by the value that it restores."""
@@ -63,7 +68,7 @@ class ActiveEffects:
         candidates: list[Effect] = []
         for target in operation.undoes:
             candidates += self._by_ref.get((operation.system, target, ref), ())
-        return self._latest(sorted(candidates, key=_id))
+        return self._latest(sorted(candidates, key=_id), operation.name)
 
     def _by_value(self, operation: Operation, args: Record) -> Effect | None:
         assert operation.restores is not None
@@ -76,13 +81,16 @@ class ActiveEffects:
             None,
         )
 
-    def _latest(self, effects: Iterable[Effect]) -> Effect | None:
+    def _latest(self, effects: Iterable[Effect], undo: str) -> Effect | None:
         """Return the latest active effect, or else the latest, so that a double undo is recognized."""
         last = None
         for effect in effects:
-            if last is None or effect.id not in self._undone or last.id in self._undone:
+            if last is None or self._needs(effect, undo) or not self._needs(last, undo):
                 last = effect
         return last
+
+    def _needs(self, effect: Effect, undo: str) -> bool:
+        return effect.id not in self._undone or undo in self._parts_left.get(effect.id, ())
 
 
 def _id(effect: Effect) -> int:

@@ -170,7 +170,9 @@ class CallRows:
         late = [effect for effect in call.effects if effect.id in self._late]
         nth = self._landed_of.get(event.call, 0)
         text = _LANDINGS.get(event.outcome, event.outcome)
-        if event.outcome == "applied":
+        if event.outcome == "absorbed" and not any(call.keys):
+            text = "no change"
+        elif event.outcome == "applied":
             self._landed_of[event.call] = nth + 1
             if nth < len(late):
                 text = f"applied: {_effect_text(late[nth], self._history.tables)}"

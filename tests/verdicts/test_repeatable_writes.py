@@ -1,0 +1,137 @@
+"""Repeating an upsert, or a request with a token that its SDK added, is no duplicate."""
+
+import os
+from contextlib import suppress
+from unittest import mock
+
+import boto3
+import moto
+import pytest
+from tests.intercept.support import explored, findings
+
+from sagaproof import observed, write
+from sagaproof._wire.aws import aws_operation
+
+
+class Doors:
+    def lock(self, door):
+        return door
+
+    def unlock(self, door):
+        return door
+
+
+def lock_with_retry():
+    with suppress(OSError):
+        Doors().lock("front")
+        return
+    Doors().lock("front")
+
+
+@pytest.mark.parametrize("fault", ["lost", "late", "late-end", "duplicate"])
+@pytest.mark.parametrize("options", [{}, {"undo": "unlock"}, {"irreversible": True}], ids=str)
+def test_repeated_upsert_has_one_effect(fault, options):
+    doors = observed(Doors, writes=[write("lock", upsert=True, **options)])
+    campaign = explored(lock_with_retry, f"doors.lock.1={fault}", systems=[doors])
+    assert findings(campaign) == set()
+    assert len(campaign.replayed.effects) == 1
+
+
+def test_upsert_after_its_undo_is_a_new_effect():
+    def saga():
+        for call in (Doors().lock, Doors().unlock, Doors().lock):
+            call("front")
+
+    campaign = explored(
+        saga, "", systems=[observed(Doors, writes=[write("lock", undo="unlock", upsert=True)])]
+    )
+    assert [effect.id for effect in campaign.replayed.residue] == [2]
+
+
+@pytest.mark.parametrize(
+    ("operation", "token", "is_idempotent"),
+    [
+        ("ec2.CreateVolume", "ClientToken", False),
+        ("secretsmanager.CreateSecret", "ClientRequestToken", False),
+        ("stepfunctions.CreateActivity", None, True),
+        ("s3.UploadPart", None, True),
+        ("s3.AbortMultipartUpload", None, True),
+        ("s3.CompleteMultipartUpload", None, True),
+        ("ec2.StopInstances", None, True),
+        ("s3.CreateMultipartUpload", None, False),
+        ("sqs.SendMessage", None, False),
+        ("sqs.NoSuchOperation", None, False),
+        ("no-such-service.PutThing", None, False),
+    ],
+)
+def test_what_is_known_of_an_aws_operation(operation, token, is_idempotent):
+    assert aws_operation(operation)[:2] == (token, is_idempotent)
+
+
+@pytest.fixture(scope="module")
+def aws():
+    made_up = {"AWS_ACCESS_KEY_ID": "x", "AWS_SECRET_ACCESS_KEY": "x", "AWS_EC2_METADATA_DISABLED": "true"}
+    with mock.patch.dict(os.environ, made_up), moto.mock_aws():
+        yield boto3.Session(region_name="us-east-1")
+
+
+def replay(saga, plan, *writes):
+    campaign = explored(saga, plan, systems=[observed("aws", writes=writes)])
+    assert not campaign.errors
+    return campaign.replayed
+
+
+@pytest.mark.parametrize(("options", "effects"), [({}, 1), ({"upsert": False}, 2)])
+def test_retry_of_an_idempotent_aws_operation(aws, options, effects):
+    s3 = aws.client("s3")
+    s3.create_bucket(Bucket="backups")
+    where = {"Bucket": "backups", "Key": "monday"}
+    where["UploadId"] = s3.create_multipart_upload(**where)["UploadId"]
+
+    def saga():
+        s3.upload_part(PartNumber=1, Body=b"data", **where)
+
+    assert len(replay(saga, "aws.s3_UploadPart.1=lost", write("s3.UploadPart", **options)).effects) == effects
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("options", "calls", "token", "effects"),
+    [
+        ({}, 1, {}, 1),
+        ({"key": False}, 1, {}, 2),
+        ({}, 2, {}, 2),
+        ({}, 2, {"ClientToken": "order-7"}, 1),
+    ],
+    ids=["added by botocore", "key=False", "added anew for each call", "given"],
+)
+def test_retry_with_an_idempotency_token(aws, options, calls, token, effects):
+    ec2 = aws.client("ec2")
+
+    def saga():
+        for _ in range(calls):
+            ec2.create_volume(AvailabilityZone="us-east-1a", Size=1, **token)
+
+    history = replay(saga, "aws.ec2_CreateVolume.1=lost", write("ec2.CreateVolume", **options))
+    assert len(history.effects) == effects
+
+
+@pytest.mark.slow
+def test_aws_undo_is_bound_by_the_parameters_that_it_requires(aws):
+    ec2 = aws.client("ec2")
+    volume = ec2.create_volume(AvailabilityZone="us-east-1a", Size=1)["VolumeId"]
+    other = ec2.create_volume(AvailabilityZone="us-east-1a", Size=1)["VolumeId"]
+
+    def saga():
+        first, _ = (ec2.create_snapshot(VolumeId=source)["SnapshotId"] for source in (volume, other))
+        ec2.delete_snapshot(SnapshotId=first)
+        ec2.create_tags(Resources=[volume], Tags=[{"Key": "state", "Value": "saved"}])
+        ec2.delete_tags(Resources=[other])
+        ec2.delete_tags(Resources=[volume])
+
+    writes = (
+        write("ec2.CreateSnapshot", undo="ec2.DeleteSnapshot"),
+        write("ec2.CreateTags", undo="ec2.DeleteTags"),
+    )
+    targets = [call.undoes and call.undoes.call for call in replay(saga, "", *writes).calls]
+    assert targets == [None, None, 0, None, None, 3]
