@@ -21,6 +21,7 @@ __all__ = [
     "Ended",
     "Event",
     "Finished",
+    "GaveUp",
     "HandlerReturned",
     "InvariantFailed",
     "Landed",
@@ -238,13 +239,14 @@ class Woke(NamedTuple):
 
 
 class ToolRequested(NamedTuple):
-    """The agent made tool call number `step` of its script, counted from 1."""
+    """The agent made tool call number `step` of its script, counted from 1, perhaps `after_end`."""
 
     at: float
     step: int
     tool: str
     args: Record
     call_id: str
+    after_end: bool = False
 
 
 class ToolReturned(NamedTuple):
@@ -257,6 +259,12 @@ class ToolReturned(NamedTuple):
     step: int
     outcome: str
     text: str
+
+
+class GaveUp(NamedTuple):
+    """The agent gave up, and so asks the saga to roll back."""
+
+    at: float
 
 
 class Choice(NamedTuple):
@@ -362,6 +370,7 @@ Event: TypeAlias = (
     | Woke
     | ToolRequested
     | ToolReturned
+    | GaveUp
     | Slept
     | Choice
     | Together

@@ -32,7 +32,7 @@ from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.operation import EffectClass, Operation, TableInfo
 from sagaproof._model.plan import Injection, Plan
 from sagaproof._model.point import Phase
-from sagaproof._model.reversal import Reversals, amount_left, closed_by
+from sagaproof._model.reversal import Reversals, closed_by, is_complete
 from sagaproof._model.script import Script
 from sagaproof._model.timestamps import (
     Drift,
@@ -263,7 +263,7 @@ class History:
         if not undos:
             return False
         undos = [undo for undo in undos if not self.is_undone(undo)]
-        return bool(undos) and (amount_left(effect, undos) or 0) <= 0
+        return is_complete(effect, undos, self.operations)
 
     @cached
     def standing(self) -> list[Effect]:

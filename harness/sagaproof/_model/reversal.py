@@ -11,7 +11,7 @@ from sagaproof._model.event import Applied, Event, Wrote
 from sagaproof._model.fault import FORWARDED
 from sagaproof._model.operation import EffectClass, Operation, TableInfo
 
-__all__ = ["Reversals", "RowKey", "amount_left", "closed_by"]
+__all__ = ["Reversals", "RowKey", "amount_left", "closed_by", "is_complete"]
 
 
 _CLOSED: Final = ("resolved", "solved", "closed", "cancelled", "canceled", "dismissed", "withdrawn")
@@ -59,6 +59,14 @@ def amount_left(effect: Effect, undos: Sequence[Effect]) -> int | None:
     if effect.amount is None or len(amounts) < len(undos):
         return None
     return abs(effect.amount) - sum(amounts)
+
+
+def is_complete(effect: Effect, undos: Sequence[Effect], operations: Mapping[str, Operation]) -> bool:
+    """Whether these undos include every call of an effect's compensation, and cover its amount if known."""
+    made = {undo.operation for undo in undos}
+    if not made or not made.issuperset(operations[effect.full].undo_parts):
+        return False
+    return (amount_left(effect, undos) or 0) <= 0
 
 
 class Reversals:

@@ -268,8 +268,8 @@ class Step(Part):
     The other kinds are "landed" (a late effect), "slept", "wrote" (a change made by no call), "broke" (a
     violated invariant), "noted" (`attempts` writes to the saga's store from the `n`-th, summarized in
     `remark`), "died" (a crash), "spoiled" (a corrupted record), "restarted" (the `n`-th restart), "asked"
-    (the agent's `n`-th tool call, with the response in `told`), "event" (sent by a system), "logged" (an
-    error in the saga's log) and "ended".
+    (the agent's `n`-th tool call, with the response in `told`), "gave_up" (the agent), "event" (sent by a
+    system), "logged" (an error in the saga's log) and "ended", which other rows may follow.
 
     With `world.together`, `saga` is the number of the saga that a row belongs to, or 0. A commit has a line
     in `rows` for each row that it changed.
@@ -286,6 +286,7 @@ class Step(Part):
         "spoiled",
         "restarted",
         "asked",
+        "gave_up",
         "event",
         "logged",
         "ended",

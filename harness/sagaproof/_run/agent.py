@@ -14,7 +14,7 @@ from typing import Any, Final, Self
 from sagaproof._inject.live import Progress
 from sagaproof._inject.logical_calls import RequestedCall
 from sagaproof._intercept.world_handle import WorldHandle
-from sagaproof._model.event import ToolRequested, ToolReturned
+from sagaproof._model.event import GaveUp, ToolRequested, ToolReturned
 from sagaproof._model.script import AfterRestart, Answer, OtherWrite, Script, ToolCall, Wait, calls_of
 from sagaproof._run.concurrent_writes import apply_concurrent_write
 from sagaproof.errors import UsageError
@@ -71,6 +71,8 @@ class Agent:
     def turns(self) -> Iterator[list[ToolCall]]:
         """Yield the calls of each turn, with their arguments resolved. They are logged as requested."""
         self.has_begun, number = True, 0
+        if self.gives_up:  # at once, after a restart
+            self._log(GaveUp(self._now))
         self._wait_if_last(number)
         while number < len(self._script.calls):
             number += 1
@@ -79,7 +81,7 @@ class Agent:
             if continues:
                 self._wait_if_last(number)
             if not continues or self._script.give_up_after == number:
-                self.gives_up = True
+                self._give_up()
                 return
 
     def turns_afterwards(self) -> Iterator[list[ToolCall]]:
@@ -91,7 +93,7 @@ class Agent:
             if made == len(self._script.afterwards):
                 return
             made += 1
-            yield from self._ask(self._script.afterwards[made - 1 : made])
+            yield from self._ask(self._script.afterwards[made - 1 : made], after_end=True)
             self._after_turn()
 
     def receive(self, index: int, answer: Any) -> None:
@@ -117,6 +119,11 @@ class Agent:
         if task is not None:
             task.uncancel()
         self._after_turn()
+        self._give_up()
+
+    def _give_up(self) -> None:
+        if not self.gives_up and not self._world.gate.actor.process.dead:
+            self._log(GaveUp(self._now))
         self.gives_up = True
 
     def _turn(self, number: int) -> Turns:
@@ -150,7 +157,7 @@ class Agent:
         answers = self._answers[self._first :]
         return [call for call, answer in zip(calls, answers, strict=True) if answer is _FAILED]
 
-    def _ask(self, turn: Sequence[ToolCall]) -> Turns:
+    def _ask(self, turn: Sequence[ToolCall], *, after_end: bool = False) -> Turns:
         """Request the calls of one turn. Return False if one of them lacks an argument."""
         try:
             calls = [self._with_results(call) for call in turn]
@@ -161,7 +168,7 @@ class Agent:
         self._first = len(self._answers)
         self._answers += [_FAILED] * len(calls)
         for step, call in enumerate(calls, start=self._first + 1):
-            self._log(ToolRequested(self._now, step, call.tool, call.args, call.call_id))
+            self._log(ToolRequested(self._now, step, call.tool, call.args, call.call_id, after_end))
             self._waiting[step] = RequestedCall(call.call_id or step, call.tool, repr(call.args))
         self._world.gate.actor.calls.requested.begin(self._waiting.values())
         yield calls
@@ -206,7 +213,7 @@ class Agent:
                 advice="Name a field of the result in Answer(step, field).",
             ) from error
 
-    def _log(self, event: ToolRequested | ToolReturned) -> None:
+    def _log(self, event: ToolRequested | ToolReturned | GaveUp) -> None:
         self._world.gate.actor.process.raise_if_dead()
         self._world.state.log.append(event)
 

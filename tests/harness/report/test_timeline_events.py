@@ -81,7 +81,7 @@ def test_a_crash_is_told_from_the_writes_before_it_to_the_restart_at_rest(killed
         "   @ restart 1: a new process recovers",
         "   * journal.append.3 written: tea",
         "   1 shop.buy tea  ok           attempt 2",
-        "   = reported 'completed'",
+        "   = returned",
         "   . 1 h passed",
         "   @ restart 2: a new process runs recovery again, after the saga finished",
         "   * journal.append.4 written: tea",

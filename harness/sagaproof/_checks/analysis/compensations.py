@@ -20,6 +20,15 @@ def has_compensation(history: History, effect: Effect) -> bool:
     return effect.cls is not EffectClass.IRREVERSIBLE and has_declared_undo(history, effect)
 
 
+def decisive_undo(history: History, effect: Effect, undos: list[Call]) -> Call:
+    """Return the last of an effect's `undos`, or the part that failed if its compensation has several."""
+    for part in history.operations[effect.full].undo_parts:
+        calls = [undo for undo in undos if undo.operation.name == part]
+        if calls and not any(call.ok for call in calls):
+            return calls[-1]
+    return undos[-1]
+
+
 def undos_for(history: History, effect: Effect) -> list[Call]:
     """Return the calls meant to take an effect back, also those that the fault-free run makes too.
 

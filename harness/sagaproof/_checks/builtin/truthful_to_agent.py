@@ -17,7 +17,7 @@ from sagaproof._model.effect import Effect
 from sagaproof._model.event import Applied, Landed
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass, Operation
-from sagaproof._model.reversal import amount_left
+from sagaproof._model.reversal import is_complete
 
 
 def never_sent(history: History, steps: list[Step], step: Step, told: Telling) -> str:
@@ -193,7 +193,7 @@ def _repeats(history: History, effect: Effect, earlier: list[Effect]) -> bool:
 def _is_undone_by(history: History, effect: Effect, at: int) -> bool:
     """Whether an effect had been taken back at a position of the history, in full where amounts are known."""
     undos = [u for u in history.undone_by.get(effect.id, ()) if history.applied_at[u.id] < at]
-    return bool(undos) and (amount_left(effect, undos) or 0) <= 0
+    return is_complete(effect, undos, history.operations)
 
 
 def _lands_later(history: History, effect: Effect, step: Step, told: Telling) -> bool:

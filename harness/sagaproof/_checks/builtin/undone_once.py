@@ -43,9 +43,12 @@ class UndoneOnce(Builtin):
             if len(undos) == 1 and (effect.amount is None or undos[0].amount is None):
                 continue
             own = undos if len(undos) == 1 else _own(undos, history)
-            verdict = _judge(effect, own, history) if own else None
-            if verdict is not None:
-                return verdict
+            # The calls of one compensation do different things, and only each of them can be repeated.
+            parts = history.operations[effect.full].undo_parts
+            for same in [[undo for undo in own if undo.operation == part] for part in parts] or [own]:
+                verdict = _judge(effect, same, history) if same else None
+                if verdict is not None:
+                    return verdict
         return HELD
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from sagaproof._checks.analysis.committed_rows import is_only_notifying
-from sagaproof._checks.analysis.compensations import has_compensation, undos_for
+from sagaproof._checks.analysis.compensations import decisive_undo, has_compensation, undos_for
 from sagaproof._checks.analysis.crash import deaths
 from sagaproof._checks.analysis.responses import is_nothing_to_undo
 from sagaproof._checks.analysis.uncertainty import failed_at, found_at, in_doubt, may_have_passed, pivot_calls
@@ -69,7 +69,8 @@ def _own_calls(history: History, effect: Effect) -> Why | None:  # noqa: PLR0911
     if effect.undoes is not None:
         return Why(Reason.UNDO_INCOMPLETE, call, call.started)  # the side effect of a compensation
     if undos := undos_for(history, effect):
-        undo, response = undos[-1], undos[-1].last_told
+        undo = decisive_undo(history, effect, undos)
+        response = undo.last_told
         if not undo.ok and (response is None or not is_nothing_to_undo(response)):
             return Why(Reason.UNDO_FAILED, undo, failed_at(undo))
         if effect.cls is not EffectClass.IRREVERSIBLE:

@@ -26,13 +26,14 @@ _MARKS: Final = {
     "spoiled": "%",
     "restarted": "@",
     "asked": ">",
+    "gave_up": ">",
     "event": "<",
     "logged": "#",
     "ended": "=",
 }
 _ROWS_MAX: Final = 24
 _KEPT_AT_ENDS: Final = 2
-_ALWAYS_SHOWN: Final = {"landed", "broke", "died", "spoiled", "restarted"}
+_ALWAYS_SHOWN: Final = {"landed", "broke", "died", "spoiled", "restarted", "gave_up", "ended"}
 _OUTCOMES: Final = {"completed", "compensated", "escalated", "refused"}
 _CRASH_KINDS: Final = {"died", "spoiled"}
 
@@ -186,7 +187,8 @@ class Block(NamedTuple):
 def excerpt(finding: FindingPart) -> list[Block]:
     """Select the rows to show: all of a short timeline, or the ends and notable rows of a long one."""
     steps = _without_routine_writes(finding.timeline)
-    if steps and steps[-1].kind == "ended" and not steps[-1].saga and finding.claim in _OUTCOMES:
+    is_end = bool(steps) and steps[-1].kind == "ended" and not steps[-1].saga
+    if is_end and finding.claim in _OUTCOMES and not steps[-1].what.endswith("returned"):
         steps = steps[:-1]  # the title of the card already states it
     if len(steps) <= _ROWS_MAX:
         return [Block(0, steps)]

@@ -12,6 +12,7 @@ from sagaproof._model.event import (
     Applied,
     Called,
     Died,
+    GaveUp,
     Landed,
     Paused,
     RecordDamaged,
@@ -88,22 +89,26 @@ class _Attempts:
         return next((fault.lands for fault in faults if fault.lands is not None), None)
 
 
-def _group_attempts(history: History) -> dict[int, _Attempts]:
+def _group_attempts(history: History, end: int | None) -> dict[int, _Attempts]:
     """Group attempts by the position of the first.
 
-    A late effect, process event, agent call or expired key ends a group.
+    A late effect, process event, agent call or expired key ends a group, and so does the saga's `end`.
     """
     found: dict[int, _Attempts] = {}
     latest: dict[int, _Attempts] = {}
     current: _Attempts | None = None
     for position, event in enumerate(history.events):
+        if position == end:
+            current = None
         if isinstance(event, Called):
             if current is None or current.call.index != event.call:
                 current = found[position] = latest[event.call] = _Attempts(history.calls[event.call])
             current.arrivals.append(next(one for one in current.call.arrivals if one.position == position))
             if event.fault is not None and FAULTS[event.fault].outlasts_key:
                 current = None
-        elif isinstance(event, Landed | Died | Paused | Restarted | RecordDamaged | Woke | ToolRequested):
+        elif isinstance(
+            event, Landed | Died | Paused | Restarted | RecordDamaged | Woke | ToolRequested | GaveUp
+        ):
             current = None
         elif isinstance(event, Applied) and not event.late:
             latest[event.effect.call].effects.append(event.effect)
@@ -116,13 +121,18 @@ class CallRows:
     """Builds the call rows of one history. `about` holds the logical calls that a finding refers to."""
 
     def __init__(
-        self, history: History, sites: PathShortener, about: frozenset[int], faults: FaultIndex
+        self,
+        history: History,
+        sites: PathShortener,
+        about: frozenset[int],
+        faults: FaultIndex,
+        end: int | None,
     ) -> None:
         self._history = history
         self._sites = sites
         self._about = about
         self._faults = faults
-        self._attempts = _group_attempts(history)
+        self._attempts = _group_attempts(history, end)
         self._late = {
             event.effect.id for event in history.events if isinstance(event, Applied) and event.late
         }

@@ -8,10 +8,12 @@ from typing import Final
 from sagaproof._model.event import (
     Died,
     Event,
+    GaveUp,
     HandlerReturned,
     Notified,
     Paused,
     RecordDamaged,
+    Redelivered,
     Restarted,
     Sent,
     StoreWrite,
@@ -27,9 +29,6 @@ from sagaproof._report.formatting import PathShortener, one_line, round_time, sh
 from sagaproof._report.schema import Step
 from sagaproof._report.timeline.calls import args_text, brief_args
 from sagaproof._report.timeline.faults import FaultIndex
-
-__all__ = ["EventRows", "agent_rows", "can_fold", "process_row", "writes_row"]
-
 
 _TEXT_MAX: Final = 80
 _WORD_MAX: Final = 24
@@ -75,6 +74,24 @@ def _agent_row(asked: ToolRequested, answered: ToolReturned | None) -> Step:
         told=response,
         ok=answered is not None and answered.outcome == "ok",
     )
+
+
+def gave_up_row(_: int, event: GaveUp) -> Step:
+    """Return the row for the point at which the agent gives up."""
+    return Step(kind="gave_up", at=round_time(event.at), what="agent gives up")
+
+
+def end_of_saga(history: History) -> int | None:
+    """Return the position at which the saga ended, if its tasks or its agent went on before `Ended`."""
+    found = None
+    for position, event in enumerate(history.events[: history.ended_at]):
+        if isinstance(event, Restarted):
+            found = None  # the ending is that of a later process
+        elif found is None and isinstance(event, ToolRequested) and event.after_end:
+            found = position
+    if found is None and not history.is_interleaved and Redelivered not in history.kinds:
+        return history.ending.background
+    return found
 
 
 class EventRows:

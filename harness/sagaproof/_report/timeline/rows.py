@@ -16,6 +16,7 @@ from sagaproof._model.event import (
     Ended,
     Event,
     Finished,
+    GaveUp,
     HandlerReturned,
     InvariantFailed,
     Landed,
@@ -39,7 +40,15 @@ from sagaproof._model.interleaving import owners
 from sagaproof._report.formatting import PathShortener, one_line, round_time
 from sagaproof._report.schema import Step
 from sagaproof._report.timeline.calls import CallRows, changes_text
-from sagaproof._report.timeline.events import EventRows, agent_rows, can_fold, process_row, writes_row
+from sagaproof._report.timeline.events import (
+    EventRows,
+    agent_rows,
+    can_fold,
+    end_of_saga,
+    gave_up_row,
+    process_row,
+    writes_row,
+)
 from sagaproof._report.timeline.faults import FaultIndex
 
 __all__ = ["timeline"]
@@ -75,11 +84,14 @@ class _Timeline:
         self._row: list[Slept | StoreWrite] = []
         self._broken: set[tuple[str, str, str]] = set()
         events = EventRows(history, self._faults)
-        calls, asked = CallRows(history, sites, frozenset(about), self._faults), agent_rows(history.events)
+        self._end = end_of_saga(history)
+        calls = CallRows(history, sites, frozenset(about), self._faults, self._end)
+        asked = agent_rows(history.events)
         self._rows: dict[type, Callable[[int, Any], Step | None]] = {
             Called: calls.called,
             Landed: calls.landed,
             ToolRequested: lambda position, _: asked[position],
+            GaveUp: gave_up_row,
             Sent: events.sent,
             Notified: events.notified,
             HandlerReturned: events.heard,
@@ -91,8 +103,9 @@ class _Timeline:
             Finished: self._ended,
             Wrote: self._wrote,
             InvariantFailed: self._broke,
-            Ended: self._ended,
         }
+        if self._end is None:
+            self._rows[Ended] = self._ended
 
     def steps(self) -> tuple[Step, ...]:
         found: list[Step] = []
@@ -104,6 +117,9 @@ class _Timeline:
             if self._owners and self._owners[position] != self._saga:
                 found[done:] = self._in_lane([*found[done:], *self._folded()])
                 done, self._saga = len(found), self._owners[position]
+            if position == self._end:
+                ended = self._ended(position, Ended(max(self._shown_until, 0.0), self._history.ending))
+                found.extend(() if ended is None else (*self._folded(), ended))
             gap = self._gap_before(event)
             found.extend(() if gap is None else (*self._folded(), gap))
             self._began = self._began or event.__class__ is Called
@@ -236,6 +252,8 @@ def _duration(seconds: float) -> str:
 
 
 def _ending(ending: Ending) -> str:
+    if ending.is_implied:
+        return "returned"
     if ending.claim is not None and ending.how == "returned":
         return "reported a failure" if ending.claim.value == "raised" else f"reported '{ending.claim.value}'"
     if ending.how == "hung" and ending.where:
