@@ -6,6 +6,7 @@ import logging
 import sqlite3
 from contextlib import closing, suppress
 
+import flask
 import pytest
 from tests.campaigns import explored, found, problems
 
@@ -221,6 +222,33 @@ def test_a_job_that_logs_its_failure_must_still_compensate():
     }
 
 
+@pytest.mark.parametrize(
+    ("success", "failure", "passes"),
+    [
+        (("", 302), ("sorry", 200), True),
+        ({"status": "ok"}, {"status": "queued"}, True),
+        ({"status": "ok"}, {"status": "ok"}, False),
+    ],
+)
+def test_a_response_with_another_status_claims_no_success(success, failure, passes):
+    app = flask.Flask(__name__)
+
+    @app.post("/index")
+    def handler():
+        try:
+            Site().index("home")
+        except Exception:
+            log.exception("not indexed")
+            return failure
+        return success
+
+    @explore(saga="POST /index", systems=[observed(Site, writes=[WRITES["index"]])])
+    def test():
+        app.test_client().post("/index")
+
+    assert problems(explored(test)) == (set() if passes else {"ignored-failure"})
+
+
 # Order
 
 
@@ -290,6 +318,34 @@ def test_a_pending_row_makes_an_unknown_outcome_findable(orders, number, passes)
     assert (
         found(run(pay, "bill", path=orders, level="standard", plan="site.bill.1=lost")) == set()
     ) == passes
+
+
+@pytest.mark.parametrize(("column", "passes"), [("state", True), ("note", False)])
+def test_an_older_row_identifies_a_step_if_its_status_was_going_to_change(orders, column, passes):
+    execute(orders, "ALTER TABLE orders ADD COLUMN note")
+
+    def pay(site):
+        site.bill("o-1", amount=5)
+        execute(orders, f"UPDATE orders SET {column} = 'paid'")
+
+    campaign = run(pay, "bill", path=orders, plan="db.commit.1=commit-fails")
+    assert problems(campaign) == (set() if passes else {"missing-compensation"})
+
+
+@pytest.mark.parametrize(("text", "passes"), [("sorry", True), ("thanks", False)])
+def test_a_row_that_reports_the_failure_may_stay(orders, text, passes):
+    execute(orders, "CREATE TABLE letters (text)")
+
+    def pay(site):
+        try:
+            site.bill("o-1", amount=5)
+        except Exception:
+            execute(orders, "INSERT INTO letters VALUES (?)", text)
+            raise
+        execute(orders, "INSERT INTO letters VALUES ('thanks')")
+
+    campaign = run(pay, "bill", path=orders, plan="site.bill.1=422")
+    assert problems(campaign) == (set() if passes else {"rows-left-behind"})
 
 
 def test_a_row_does_not_surface_a_failed_compensation(orders):

@@ -217,12 +217,13 @@ class HostedSaga(HostedTest):
         if self._claim is not None and is_own_result:
             return self._claim(result)
         is_response = self._entry.is_request and is_own_result
-        status: Any = result.status_code if is_response else _status_of(result)
+        status = _status_of_response(result) if is_response else _status_of(result)
         if self._fault_free:
             self._usual_status = status
         if is_response:
             # Another success status, such as that of an error page in place of a redirect, is no claim.
-            return status < 400 if status >= 400 or status == self._usual_status else NO_CLAIM
+            is_success = bool(result.status_code < 400)
+            return NO_CLAIM if is_success and status != self._usual_status else is_success
         with suppress(ValueError):
             return Claim(str(status))
         if status != self._usual_status and is_own_result:
@@ -344,6 +345,15 @@ def _returns_one_constant(function: FunctionType) -> bool:
                 return False
             returned.add(repr(previous.argval))
     return len(returned) == 1
+
+
+def _status_of_response(response: Any) -> object:
+    """Return the status code of a test client's response, and the status in its body if that is JSON."""
+    try:
+        body = response.json() if callable(response.json) else response.json
+    except Exception:  # noqa: BLE001  # each client has its own error for a body that is not JSON
+        body = None
+    return response.status_code, _status_of(body) if isinstance(body, Mapping) else None
 
 
 def _status_of(result: object) -> object:

@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Hashable, Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
+from sagaproof._checks.analysis.uncertainty import failed_at
 from sagaproof._checks.analysis.wording import call_at, reported
 from sagaproof._checks.protocol import HELD, NOT_REACHED, State, Verdict, violated
 from sagaproof._model.claim import Claim
@@ -45,6 +46,11 @@ class _Row(NamedTuple):
         return f"{self.info.system}.{self.info.name}[{self.key}]"
 
     @property
+    def first_writer(self) -> int:
+        """The id of the first commit that still shows in the row."""
+        return min(self.writers.values())
+
+    @property
     def fields(self) -> list[str]:
         """The fields that differ, or "" if the row came or went."""
         if self.before is None or self.after is None:
@@ -65,15 +71,38 @@ def rows_left(history: History) -> list[Difference]:
             row.writers.get(field, row.writers[""]),
         )
         for row in _rows(history, "business")
-        if not row.is_marked
+        if not row.is_marked and not _reports_failure(history, row)
         for field in row.fields
     ]
 
 
-def live_rows(history: History) -> list[Record]:
-    """Return the rows, in any table, that the run changed and did not delete or cancel."""
-    rows = (row for role in ("business", "journal", "outbox") for row in _rows(history, role))
-    return [row.after for row in rows if row.after is not None and not row.is_marked]
+def _reports_failure(history: History, row: _Row) -> bool:
+    """Return whether a row was added after a failure, and is unlike any that the fault-free run adds.
+
+    The error handling wrote it, as it does a notification. It is no part of the work that was given up.
+    """
+    twin, added_at = history.twin, history.applied_at[row.first_writer]
+    if row.before is not None or twin is None or twin is history:
+        return False
+    if not any(not call.ok and failed_at(call) < added_at for call in history.calls):
+        return False
+    return bool(_beyond([row], _rows(twin, "business")))
+
+
+def pending_rows(history: History) -> list[Record]:
+    """Return the committed rows from which someone could resume the work of a failed run.
+
+    Those are the rows that it added, and the rows with a status that it changed or was going to change.
+    """
+    rows: dict[str, Record | None] = {}
+    for role in ("business", "journal", "outbox"):
+        for row in _rows(history.twin or history, role):
+            if row.before is not None and any(map(_STATUS.search, row.fields)):
+                rows[row.name] = row.before
+        for row in _rows(history, role):
+            is_pending = row.before is None or any(map(_STATUS.search, row.after or ()))
+            rows[row.name] = row.after if is_pending and not row.is_marked else None
+    return [row for row in rows.values() if row is not None]
 
 
 def _marks(info: TableInfo, row: Record | None) -> set[tuple[str, str]]:

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 
-from sagaproof._checks.analysis.committed_rows import live_rows
+from sagaproof._checks.analysis.committed_rows import pending_rows
 from sagaproof._checks.analysis.compensations import undos_for
 from sagaproof._checks.analysis.human_decisions import is_known
 from sagaproof._checks.fate.reasons import Why
@@ -78,7 +78,7 @@ class Evidence:
 
     def has_row(self, call: Call) -> bool:
         """Return whether a committed row identifies a call: by its object, key or request."""
-        if not self._history.commits:
+        if not self._history.commits and not (self._history.twin or self._history).commits:
             return False
         words, identifiers = self._rows
         if any(mentions(words, name) for name in (*call.keys, *(effect.ref for effect in call.effects))):
@@ -93,8 +93,8 @@ class Evidence:
 
     @cached
     def _rows(self) -> tuple[frozenset[str], frozenset[str]]:
-        """The words and the identifiers in the rows that the run committed and did not cancel."""
-        rows = live_rows(self._history)
+        """The words and the identifiers in the pending rows."""
+        rows = pending_rows(self._history)
         return words_of(rows), frozenset(_identifiers(rows))
 
     @cached
