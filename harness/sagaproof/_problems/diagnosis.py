@@ -19,7 +19,7 @@ from sagaproof._checks.analysis.uncertainty import is_found, pivot_calls
 from sagaproof._checks.catalogue import TRAITS
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.fate.duplicates import who_repeated
-from sagaproof._checks.fate.policy import Policy
+from sagaproof._checks.fate.policy import Policy, needs_only_a_report
 from sagaproof._checks.fate.record import Fate, Reason, Repeat, Visibility
 from sagaproof._checks.mistakes import Mistake
 from sagaproof._checks.protocol import Verdict
@@ -52,19 +52,6 @@ _NOTHING_REPORTED: Final = (
     Mistake.SILENT_COMPENSATION_FAILURE,
     Mistake.UNKNOWN_OUTCOME,
 )
-
-_REPORTABLE: Final = frozenset(
-    {
-        Reason.OUTCOME_UNKNOWN,
-        Reason.NO_WAY_BACK,
-        Reason.HANDED_OVER,
-        Reason.LOST_IN_CRASH,
-        Reason.ROLLBACK_STOPPED,
-        Reason.UNRECORDED,
-    }
-)
-"""The reasons for which a saga may leave an effect without trying to compensate it, if it says so."""
-
 _MONEY: Final = re.compile(r"amount|price|total|cents|currency", re.IGNORECASE)
 
 
@@ -182,9 +169,8 @@ class _Diagnosis:
     def _duplicate_write(self, call: Call, repeat: Repeat | None) -> Cause:
         # An agent that is told that a call failed is right to make it again.
         was_told = any(event.outcome == "failed" for event in self._history.of(ToolReturned))
-        cause = self._cause(
-            Mistake.DUPLICATE_WRITE, call, *((Mistake.AGENT_MISINFORMED,) if was_told else ())
-        )
+        unless = [Mistake.AGENT_MISINFORMED] if was_told else []
+        cause = self._cause(Mistake.DUPLICATE_WRITE, call, *unless)
         return cause._replace(conduct=Conduct(repeat, sent_key=cause.conduct.sent_key))
 
     def _incomplete_escalation(self, call: Call, *likewise: str) -> Cause:
@@ -327,9 +313,7 @@ class _Diagnosis:
         return self._cause(Mistake.EXPIRED_KEY, calls[-1], *likewise)
 
     def _compensation_past_pivot(self) -> Cause | None:
-        for slug in sorted(
-            self._showing(Mistake.COMPENSATION_AFTER_PIVOT), key=lambda slug: TRAITS[slug].rank
-        ):
+        for slug in self._showing(Mistake.COMPENSATION_AFTER_PIVOT):
             undo, pivot = self._call_of(slug), self._call_of(slug, 1)
             assert undo is not None
             assert pivot is not None
@@ -394,60 +378,59 @@ class _Diagnosis:
         return None
 
     def _why_left(self, fate: Fate) -> Cause:
-        history, call, cause = self._history, self._history.calls[fate.effect.call], fate.cause
+        call = self._history.calls[fate.effect.call]
         if fate.repeat is not None and len(call.effects) > 1:
             return self._duplicate(fate)
-        assert cause is not None
-        if fate.reason is Reason.UNDO_FAILED and fate.effect.cls is not EffectClass.IRREVERSIBLE:
-            return self._failed_compensation(cause)
-        if fate.reason is Reason.ARRIVED_LATE:
-            return self._cause(Mistake.LATE_EFFECT, undos_for(history, fate.effect)[-1])
-        if fate.reason is Reason.UNDO_INCOMPLETE:
-            return self._cause(Mistake.INCOMPLETE_COMPENSATION, cause)
-        if fate.reason is Reason.AFTER_THE_END:
-            is_task = history.script.opaque
-            return self._cause(
-                Mistake.WRITE_AFTER_FAILURE if is_task else Mistake.RESUMED_AFTER_ROLLBACK, call
-            )
-        return self._denied_pivot(fate) or self._not_compensated(fate, call, cause)
+        cause = self._wrong_outcome(fate, call) or self._tried_compensation(fate)
+        return cause or self._not_compensated(fate, call)
 
-    def _denied_pivot(self, fate: Fate) -> Cause | None:
-        """Recognize a saga that reports a rollback, or any failure, after its work cannot be taken back."""
+    def _wrong_outcome(self, fate: Fate, call: Call) -> Cause | None:
+        """Recognize an effect that is only wrong because of how or when the saga ended."""
         history = self._history
-        if fate.reason not in {Reason.NO_WAY_BACK, Reason.NOTHING_FAILED}:
-            return None
-        pivot = next((call for call in pivot_calls(history) if call.ok), None)
-        if pivot is not None and history.claim is Claim.COMPENSATED:
+        if fate.reason is Reason.AFTER_THE_END:
+            mistake = Mistake.WRITE_AFTER_FAILURE if history.script.opaque else Mistake.RESUMED_AFTER_ROLLBACK
+            return self._cause(mistake, call)
+        pivot = next((pivot for pivot in pivot_calls(history) if pivot.ok), None)
+        is_final = fate.reason in {Reason.NO_WAY_BACK, Reason.NOTHING_FAILED}
+        if is_final and pivot is not None and history.claim is Claim.COMPENSATED:
             return self._cause(Mistake.COMPENSATION_AFTER_PIVOT, pivot)
+        if self._policy.accepts(fate):  # it was reported, but the outcome denies it
+            return self._cause(Mistake.FALSE_OUTCOME, call, *_NOTHING_REPORTED)
         is_done = history.net == (history.twin or history).net and history.script.give_up_after is None
-        if (
-            fate.reason is Reason.NOTHING_FAILED
-            and history.claim is Claim.RAISED
-            and is_done
-            and history.plan
-        ):
+        has_raised = history.claim is Claim.RAISED and bool(history.plan)
+        if fate.reason is Reason.NOTHING_FAILED and is_done and has_raised:
             return self._cause(Mistake.FALSE_FAILURE, fate.cause)
         return None
 
-    def _not_compensated(self, fate: Fate, call: Call, cause: Call) -> Cause:  # noqa: PLR0911  # a list of cases
-        """Explain an effect whose compensation was not tried."""
-        may_stay = fate.reason in _REPORTABLE or fate.reason is Reason.UNDO_FAILED  # of an irreversible call
+    def _tried_compensation(self, fate: Fate) -> Cause | None:
+        if not fate.was_compensation_tried or fate.effect.cls is EffectClass.IRREVERSIBLE or not fate.cause:
+            return None
+        if fate.reason is Reason.UNDO_FAILED:
+            return self._failed_compensation(fate.cause)
+        if fate.reason is Reason.ARRIVED_LATE:
+            return self._cause(Mistake.LATE_EFFECT, undos_for(self._history, fate.effect)[-1])
+        return self._cause(Mistake.INCOMPLETE_COMPENSATION, fate.cause)
+
+    def _not_compensated(self, fate: Fate, call: Call) -> Cause:
+        history = self._history
+        may_stay = needs_only_a_report(fate) or (fate.reason is Reason.ROLLBACK_STOPPED and history.cases)
         if may_stay and fate.visibility >= Visibility.LOGGED:
-            if fate.visibility is Visibility.NAMED and not self._history.cases:
-                return self._cause(Mistake.MISSING_ESCALATION, call, *_NOTHING_REPORTED)
-            if fate.reason is not Reason.ROLLBACK_STOPPED or self._history.cases:
-                return self._incomplete_escalation(call)
+            return self._incomplete_escalation(call)
         if prevented := self._prevented_compensation(call):
             return prevented
-        if fate.reason is Reason.ROLLBACK_STOPPED and self._history.claim is Claim.RAISED:
-            return self._cause(Mistake.ROLLBACK_STOPS, cause, Mistake.SILENT_COMPENSATION_FAILURE)
-        if fate.reason is Reason.UNDO_FAILED or (may_stay and fate.visibility is Visibility.RAISED):
+        if fate.reason is Reason.ROLLBACK_STOPPED and history.claim is Claim.RAISED:
+            return self._cause(Mistake.ROLLBACK_STOPS, fate.cause, Mistake.SILENT_COMPENSATION_FAILURE)
+        # An irreversible call whose fence failed can only be escalated.
+        if fate.reason is Reason.UNDO_FAILED or (needs_only_a_report(fate) and fate.is_raised):
             return self._cause(Mistake.MISSING_ESCALATION, call, *_NOTHING_REPORTED)
-        if fate.reason is Reason.OUTCOME_UNKNOWN and not is_found(
-            self._history, cause, self._history.ended_at
-        ):
+        return self._unreported(fate, call)
+
+    def _unreported(self, fate: Fate, call: Call) -> Cause:
+        """Blame the call whose outcome is unknown, or the pivot, or else the call itself."""
+        history, cause = self._history, fate.cause or call
+        if fate.reason is Reason.OUTCOME_UNKNOWN and not is_found(history, cause, history.ended_at):
             return self._cause(Mistake.UNKNOWN_OUTCOME, cause, Mistake.MISSING_COMPENSATION)
-        pivot = next((pivot for pivot in pivot_calls(self._history) if pivot.effects), None)
+        pivot = next((pivot for pivot in pivot_calls(history) if pivot.effects), None)
         if pivot is not None and fate.reason is not Reason.NEVER_TRIED:
             return self._cause(Mistake.MISSING_ESCALATION, pivot, Mistake.SILENT_COMPENSATION_FAILURE)
         return self._cause(Mistake.MISSING_COMPENSATION, call)

@@ -38,6 +38,11 @@ _TEXTS: Final[dict[Kind, str]] = {
 }
 
 
+def needs_only_a_report(fate: Fate) -> bool:
+    """Return whether an effect remains for a reason that the saga could not help."""
+    return fate.reason not in _LEAST
+
+
 class Caveat(NamedTuple):
     """The warning of one run: an accepted failure of `operation` that leaves work for a person."""
 
