@@ -120,7 +120,7 @@ def test_a_cancellation_that_is_swallowed_though_something_is_missing_is_found(j
 
     assert verdict.state is State.VIOLATED
     assert verdict.claim.startswith(
-        "was cancelled at tools.reserve.1, and reported 'completed', but tools.reserve 12a"
+        "was cancelled at tools.reserve.1, and returned normally, but tools.reserve 12a"
     )
     for fault in ("cancel-before", "cancel"):
         assert judged(books(swallows=False), f"tools.reserve.1={fault}")[SLUG].state is State.HELD

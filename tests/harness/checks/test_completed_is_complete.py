@@ -74,7 +74,7 @@ def test_a_missing_effect_is_found_and_named(judged: Judged) -> None:
     verdict = judged(shrugs, "crm.set_status.1=503")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "reported 'completed', but crm.set_status t1 was never applied"
+    assert verdict.claim == "returned normally, but crm.set_status t1 was never applied"
     assert verdict.because.startswith("crm.set_status.1 (called from test_completed_is_complete.py:")
     assert verdict.because.endswith("got 503 and had no effect")
     assert verdict.calls == (1,)
@@ -83,7 +83,7 @@ def test_a_missing_effect_is_found_and_named(judged: Judged) -> None:
 def test_an_effect_with_another_amount_is_named_as_what_stands_in_its_place(judged: Judged) -> None:
     verdict = judged(shrugs, "bank.issue.1=rounded")[SLUG]
 
-    assert verdict.claim == "reported 'completed', but bank.issue (3) was never applied"
+    assert verdict.claim == "returned normally, but bank.issue (3) was never applied"
     assert verdict.because.startswith("bank.issue.1 (called from test_completed_is_complete.py:")
     assert verdict.because.endswith("applied bank.issue cr_1 (2) instead")
     assert verdict.calls == (0,)
@@ -93,14 +93,14 @@ def test_an_effect_that_was_taken_back_is_found(judged: Judged) -> None:
     verdict = judged(unwinds_and_returns, "mail.send.1=503")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "reported 'completed', but bank.issue cr_1 (3) was compensated"
+    assert verdict.claim == "returned normally, but bank.issue cr_1 (3) was compensated"
     assert verdict.calls == (0, 2)
 
 
 def test_an_effect_that_was_taken_back_in_part_is_found(judged: Judged) -> None:
     verdict = judged(refunds_in_part, "mail.send.1=503")[SLUG]
 
-    assert verdict.claim == "reported 'completed', but bank.issue cr_1 (3) was partly compensated"
+    assert verdict.claim == "returned normally, but bank.issue cr_1 (3) was partly compensated"
 
 
 def test_a_fault_free_run_that_unwinds_after_a_refusal_is_found(judged: Judged) -> None:

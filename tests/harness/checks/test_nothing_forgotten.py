@@ -204,7 +204,7 @@ def test_a_completed_saga_that_has_forgotten_what_its_agent_gave_up_is_found(
 
     assert history.claim == "completed"
     assert verdict.state is State.VIOLATED
-    assert verdict.claim.startswith("reported 'completed', but bank.issue cr_1 (3) from before the crash")
+    assert verdict.claim.startswith("returned normally, but bank.issue cr_1 (3) from before the crash")
 
 
 def test_one_that_asks_what_became_of_it_knows_of_it(fed: Restarted) -> None:

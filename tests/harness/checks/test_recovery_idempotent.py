@@ -68,7 +68,7 @@ def test_a_recovery_that_goes_forward_again_is_found(restarted: Restarted) -> No
     verdict = CHECK.judge(restarted(issue_alone, issue_alone, "bank.issue.1=crash-before"))
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "reported 'completed', but running recovery again applied bank.issue cr_2 (3)"
+    assert verdict.claim == "returned normally, but running recovery again applied bank.issue cr_2 (3)"
 
 
 def issue_alone(world: Any) -> None:

@@ -45,7 +45,7 @@ def test_an_old_value_that_lands_after_the_new_one_is_found(judged: Judged) -> N
 
     assert found[SLUG].state is State.VIOLATED
     assert found[SLUG].claim == (
-        "reported 'completed', but crm.tickets[t1].status is 'pending', not 'solved' as in the fault-free run"
+        "returned normally, but crm.tickets[t1].status is 'pending', not 'solved' as in the fault-free run"
     )
     assert found[SLUG].because.startswith("crm.set_status.1 (called from test_same_as_twin.py:")
     assert found[SLUG].because.endswith(") wrote it last")

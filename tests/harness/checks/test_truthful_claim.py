@@ -44,7 +44,7 @@ def says(word: str | None, *, unwind: bool, tell: bool = False) -> Callable[[Any
             "lost",
             "reported 'compensated', but the irreversible mail.send letter_1 had been applied",
         ),
-        (says(None, unwind=True), "503", "reported 'completed', but bank.issue cr_1 (3) was compensated"),
+        (says(None, unwind=True), "503", "returned normally, but bank.issue cr_1 (3) was compensated"),
     ],
 )
 def test_an_untrue_word_is_found(

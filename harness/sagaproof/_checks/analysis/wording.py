@@ -122,8 +122,8 @@ def reported(history: History) -> str:
 def _outcome_text(ending: Ending) -> str:
     if ending.claim is None:
         return "the saga did not finish"
-    if ending.is_implied and ending.claim is Claim.RAISED:
-        return "logged the failure and returned"
+    if ending.is_implied:
+        return "logged the failure and returned" if ending.claim is Claim.RAISED else "returned normally"
     if ending.claim is Claim.RAISED:
         return f"raised {ending.errors[0].type}" if ending.errors else "reported a failure"
     return f"reported '{ending.claim}'"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from sagaproof._checks.analysis.responses import told_text
-from sagaproof._checks.analysis.wording import call_at, effect_text, intent_text
+from sagaproof._checks.analysis.wording import call_at, effect_text, intent_text, reported
 from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.fate.record import Fate
@@ -56,7 +56,7 @@ def _judge_undone(history: History, *, of_its_own: bool) -> Verdict | None:
             if of_its_own or not whole:
                 part = "" if whole else "partly "
                 return violated(
-                    f"reported 'completed', but {effect_text(target)} was {part}compensated",
+                    f"{reported(history)}, but {effect_text(target)} was {part}compensated",
                     because=f"{call_at(call)} undid it",
                     calls=[target.call, call.index],
                 )
@@ -71,14 +71,14 @@ def _lacks(history: History, twin: History, missing: Fate) -> Verdict:
         if effect.undoes is None and history.meaning(effect) == meaning and history.is_undone(effect):
             undo = history.calls[history.undone_by[effect.id][0].call]
             return violated(
-                f"reported 'completed', but {effect_text(effect)} was compensated",
+                f"{reported(history)}, but {effect_text(effect)} was compensated",
                 because=f"{call_at(undo)} undid it",
                 calls=[effect.call, undo.index],
             )
     if call is None:
         return _another_instead(history, twin, wanted, name)
     return violated(
-        f"reported 'completed', but {name} was never applied",
+        f"{reported(history)}, but {name} was never applied",
         because=f"{call_at(call)} got {told_text(call.last_told)} and had no effect",
         calls=[call.index],
     )
@@ -86,7 +86,7 @@ def _lacks(history: History, twin: History, missing: Fate) -> Verdict:
 
 def _another_instead(history: History, twin: History, wanted: Effect, name: str) -> Verdict:
     """Report a missing effect for which no call failed: the call had a different effect, or was not made."""
-    claim = f"reported 'completed', but {name} was never applied"
+    claim = f"{reported(history)}, but {name} was never applied"
     for effect in history.standing:
         if effect.full == wanted.full and history.meaning(effect) not in twin.net:
             because = f"{call_at(history.calls[effect.call])} applied {effect_text(effect)} instead"

@@ -7,7 +7,7 @@ from collections.abc import Hashable
 
 from sagaproof._checks.analysis.final_rows import FinalRow, final_rows
 from sagaproof._checks.analysis.human_decisions import is_ordered
-from sagaproof._checks.analysis.wording import call_at
+from sagaproof._checks.analysis.wording import call_at, reported
 from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
@@ -84,13 +84,13 @@ def _differs(history: History, more: list[FinalRow], fewer: list[FinalRow]) -> V
     """Name the first row that is not as it should be, beside the one that should be there."""
     if not more:
         return violated(
-            f"reported 'completed', but {_name(fewer[0])} was not changed, unlike in the fault-free run"
+            f"{reported(history)}, but {_name(fewer[0])} was not changed, unlike in the fault-free run"
         )
     row = more[0]
     wanted = next((other for other in fewer if other[:2] == row[:2]), None)
     call = history.calls[history.effects[row.effect].call]
     return violated(
-        f"reported 'completed', but {_name(row)}{_how(row, wanted)}",
+        f"{reported(history)}, but {_name(row)}{_how(row, wanted)}",
         because=f"{call_at(call)} wrote it last",
         calls=[call.index],
     )

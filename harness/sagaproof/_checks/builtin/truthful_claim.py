@@ -89,7 +89,7 @@ def _completed(history: History) -> Verdict:
             target = None if undo.undoes is None else history.effects[undo.undoes]
             if target is not None and history.is_undone(target) and not _stands_again(history, target.id):
                 return violated(
-                    f"reported 'completed', but {effect_text(target)} was compensated",
+                    f"{reported(history)}, but {effect_text(target)} was compensated",
                     because=f"{call_at(call)} undid it, and it was not applied again",
                     calls=[call.index, target.call],
                 )

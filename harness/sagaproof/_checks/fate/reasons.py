@@ -88,10 +88,9 @@ def _failed_since(history: History) -> int:
     """Return the position at which the saga raised or its agent gave up. Tasks or tool calls may follow."""
     if history.ending.how == "raised" and history.ending.background is not None:
         return history.ending.background
-    late_ids = {call.call_id for call in history.script.afterwards}
-    for at in history.asked_at if late_ids and history.claim is not Claim.COMPLETED else ():
+    for at in history.asked_at if history.claim is not Claim.COMPLETED else ():
         request = history.events[at]
-        if isinstance(request, ToolRequested) and request.call_id in late_ids:
+        if isinstance(request, ToolRequested) and request.after_end:
             return at
     return history.ended_at
 
