@@ -164,13 +164,11 @@ class Exploration:
     ) -> Settings:
         """Return the settings of the test, with its options applied after `below` and before `above`.
 
-        With `saga=`, the defaults are level basic and no cancellation.
+        With `saga=`, the default level is basic.
         """
         layers = [*below, self.options, *above]
         if self.saga is not None:
-            cancels = any(name.endswith("cancel") for layer in layers for name in layer.families or ())
-            exclude = {} if cancels else {"*=cancel*": 'pass families=["+cancel"] to cancel the saga'}
-            layers.insert(0, Options(level="basic", exclude=exclude))
+            layers.insert(0, Options(level="basic"))
         own = merge_settings(layers[: len(layers) - len(above)], base=self.base)
         return self.with_conditions(override(merge_settings(layers, base=self.base), own))
 

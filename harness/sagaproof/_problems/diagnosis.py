@@ -255,9 +255,27 @@ class _Diagnosis:
             return self._cause(Mistake.LOST_MESSAGE, None)
         if Woke in history.kinds:
             return self._cause(Mistake.STALE_PROCESS, history.calls[-1] if history.calls else None)
-        if any(link.type == "CancelledError" for link in history.ending.errors) and not history.cases:
-            return self._cause(Mistake.UNHANDLED_CANCELLATION, history.calls[-1] if history.calls else None)
+        if cause := self._unhandled_cancellation():
+            return cause
         return self._late_event() if Notified in history.kinds else None
+
+    def _unhandled_cancellation(self) -> Cause | None:
+        history = self._history
+        if history.cases or not any(link.type == "CancelledError" for link in history.ending.errors):
+            return None
+        if history.undo_calls and all(undo.ok for undo in history.undo_calls):
+            return None  # it did handle the cancellation, so its mistake is another
+        left = self._policy.refused(self._fates.left)
+        if not left:
+            return self._cause(Mistake.UNHANDLED_CANCELLATION, history.calls[-1] if history.calls else None)
+        # If the saga leaves this effect after any error, catching one more is not the fix.
+        is_known = left[0].reason is Reason.NEVER_TRIED
+        usual = (
+            (Mistake.MISSING_COMPENSATION,)
+            if is_known
+            else (Mistake.UNKNOWN_OUTCOME, Mistake.MISSING_ESCALATION)
+        )
+        return self._cause(Mistake.UNHANDLED_CANCELLATION, history.calls[left[0].effect.call], *usual)
 
     def _bad_timing(self) -> Cause | None:
         """Find a deadlock, an early event or a preemption, without which the run would have passed."""

@@ -68,7 +68,7 @@ class Candidates:
         self._settings = settings
         self._cancels = cancels
         self._restarts = restarts
-        self._kinds = settings.kinds()
+        self._kinds = _kinds_of(settings, cancels=cancels)
         self._durations = tuple(DURATIONS[name] for name in settings.durations)
         self.matched: set[str] = set()
         self._options: dict[tuple[str, Phase], tuple[_Option, ...]] = {}
@@ -111,8 +111,10 @@ class Candidates:
         operation = world.operations[point.operation]
         other = Phase.EVENT if "event" in operation.traits else Phase.JOURNAL
         phase = other if called is None else called.phase
-        if self._settings.profile.is_lenient and not is_first and phase is not Phase.UNDO:
-            return phase, set()
+        if self._settings.profile.is_lenient and not is_first:
+            injected = (event.fault for event in world.log if isinstance(event, Called))
+            if phase is not Phase.UNDO or any(map(_is_cancellation, injected)):
+                return phase, set()
         options = tuple(one for one in self._at(operation, phase) if not FAULTS[one.fault].is_early)
         if called is not None:
             log = world.log
@@ -141,6 +143,8 @@ class Candidates:
             return
         points = [one for one in _after_plan(history) if not isinstance(one, Choice)]
         if self._settings.profile.is_lenient and history.plan.faults:
+            if any(_is_cancellation(injection.fault) for injection in history.plan.faults):
+                return
             points = [called for called in points if called.phase is Phase.UNDO]
         for called in self._first_rounds(points) if history.ending.how == "hung" else points:
             operation = history.operations[called.point.operation]
@@ -243,6 +247,8 @@ class Candidates:
         if fault.family == "cancel" and not self._cancels:
             self.excluded["*", "cancel*"] = "a synchronous saga cannot be cancelled"
             return False
+        if fault.family == "cancel" and self._settings.profile.is_lenient and phase is not Phase.FORWARD:
+            return False  # by the definition of the level, so it is no exclusion
         reason = "" if self._restarts else _blocks_escalation(phase, fault, times)
         if phase is Phase.ESCALATE and self._settings.profile.is_lenient:
             reason = "alerts get faults only at level strict"
@@ -255,6 +261,22 @@ class Candidates:
             name = fault.name if times != ALL else f"{fault.name}/all"
             self.excluded[operation.full, name] = reason
         return not reason
+
+
+def _kinds_of(settings: Settings, *, cancels: bool) -> tuple[Fault, ...]:
+    """Return the faults to inject. Below strict there is one cancellation, whatever `families` says."""
+    profile, kinds = settings.profile, settings.kinds()
+    if not profile.is_lenient or profile.faults is None:
+        return kinds
+    # Only a test that asks for cancellations needs to be told that its synchronous saga gets none.
+    is_wanted = cancels or any(name.lstrip("+") == "cancel" for name in settings.families)
+    return tuple(
+        fault for fault in kinds if fault.family != "cancel" or (is_wanted and fault.name in profile.faults)
+    )
+
+
+def _is_cancellation(fault: str | None) -> bool:
+    return fault is not None and FAULTS[fault].family == "cancel"
 
 
 def _as_vendor_has(kinds: Iterable[Fault], operation: Operation) -> Iterable[Fault]:

@@ -34,7 +34,7 @@ class Profile(NamedTuple):
         """Whether it is below strict.
 
         Such a level injects no faults at alerts, adds further faults only at compensations, extends no
-        failing plan and prunes nothing.
+        failing plan, cancels a saga only once, and prunes nothing.
         """
         return self.least < Visibility.ESCALATED
 
@@ -47,7 +47,7 @@ class Profile(NamedTuple):
         )
 
 
-_BASIC_FAULTS: Final = frozenset({"503", "422", "timeout", "lost", "commit-fails"})
+_BASIC_FAULTS: Final = frozenset({"503", "422", "timeout", "lost", "commit-fails", "cancel"})
 _STANDARD_FAULTS: Final = _BASIC_FAULTS | {
     *("outage", "429", "500-applied", "commit-lost"),
     *("late", "late-undo", "late-end", "duplicate", "again"),
