@@ -382,10 +382,10 @@ def test_a_key_that_was_applied_is_not_rejected_when_it_is_repeated():
     assert not any(found.endswith(":2=422") for found in keyed)
 
 
-@pytest.mark.parametrize("families", [None, ["+cancel"]])
-def test_an_async_saga_is_cancelled_only_on_request(families):
-    campaign, _ = explore_order("respx-async", families=families)
-    assert any("=cancel" in found for found in findings(campaign)) is bool(families)
+@pytest.mark.parametrize("exclude", [{}, {"*=cancel*": "nothing cancels this task"}])
+def test_an_async_saga_is_cancelled_unless_that_is_excluded(exclude):
+    campaign, _ = explore_order("respx-async", families=None, exclude=exclude)
+    assert any("=cancel" in found for found in findings(campaign)) is not bool(exclude)
 
 
 def test_a_correct_saga_passes_with_the_default_faults():

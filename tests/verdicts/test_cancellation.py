@@ -100,6 +100,20 @@ def test_wrong_rollback_after_a_cancellation_is_not_blamed_on_the_cancellation()
     assert "unhandled-cancellation" not in problems(campaign)
 
 
+@levels
+def test_saga_that_is_shielded_as_a_whole_finishes_its_work(level):
+    async def book_both():
+        for leg in ("out", "back"):
+            await Trips().book(leg)
+
+    @explore(systems=[TRIPS], level=level, families=["cancel"])
+    async def test():
+        await asyncio.shield(book_both())
+
+    campaign = explored(test)
+    assert (campaign.runs, problems(campaign)) == (3, set())
+
+
 def test_strict_also_cancels_a_second_time():
     seen = set()
     explored(booking(BaseException, seen=seen, level="strict", faults=1, families=["cancel"]))

@@ -9,6 +9,7 @@ from sagaproof._checks.analysis.uncertainty import found_at
 from sagaproof._model.claim import Claim
 from sagaproof._model.event import ToolReturned
 from sagaproof._model.fault import Observed
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 
 __all__ = ["ERROR", "is_cancelled_when_done"]
@@ -27,7 +28,13 @@ def is_cancelled_when_done(history: History) -> bool:
         return False
     twin = history.twin or history
     is_done = history.decided_otherwise or (twin.claim is Claim.COMPLETED and history.net == twin.net)
-    return is_done and (_was_answered(history) or _is_on_record(history))
+    return is_done and (_was_answered(history) or _is_on_record(history) or _was_out_of_reach(history))
+
+
+def _was_out_of_reach(history: History) -> bool:
+    """Return whether a cancellation during a call interrupted nothing, as under a shield or in a thread."""
+    faults = [FAULTS[injection.fault] for injection in history.plan.faults]
+    return history.smooth and bool(faults) and all(fault.learnt is Observed.CANCELLED for fault in faults)
 
 
 def _was_answered(history: History) -> bool:
