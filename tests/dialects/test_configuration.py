@@ -96,12 +96,13 @@ def test_an_instance_speaks_the_dialect_of_its_latest_test():
     assert fake.hosts == ("billing.test",)
 
 
-def test_a_dialect_that_no_call_reaches_gets_a_note():
+def test_a_dialect_that_no_call_reaches_is_a_gap():
     campaign = explored(explore(dialects=DIALECTS, faults=0)(lambda: billing.customers.list().data or None))
 
     assert [note for note in campaign.notes if "no call reached" in note] == [
         "no call reached crm as HubSpot. Check that no mock replaces its client"
     ]
+    assert campaign.unchecked == ["services never called"]
 
 
 def test_the_error_replaces_that_of_the_sdk_in_an_existing_test():

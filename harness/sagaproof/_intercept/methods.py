@@ -86,6 +86,9 @@ class _Service:
             # The function is shared with other instances and with subclasses.
             if args and (isinstance(args[0], holder) if is_unbound else args[0] is member.__self__):
                 return handle(args[0], partial(original, args[0]), *args[1:], **kwargs)
+            # A test may have put a plain function in place of a class method. It gets no instance.
+            if is_unbound and attribute in vars(holder):
+                return handle(holder, original, *args, **kwargs)
             return original(*args, **kwargs)
 
         stack.enter_context(hooked(function, around))

@@ -13,7 +13,7 @@ from sagaproof._intercept.databases.session import Databases
 from sagaproof._intercept.dispatcher import Dispatcher
 from sagaproof._intercept.network_guard import Leak, LeakGuard
 from sagaproof._intercept.world_handle import WorldHandle
-from sagaproof._model.event import Called, Logged
+from sagaproof._model.event import Logged
 from sagaproof._model.notice import Notice, note
 from sagaproof._model.operation import Operation
 from sagaproof._model.plan import Plan
@@ -30,8 +30,6 @@ from sagaproof._sandbox.response_delay import ResponseDelay
 from sagaproof._sandbox.virtual_loop import LoopReport
 from sagaproof._sandbox.virtual_time import SECONDS_MAX, VirtualTime
 from sagaproof._sandbox.watchdog import RealWait, Watchdog
-from sagaproof._wire.vendor import VendorDialect
-from sagaproof._world.system import dialect_of
 from sagaproof.errors import LeakError
 
 __all__ = ["Environment", "EnvironmentState", "Limits", "Notes", "Observer"]
@@ -125,12 +123,6 @@ class Environment:
         self._notes: dict[str, Notice] = {}
         self._random_state_at_crash: object = None
         self._is_setting_up = False
-        self._has_finished_run = False
-        self._uncalled_dialects = {
-            name: dialect.vendor
-            for name, system in world.state.systems.items()
-            if isinstance(dialect := dialect_of(system), VendorDialect) and dialect.is_expected
-        }
         dispatcher.adopt_thread = self.adopt_thread
         dispatcher.on_passed_write = self._note_passed_write
         world.provide("journal", self.journals)
@@ -242,11 +234,7 @@ class Environment:
         self.dead_process.died()
 
     def finish_run(self) -> None:
-        """Collect the notes of the observed services and the dialects after a run."""
-        self._has_finished_run = True
-        for event in self.world.state.log if self._uncalled_dialects else ():
-            if isinstance(event, Called):
-                self._uncalled_dialects.pop(event.point.operation.partition(".")[0], None)
+        """Collect the notes of the observed services after a run."""
         for system in self.dispatcher.observed:
             for text in system.notes:
                 self.note(text)
@@ -285,10 +273,8 @@ class Environment:
         notes += [f"no operation handles {request}" for request in dispatcher.unrouted]
         notes += [f"waits in real time: {wait}" for wait in self._watchdog.real_waits]
         for system in dispatcher.observed:
-            if self._has_finished_run and (uncalled := ", ".join(map(str, system.uncalled()))):
+            if system.called and (uncalled := ", ".join(map(str, system.uncalled()))):
                 notes.append(f"declared for {system.name} but never called: {uncalled}")
-        for name, vendor in self._uncalled_dialects.items() if self._has_finished_run else ():
-            notes.append(f"no call reached {name} as {vendor}. Check that no mock replaces its client")
         notices = sorted(self._notes.values(), key=lambda notice: notice.kind != "unchecked")
         notices += map(note, notes)
         shown = notices[:_NOTES_MAX]

@@ -21,6 +21,7 @@ from sagaproof._search.collector import Collector
 from sagaproof._search.evaluate import Evaluator
 from sagaproof._search.parallel.executor import Worker
 from sagaproof._search.results import ResultStore
+from sagaproof._search.uncalled_services import uncalled_services
 from sagaproof.errors import NotInjected, SagaproofError
 
 __all__ = ["Conclusion"]
@@ -55,6 +56,7 @@ class Conclusion:
         collector.set_statistics(facts, evaluator.candidates.excluded, self._judge.sometimes.conclude(facts))
         collector.add(*self._judge.sometimes.gaps())
         self._report_untested()
+        self._report_uncalled(facts)
 
     def conclude_replay(self, plan: Plan, *, compared: bool) -> None:
         """Record the findings of a single replayed plan, without checking completeness."""
@@ -78,6 +80,7 @@ class Conclusion:
         collector.set_statistics(
             facts, self._evaluator.candidates.excluded, self._judge.sometimes.conclude(facts)
         )
+        self._report_uncalled(facts)
 
     def conclude_campaign_checks(self) -> None:
         """Record the verdicts and findings of the checks that compare runs."""
@@ -126,6 +129,15 @@ class Conclusion:
                 f'skip_checks={{"{check.slug}": "the reason"}}'
             )
         return Notice("check", check.slug, f"check {check.slug} {why}", fails=fails)
+
+    def _report_uncalled(self, facts: Facts) -> None:
+        campaign = self._campaign
+        if campaign.errors:
+            return
+        is_cut = campaign.settings.shard is not None or any(level.unfinished for level in campaign.levels)
+        is_whole = bool(campaign.settings.faults) and not is_cut
+        systems = self._worker.runner.world.state.systems.values()
+        self._collector.add(*uncalled_services(systems, facts.called, is_whole=is_whole))
 
     def _report_untested(self) -> None:
         """Report skipped plans or, after a complete search, the compensations that never ran."""

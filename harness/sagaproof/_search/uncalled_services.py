@@ -1,0 +1,57 @@
+"""Name a gap for each declared service that no run has called, because nothing about it was tested."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from sagaproof._model.notice import Notice
+from sagaproof._wire.declarations import ObservedService
+from sagaproof._wire.observed import ObservedSystem
+from sagaproof._wire.vendor import VendorDialect
+from sagaproof._world.system import System, dialect_of
+
+_GAP: Final = "services never called"
+
+
+def uncalled_services(
+    systems: Iterable[System], called: Iterable[str], *, is_whole: bool
+) -> Iterator[Notice]:
+    """Yield the gaps, given the operations that were `called`.
+
+    A service that only takes alerts needs a fault to be called, so it counts only if the search `is_whole`.
+    """
+    reached = {operation.partition(".")[0] for operation in called}
+    for system in systems:
+        if system.name in reached:
+            continue
+        dialect = dialect_of(system)
+        if isinstance(dialect, VendorDialect) and dialect.is_expected:
+            text = (
+                f"no call reached {system.name} as {dialect.vendor}. Check that no mock replaces its client"
+            )
+            yield Notice("unchecked", _GAP, text)
+        elif isinstance(system, ObservedSystem) and (is_whole or not _only_takes_alerts(system.spec)):
+            text = f"no call reached {system.name}, so it got no faults. {_what_to_check(system.spec)}"
+            yield Notice("unchecked", _GAP, text)
+
+
+def _only_takes_alerts(spec: ObservedService) -> bool:
+    return bool(spec.writes) and all(write.alert for write in spec.writes)
+
+
+def _what_to_check(spec: ObservedService) -> str:
+    if _only_takes_alerts(spec):
+        return "Check that the saga alerts after a failure, and that no mock replaces the function that does"
+    if spec.is_object:
+        return (
+            "Check that the saga calls the declared methods of this very object. If the test replaces it, "
+            "as with mock.patch or monkeypatch, let a fixture return the replacement, and observe that with "
+            "fixture="
+        )
+    if spec.is_aws:
+        return "Check that the saga uses boto3, and that no mock replaces its client"
+    return (
+        "Check that its address is the one that the saga requests, and that no mock replaces the client or "
+        "the function that calls it; if one does, observe that mock instead"
+    )

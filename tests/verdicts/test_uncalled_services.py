@@ -1,0 +1,85 @@
+"""A declared service that saw no call is a gap, because nothing about it was tested."""
+
+from unittest import mock
+
+import pytest
+from tests.campaigns import explored
+
+from sagaproof import explore, observed, write
+
+GAP = ["services never called"]
+
+
+class Stock:
+    def take(self):
+        pass
+
+
+class Payments:
+    def charge(self):
+        pass
+
+
+class Pager:
+    def page(self, text):
+        pass
+
+
+STOCK = observed(Stock, writes=[write("take")])
+PAYMENTS = observed(Payments, writes=[write("charge")])
+PAGER = observed(Pager, writes=[write("page", alert=True)])
+
+
+def sell():
+    try:
+        Stock().take()
+        Payments().charge()
+    except Exception:
+        Pager().page("take or charge failed")
+        raise
+
+
+@pytest.mark.parametrize("options", [{}, {"workers": 2}, {"faults": 0}], ids=str)
+def test_no_gap_if_each_service_is_called_or_needs_a_fault(options):
+    assert explored(explore(systems=[STOCK, PAYMENTS, PAGER], level="basic", **options)(sell)).unchecked == []
+
+
+def test_function_that_replaces_a_class_method_is_observed():
+    def charge_all():
+        Payments.charge(amount=5)
+
+    @explore(saga=charge_all, systems=[PAYMENTS])
+    def test():
+        with mock.patch.object(Payments, "charge", lambda amount: f"ch_{amount}"):
+            charge_all()
+
+    campaign = explored(test)
+    assert campaign.unchecked == []
+    assert [call.first.args for call in campaign.baseline.calls] == [{"amount": 5}]
+
+
+def test_class_that_the_test_replaces():
+    @explore(saga=sell, systems=[STOCK, PAYMENTS, PAGER])
+    def test():
+        with mock.patch(f"{__name__}.Payments"):
+            sell()
+
+    campaign = explored(test)
+    assert campaign.unchecked == GAP
+    [note] = [note for note in campaign.notes if "payments" in note]
+    assert note.startswith("no call reached payments")
+    assert "mock.patch" in note
+
+
+@pytest.mark.parametrize(
+    ("service", "advice"),
+    [
+        (observed("https://tax.test", writes=[write("POST /filings")]), "Check that its address"),
+        (observed("aws", writes=[write("sqs.SendMessage")]), "Check that the saga uses boto3"),
+        (PAGER, "Check that the saga alerts"),
+    ],
+)
+def test_advice_fits_the_kind_of_service(service, advice):
+    campaign = explored(explore(systems=[STOCK, service], level="basic")(lambda: Stock().take()))
+    assert campaign.unchecked == GAP
+    assert any(advice in note for note in campaign.notes)
