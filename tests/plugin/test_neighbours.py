@@ -228,3 +228,44 @@ def test_an_interruption_keeps_what_was_found_and_ends_the_session(example: Any)
     ran.came_to(2, failed=1)
     ran.says("compensated-is-clean", " incomplete: interrupted", "interrupted while exploring")
     assert scenarios(ran) == [("test_it.py::test_it", "findings")]
+
+
+ONE_CALL_AT_A_TIME = """
+    import pytest
+
+    active = []
+
+    @pytest.hookimpl(wrapper=True, tryfirst=True)
+    def pytest_runtest_call(item):
+        assert not active, "scopes cannot be nested"
+        active.append(item)
+        try:
+            return (yield)
+        finally:
+            active.pop()
+
+    @pytest.fixture
+    def scopes():
+        return active
+"""
+
+IN_A_SCOPE = """
+    from sagaproof import explore
+    from shop import Shop, read_only, two_orders
+
+    @explore(systems=[Shop], faults=1)
+    def test_right(world, scopes):
+        assert len(scopes) == 1
+        return read_only()
+
+    @explore(systems=[Shop], faults=1)
+    def test_wrong(world, scopes):
+        return two_orders()
+"""
+
+
+def test_call_wrapper_of_another_plugin_surrounds_each_run_and_is_never_nested(example: Any) -> None:
+    ran = example({"conftest": ONE_CALL_AT_A_TIME, "test_it": IN_A_SCOPE}).run()
+
+    ran.came_to(1, passed=1, failed=1)
+    ran.says("2 explored tests: 1 clean, 1 with problems").does_not_say("cannot be nested")

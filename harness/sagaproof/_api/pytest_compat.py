@@ -10,7 +10,7 @@ import inspect
 import shutil
 import unittest
 import warnings
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Generator, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from functools import partial
 from importlib import import_module
@@ -127,6 +127,36 @@ def _active_fixtures(item: pytest.Function) -> Any:
     return require(require(item, "_request"), "_fixture_defs")
 
 
+class _EarlyCall:
+    """A plugin that runs the test of one item before any other plugin wraps the call.
+
+    The copies of the item go through those wrappers too, and a wrapper need not be reentrant. The item's own
+    call then only has to raise the error, so that plugins see the result.
+    """
+
+    def __init__(self, item: pytest.Item, test: Callable[[], None]) -> None:
+        self._item = item
+        self._test = test
+        self._error: BaseException | None = None
+
+    @pytest.hookimpl(wrapper=True, tryfirst=True)
+    def pytest_runtest_call(self, item: pytest.Item) -> Generator[None, object, object]:
+        __tracebackhide__ = True
+        if item is self._item:
+            try:
+                self._test()
+            except BaseException as error:  # noqa: BLE001  # raised again by `raise_error`
+                self._error = error
+        return (yield)
+
+    def raise_error(self) -> None:
+        """Raise what the test raised, if anything."""
+        __tracebackhide__ = True
+        error, self._error = self._error, None
+        if error is not None:
+            raise error
+
+
 class ItemRuns:
     """Runs copies of an item. The item itself only holds the fixtures that all runs share."""
 
@@ -151,13 +181,18 @@ class ItemRuns:
                 type(item).setup(item)
             finally:
                 item.funcargs = {name: one for name, one in item.funcargs.items() if name not in rebuilt}
+            # Of the wrappers that ask to be first, the one that was registered last is the outermost.
+            plugins = item.config.pluginmanager
+            plugins.register(early)
+            item.addfinalizer(partial(plugins.unregister, early))
 
         def run() -> None:
             __tracebackhide__ = True
             with self._item_suspended():
                 explore()
 
-        vars(item).update(setup=set_up, runtest=run)
+        early = _EarlyCall(item, run)
+        vars(item).update(setup=set_up, runtest=early.raise_error)
 
     @contextmanager
     def _item_suspended(self) -> Iterator[None]:
