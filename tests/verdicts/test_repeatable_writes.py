@@ -135,3 +135,14 @@ def test_aws_undo_is_bound_by_the_parameters_that_it_requires(aws):
     )
     targets = [call.undoes and call.undoes.call for call in replay(saga, "", *writes).calls]
     assert targets == [None, None, 0, None, None, 3]
+
+
+def test_restore_with_its_own_key_is_no_retry_of_a_failed_update():
+    def test(world):
+        world.crm.add_ticket("9104")
+        for key, status in [("c1", "solved"), ("c2", "solved"), ("undo-c1", "open"), ("undo-c2", "solved")]:
+            with suppress(OSError):
+                world.direct.crm.set_ticket_status(ticket="9104", status=status, key=key)
+
+    history = explored(test, "crm.set_ticket_status.2=refused", systems=["crm"]).replayed
+    assert [len(call.arrivals) for call in history.calls] == [1, 1, 1, 1]

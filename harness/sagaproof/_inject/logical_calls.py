@@ -232,6 +232,10 @@ class LogicalCalls:
             and logical.saga == self._saga
             and not self.requested.repeat_succeeded(logical.requested)
         ]
+        if operation.restores is not None and delivery.key is not None and self._saga in self._unwinding:
+            # An old value may equal the one that a failed update tried to set. Then only the key tells.
+            keyed = set(self._by_key.values())
+            candidates = [call for call in candidates if call.phase is Phase.UNDO or call not in keyed]
         for logical in candidates:
             if logical.args == delivery.args:
                 return logical
