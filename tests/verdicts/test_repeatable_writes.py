@@ -137,12 +137,41 @@ def test_aws_undo_is_bound_by_the_parameters_that_it_requires(aws):
     assert targets == [None, None, 0, None, None, 3]
 
 
+@pytest.mark.slow
+def test_aws_operations_that_undo_each_other(aws):
+    ec2, zone = aws.client("ec2"), {"AvailabilityZone": "us-east-1a"}
+
+    def replace_disk(server, old):
+        new = ec2.create_volume(Size=1, **zone)["VolumeId"]
+        ec2.create_tags(Resources=[new], Tags=[{"Key": "role", "Value": "data"}])
+        ec2.detach_volume(VolumeId=old, InstanceId=server, Device="/dev/sdf")
+        ec2.attach_volume(VolumeId=new, InstanceId=server, Device="/dev/sdf")
+        ec2.detach_volume(VolumeId=new, InstanceId=server, Device="/dev/sdf")
+        ec2.attach_volume(VolumeId=old, InstanceId=server, Device="/dev/sdf")
+        ec2.delete_volume(VolumeId=new)
+
+    def test():
+        started = ec2.run_instances(ImageId="ami-12c6146b", MinCount=1, MaxCount=1, Placement=zone)
+        server, old = started["Instances"][0]["InstanceId"], ec2.create_volume(Size=1, **zone)["VolumeId"]
+        ec2.attach_volume(VolumeId=old, InstanceId=server, Device="/dev/sdf")
+        replace_disk(server, old)
+
+    writes = [
+        write("ec2.CreateVolume", undo="ec2.DeleteVolume"),
+        write("ec2.CreateTags", undo="ec2.DeleteTags"),
+        write("ec2.DetachVolume", undo="ec2.AttachVolume"),
+        write("ec2.AttachVolume", undo="ec2.DetachVolume"),
+    ]
+    history = explored(test, "", saga=replace_disk, systems=[observed("aws", writes=writes)]).replayed
+    assert [call.undoes and call.undoes.call for call in history.calls] == [None, None, None, None, 3, 2, 0]
+
+
 def test_restore_with_its_own_key_is_no_retry_of_a_failed_update():
     def test(world):
         world.crm.add_ticket("9104")
         for key, status in [("c1", "solved"), ("c2", "solved"), ("undo-c1", "open"), ("undo-c2", "solved")]:
             with suppress(OSError):
-                world.direct.crm.set_ticket_status(ticket="9104", status=status, key=key)
+                world.direct.crm.set_ticket_status(ticket_id="9104", status=status, key=key)
 
     history = explored(test, "crm.set_ticket_status.2=refused", systems=["crm"]).replayed
     assert [len(call.arrivals) for call in history.calls] == [1, 1, 1, 1]

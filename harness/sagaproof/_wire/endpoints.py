@@ -179,14 +179,21 @@ def _new_ids(result: Any, fields: Mapping[str, Any]) -> set[str]:
 
 
 def _aws_ids(write: Write, result: Any, fields: Mapping[str, Any], new: set[str]) -> Iterator[object]:
-    """Yield the key of an S3 object or a DynamoDB item, and the new ids that an undo requires."""
-    if write.route.path.startswith(("s3.", "dynamodb.")):
-        yield from (value for _, value in leaves(plain(fields.get("Key") or fields.get("Item"))))
+    """Yield the new ids that an undo requires, the key of an S3 object or DynamoDB item, or what is changed.
+
+    That is the one parameter that both the write and its undo require, such as the instances to stop.
+    """
     for undo in write.undos:
         for name in aws_operation(undo.path).required:
             value = read_path(result, name)
             if isinstance(value, str) and value in new:
                 yield value
+    if write.route.path.startswith(("s3.", "dynamodb.")):
+        yield from (value for _, value in leaves(plain(fields.get("Key") or fields.get("Item"))))
+    for undo in write.undos:
+        shared = set(aws_operation(undo.path).required) & set(aws_operation(write.route.path).required)
+        if len(shared) == 1:
+            yield from (value for _, value in leaves(plain(fields.get(shared.pop()))))
 
 
 def _is_id(value: object) -> bool:

@@ -23,7 +23,7 @@ from sagaproof._wire.endpoints import (
     reference_of,
 )
 from sagaproof._wire.messages import AWS, Failure, Request, Response, Target, header
-from sagaproof._wire.normalize import Normalizer, is_masked, leaves, plain
+from sagaproof._wire.normalize import Normalizer, leaves, plain
 from sagaproof._world.delivery import Delivery, Handled
 from sagaproof._world.operation import Declared
 from sagaproof._world.system import System
@@ -90,7 +90,8 @@ class ObservedSystem(System):
             for one in operations
         }
         self._by_specificity = sorted(self._endpoints.values(), key=lambda one: len(one.route.parameters))
-        self._references: dict[str, Write] = {}
+        self._references: dict[str, list[Write]] = {}
+        """The writes that have each reference, such as the creation of an object and its updates."""
         self._recorded: set[str] = set()
         """The writes that any run has applied. The fault-free run comes first."""
         self._last_responses: dict[tuple[str, str], Response] = {}
@@ -125,8 +126,13 @@ class ObservedSystem(System):
         return self._match(method, path) is not None
 
     def created_by(self, value: str) -> Write | None:
-        """Return the write that returned this reference in the current run."""
-        return self._references.get(self.normalizer.known_as(value))
+        """Return the last write that had this reference in the current run."""
+        writes = self._references.get(self.normalizer.known_as(value))
+        return writes[-1] if writes else None
+
+    def _can_compensate(self, undo: Endpoint, ref: str) -> bool:
+        """Whether one of the writes that an undo compensates had this reference in the current run."""
+        return any(write in undo.undoes for write in self._references.get(ref, ()))
 
     def uncalled(self) -> list[Route]:
         """Return the declared writes that no run has called."""
@@ -164,12 +170,9 @@ class ObservedSystem(System):
         if self._writes_back(endpoint, args):
             endpoint = self._endpoints[f"undo_{operation.name}"]
             operation = endpoint.operation
-        is_unrelated = False
         if endpoint.undoes:
-            ref = args[str(operation.ref)] = self._compensated(endpoint, fields)
-            is_unrelated = ref is None and self._is_for_other_object(endpoint, args)
-        forwarded = _Forwarded(request, fields)
-        return Delivery(operation.name, args, key, request=forwarded, is_for_other_object=is_unrelated)
+            args[str(operation.ref)] = self._compensated(endpoint, fields)
+        return Delivery(operation.name, args, key, request=_Forwarded(request, fields))
 
     def _writes_back(self, endpoint: Endpoint, args: Mapping[str, Any]) -> bool:
         """Whether a call to a write that is its own undo compensates: no fault-free run makes that call."""
@@ -224,7 +227,7 @@ class ObservedSystem(System):
         """Find the object of an undo without `by`: by a reference, else by shared arguments."""
         values = dict(leaves(plain(fields)))
         for value in values.values():
-            if self.created_by(value) in endpoint.undoes:
+            if self._can_compensate(endpoint, self.normalizer.known_as(value)):
                 return self.normalizer.known_as(value)
         rows = [row for row in self.effects.rows.values() if row["operation"] in endpoint.operation.undoes]
         for row in reversed(rows):
@@ -233,12 +236,6 @@ class ObservedSystem(System):
             if all(given[name] == values[name] for name in shared) and bool(shared or not values):
                 return None if row[REF] is None else str(row[REF])
         return None
-
-    def _is_for_other_object(self, undo: Endpoint, args: Mapping[str, Any]) -> bool:
-        """Whether an undo without a reference fits none of the effects that have no reference either."""
-        rows = [row for name in undo.operation.undoes for row in self.effects.where(operation=name)]
-        unnamed = [row["arguments"] for row in rows if row[REF] is None]
-        return bool(unnamed) and all(_names_another(undo, args, written) for written in unnamed)
 
     # Forwarding -----------------------------------------------------------------------------------------
 
@@ -281,7 +278,7 @@ class ObservedSystem(System):
         endpoint = self._endpoints.get(known.operation.name)
         if endpoint is None or not known.operation.writes or self._response.status in _NOT_APPLIED:
             return None
-        if endpoint.undoes and not delivery.is_for_other_object and self._compensate(endpoint, delivery):
+        if endpoint.undoes and self._compensate(endpoint, delivery):
             return None
         return None if endpoint.write is None else self._record(endpoint, endpoint.write, delivery)
 
@@ -292,15 +289,21 @@ class ObservedSystem(System):
         row = {"operation": operation.name, REF: ref, "arguments": delivery.args}
         self._recorded.add(operation.name)
         if ref is not None:
-            self._references[ref] = write
-        key = self._row_to_replace(write, row) if endpoint.is_upsert else None
+            self._references.setdefault(ref, []).append(write)
+        key = None
+        if endpoint.is_upsert:
+            # A mock may return a new id for the same object. An id that the caller chose does name it, and so
+            # does one from AWS: some of its operations are idempotent only if they get an optional name.
+            is_chosen = any(sent == str(value) for _, sent in leaves(plain(delivery.request.fields)))
+            is_identity = is_chosen or (self.spec.is_aws and write.upsert is None)
+            key = self._row_to_replace(write, row, is_ref_identity=is_identity)
         if key is None:
             key = self.ids.next(operation.name) if ref is None or ref in self.effects else ref
         if self.effects.get(key) != row:  # a repeated upsert is no effect
             self.effects.put(key, row)
         return {REF: ref}
 
-    def _row_to_replace(self, write: Write, row: Mapping[str, Any]) -> str | None:
+    def _row_to_replace(self, write: Write, row: Mapping[str, Any], *, is_ref_identity: bool) -> str | None:
         """Return the key of the row that an upsert repeats or updates, if there is one."""
         ref = row[REF]
         for key, other in self.effects.rows.items():
@@ -308,8 +311,7 @@ class ObservedSystem(System):
                 continue
             if ref is not None and other[REF] == ref and write.undos:
                 return key
-            # Some idempotent AWS operations are so only with an optional name. A new reference shows that.
-            is_new_object = self.spec.is_aws and write.upsert is None and other[REF] != ref
+            is_new_object = is_ref_identity and other[REF] != ref
             if other["arguments"] == row["arguments"] and not is_new_object:
                 return key
         return None
@@ -334,7 +336,7 @@ class ObservedSystem(System):
             self._undo_results[operation.name, ref] = self._new_id(ref)
             return True
         is_entry = endpoint.route.method == "POST" and not endpoint.route.parameters
-        if self._references.get(ref) not in endpoint.undoes:
+        if not self._can_compensate(endpoint, ref):
             if endpoint.write is None and any(
                 self.effects.where(operation=name) for name in operation.undoes
             ):
@@ -385,16 +387,6 @@ class ObservedSystem(System):
 
     def _note(self, text: str) -> None:
         self.notes.setdefault(text)
-
-
-def _names_another(undo: Endpoint, args: Mapping[str, Any], written: Mapping[str, Any]) -> bool:
-    """Whether an undo and a write disagree on a parameter that AWS requires, such as the volume to attach."""
-    for name in undo.aws.required:
-        ours = {value for _, value in leaves(args.get(name))}
-        theirs = {value for _, value in leaves(written.get(name))}
-        if ours and theirs and ours.isdisjoint(theirs) and not is_masked({name: [args[name], written[name]]}):
-            return True
-    return False
 
 
 def _listed(value: object) -> str:

@@ -17,7 +17,6 @@ class Delivery(NamedTuple):
     With `target_key` it undoes or fences the call with that key, and `args` is empty. `request` is the
     original request, for a system that forwards it. `reverts` is the earlier commit, by its logical call,
     whose rows a commit restores. `has_default_retries`: the client retries, although nobody configured it to.
-    `is_for_other_object` marks an undo without a reference that is meant for none of the saga's effects.
     """
 
     operation: str
@@ -29,7 +28,6 @@ class Delivery(NamedTuple):
     over_http: bool = False
     reverts: int | None = None
     has_default_retries: bool = False
-    is_for_other_object: bool = False
 
 
 class Emission(NamedTuple):

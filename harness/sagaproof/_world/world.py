@@ -155,8 +155,6 @@ class World:
 
     def bind(self, operation: Operation, delivery: Delivery) -> Binding | None:
         """Return the effect that a call is meant to undo, before the call is applied."""
-        if delivery.is_for_other_object:
-            return None
         if operation.restores is None or operation.restores[1] != ANY_FIELD:
             return self.standing.bind(operation, delivery.args)
         if not self.standing.has_updates(operation.system, operation.restores[0]):
