@@ -205,6 +205,20 @@ def test_an_error_record_is_the_failure_of_code_that_always_returns_the_same(job
     assert not passes or ("unfinished", "site.announce") in campaign.warnings
 
 
+def test_the_record_of_a_delivery_that_raised_does_not_excuse_the_next_one(orders):
+    def handler(site):
+        if not execute(orders, "SELECT 1 FROM orders WHERE number = 'o-2'"):
+            execute(orders, "INSERT INTO orders VALUES ('o-2', 'new')")
+            try:
+                site.announce("o-2")
+            except Exception:
+                log.exception("o-2 is not announced yet")
+                raise
+
+    campaign = run(handler, "announce", path=orders, redeliver=True, plan="site.announce.1=503")
+    assert problems(campaign) == {"mishandled-redelivery"}
+
+
 def test_a_job_that_logs_its_failure_must_still_compensate():
     def job(site, *, compensates):
         reservation = None

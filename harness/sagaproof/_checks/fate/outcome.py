@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from sagaproof._checks.analysis.committed_rows import rows_differ
 from sagaproof._checks.analysis.uncertainty import failed_at
 from sagaproof._checks.fate.missing import missing_effects
 from sagaproof._model.claim import Claim
+from sagaproof._model.event import Ended, Redelivered, Restarted
 from sagaproof._model.history import History, amended
 
 
@@ -19,8 +22,22 @@ def with_logged_failure(history: History) -> History:
     failures = [failed_at(call) for call in history.calls if not call.ok]
     reports = [record.position for record in history.logs]
     reports += [history.applied_at[case.id] for case in history.cases]
-    if not failures or not reports or max(reports) <= min(failures):
-        return history
-    if missing_effects(history) or rows_differ(history):
+    is_logged = any(
+        start <= failure < report <= end
+        for start, end in _deliveries_that_returned(history)
+        for failure in failures
+        for report in reports
+    )
+    if is_logged and (missing_effects(history) or rows_differ(history)):
         return amended(history, ending=history.ending._replace(claim=Claim.RAISED))
     return history
+
+
+def _deliveries_that_returned(history: History) -> Iterator[tuple[int, int]]:
+    """Yield their first and last positions. One that raised expects the next delivery to do its work."""
+    start = 0
+    for at, event in enumerate(history.events):
+        if isinstance(event, Restarted):
+            start = at
+        elif isinstance(event, Redelivered | Ended) and event.ending is not None and event.ending.is_implied:
+            yield start, at
