@@ -39,12 +39,12 @@ APPLIED_TWICE = """
    * notes.add.2 written: sent order-2
    1 shop.place 300  ok           or_2, attempt 2
    * notes.add.3 written: done
-   = reported 'completed'
+   = returned
    . 1 h passed
    @ restart 2: a new process runs recovery again, after the saga finished
    result  shop.place or_1 (300) was applied twice, also as or_2
-   because shop.place.1 (called from test_it.py:9 < test_it.py:19) got no response and was retried with a
-           different idempotency key
+   because shop.place.1 (called from test_it.py:9 < test_it.py:19) got no response and was retried after the
+           restart with a different idempotency key
 """
 
 

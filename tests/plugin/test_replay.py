@@ -123,7 +123,7 @@ def test_a_replay_that_finds_nothing_shows_its_calls_and_what_the_saga_said(exam
     ran = example({"test_it": TESTS}).run("test_it.py::test_reads", "--saga-plan=")
 
     ran.came_to(0, passed=1).says(
-        "no problems in the replay of no fault", "   1 shop.", "= reported 'completed'"
+        "no problems in the replay of no fault", "   1 shop.", "= returned"
     )
 
 
