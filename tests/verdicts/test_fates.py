@@ -6,8 +6,13 @@ import logging
 import sqlite3
 from contextlib import closing, suppress
 
+import boto3
 import flask
 import pytest
+import tenacity
+from aiohttp import web
+from botocore.config import Config
+from moto import mock_aws
 from tests.campaigns import explored, found, problems
 
 from sagaproof import HELD, database, explore, observed, write
@@ -168,6 +173,37 @@ def test_a_temporary_step_in_a_finally_block_passes_unless_its_failure_is_swallo
     )
 
 
+def test_a_clean_up_loop_that_stops_at_a_failure_is_named():
+    def saga(site):
+        queues = [site.pause(queue) for queue in ("mail", "jobs")]
+        for queue in queues:
+            site.resume(queue)
+
+    problem = worst(run(saga, "pause", plan="site.resume.1=503"))
+    assert problem.id == "rollback-stops"
+    assert "site.pause jobs" in problem.example.says
+
+
+@pytest.mark.parametrize("first", ["a.example", "b.example"])
+def test_an_undo_without_a_reference_is_paired_by_its_arguments(first):
+    class Zone:
+        def add(self, name, ttl):
+            pass
+
+        def remove(self, name, ttl):
+            pass
+
+    def saga(zone):
+        zone.add("a.example", 60)
+        zone.add("b.example", 60)
+        zone.remove(first, 60)
+
+    zone = observed(Zone, writes=[write("add", undo="remove")])
+    history = explored(explore(saga=saga, systems=[zone], faults=0)(lambda: saga(Zone()))).baseline
+    assert [effect.args["name"] for effect in history.residue] == list({"a.example", "b.example"} - {first})
+    assert history.effects[history.effects[-1].undoes].args["name"] == first
+
+
 # Code that claims nothing by returning
 
 
@@ -261,6 +297,21 @@ def test_a_response_with_another_status_claims_no_success(success, failure, pass
         app.test_client().post("/index")
 
     assert problems(explored(test)) == (set() if passes else {"ignored-failure"})
+
+
+@pytest.mark.parametrize(
+    "respond", [lambda code: web.Response(status=code), lambda code: {"statusCode": code}]
+)
+@pytest.mark.parametrize(("on_failure", "passes"), [(500, True), (200, False)])
+def test_a_function_may_return_its_failure_as_a_response(respond, on_failure, passes):
+    def handler(site):
+        try:
+            site.index("home")
+        except Exception:  # noqa: BLE001
+            return respond(on_failure)
+        return respond(200)
+
+    assert problems(run(handler, "index")) == (set() if passes else {"ignored-failure"})
 
 
 # Order
@@ -421,6 +472,20 @@ def test_one_declaration_accepts_the_window_and_nothing_wider(orders, when, guar
     assert problems(run(announcer(orders, when), "announce", path=orders, **options)) == expected
 
 
+def test_at_least_once_accepts_a_later_retry_of_a_call_that_was_recorded_as_failed(orders):
+    def relay(site):
+        if not execute(orders, "SELECT 1 FROM orders WHERE state = 'sent'"):
+            state = "deferred"
+            with suppress(TimeoutError):
+                site.announce("o-1")
+                state = "sent"
+            execute(orders, "UPDATE orders SET state = ?", state)
+
+    options = {"path": orders, "redeliver": True, "plan": "site.announce.1=lost,request.end.1=redelivered"}
+    assert problems(run(relay, "announce", **options)) == {"unrecorded-call"}
+    assert problems(run(relay, "announce", delivery={"site.*": "at-least-once"}, **options)) == set()
+
+
 def test_at_most_once_does_not_accept_the_loss_of_a_call_that_was_never_sent(orders):
     options = {
         "redeliver": True,
@@ -429,6 +494,7 @@ def test_at_most_once_does_not_accept_the_loss_of_a_call_that_was_never_sent(ord
     }
     campaign = run(announcer(orders, "before"), "announce", path=orders, **options)
     assert problems(campaign) == {"mishandled-redelivery"}
+    assert "skips site.announce" in worst(campaign).fix
 
 
 # Advice and severity
@@ -443,6 +509,9 @@ def test_the_fix_of_a_duplicate_depends_on_who_repeated_it():
             return once(site)
         return once(site)
 
+    def by_framework(site):
+        tenacity.retry(stop=tenacity.stop_after_attempt(2))(once)(site)
+
     def recover(world):
         # Only the first recovery has work to do.
         return None if world.gate.actor.process.restarts > 1 else once(Site())
@@ -451,12 +520,33 @@ def test_the_fix_of_a_duplicate_depends_on_who_repeated_it():
     campaigns = {
         "A redelivery repeats": run(once, "announce", redeliver=True, plan="request.end.1=redelivered"),
         "The recovery repeats": run(once, "announce", plan="site.announce.1=crash-after", **resume),
+        "A framework's retry": run(by_framework, "announce", plan="site.announce.1=lost"),
         "Your code repeats": run(retrying, "announce", plan="site.announce.1=lost"),
     }
     for advice, campaign in campaigns.items():
         problem = worst(campaign)
         assert problem.id == "duplicate-write"
         assert [start for start in campaigns if start in problem.fix] == [advice]
+
+
+@pytest.mark.parametrize("is_configured", [False, True])
+def test_a_duplicate_from_the_default_retry_of_an_sdk_is_a_warning(is_configured):
+    config = Config(retries={"max_attempts": 2}) if is_configured else None
+
+    def publish(sns, topic):
+        sns.publish(TopicArn=topic, Message="sold")
+
+    @explore(saga=publish, systems=[observed("aws", writes=[write("sns.Publish", irreversible=True)])])
+    def test():
+        with mock_aws():
+            keys = {"aws_access_key_id": "made-up", "aws_secret_access_key": "made-up"}
+            sns = boto3.client("sns", region_name="us-east-1", config=config, **keys)
+            publish(sns, sns.create_topic(Name="sales")["TopicArn"])
+
+    campaign = explored(test, "aws.sns_Publish.1=lost")
+    assert (("duplicate", "aws.sns_Publish") in campaign.warnings) != is_configured
+    assert problems(campaign) == ({"duplicate-write"} if is_configured else set())
+    assert not is_configured or "retry policy of the client" in worst(campaign).fix
 
 
 @pytest.mark.parametrize(("step", "severity"), [("reserve", "high"), ("bill", "critical")])

@@ -216,14 +216,13 @@ class HostedSaga(HostedTest):
         is_own_result = self._outcome is not None  # and not that of `recover`
         if self._claim is not None and is_own_result:
             return self._claim(result)
-        is_response = self._entry.is_request and is_own_result
-        status = _status_of_response(result) if is_response else _status_of(result)
+        code = _http_status(result) if is_own_result else None
+        status = _status_of(result) if code is None else (code, _status_in_body(result))
         if self._fault_free:
             self._usual_status = status
-        if is_response:
+        if code is not None:
             # Another success status, such as that of an error page in place of a redirect, is no claim.
-            is_success = bool(result.status_code < 400)
-            return NO_CLAIM if is_success and status != self._usual_status else is_success
+            return NO_CLAIM if code < 400 and status != self._usual_status else code < 400
         with suppress(ValueError):
             return Claim(str(status))
         if status != self._usual_status and is_own_result:
@@ -347,13 +346,23 @@ def _returns_one_constant(function: FunctionType) -> bool:
     return len(returned) == 1
 
 
-def _status_of_response(response: Any) -> object:
-    """Return the status code of a test client's response, and the status in its body if that is JSON."""
+def _http_status(result: Any) -> int | None:
+    """Return the status code of a result that is an HTTP response, of any framework or an AWS Lambda."""
+    if isinstance(result, dict):
+        code = result.get("statusCode")
+    else:
+        code = getattr(result, "status_code", getattr(result, "status", None))
+    return int(code) if isinstance(code, int) and 100 <= code < 600 else None
+
+
+def _status_in_body(response: Any) -> object:
+    """Return the status in the body of a test client's response, if that is JSON."""
     try:
-        body = response.json() if callable(response.json) else response.json
+        is_method = callable(response.json) and not inspect.iscoroutinefunction(response.json)
+        body = response.json() if is_method else response.json
     except Exception:  # noqa: BLE001  # each client has its own error for a body that is not JSON
-        body = None
-    return response.status_code, _status_of(body) if isinstance(body, Mapping) else None
+        return None
+    return _status_of(body) if isinstance(body, Mapping) else None
 
 
 def _status_of(result: object) -> object:

@@ -2,14 +2,20 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Container, Iterable, Mapping
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from sagaproof._model.effect import Change, Effect, Record
 from sagaproof._model.event import Applied, Event, Wrote
 from sagaproof._model.operation import EffectClass, TableInfo
 
-__all__ = ["Difference", "changed_fields", "differences", "is_gone"]
+__all__ = ["STATUS_FIELD", "Difference", "changed_fields", "differences", "failure_statuses", "is_gone"]
+
+STATUS_FIELD: Final = re.compile(r"(^|_)(status|state)$", re.IGNORECASE)
+_FAILED: Final = re.compile(
+    r"fail(ed|ure)|error(ed)?|declined|rejected|aborted|cancell?ed|void(ed)?", re.IGNORECASE
+)
 
 
 class Difference(NamedTuple):
@@ -124,3 +130,9 @@ def _compare(info: TableInfo, key: str, row: _Row) -> Iterable[Difference]:
 def is_gone(info: TableInfo, row: Record | None) -> bool:
     """Whether there is no row, or the service itself treats it as not there."""
     return row is None or any(row.get(field) in values for field, values in info.gone)
+
+
+def failure_statuses(row: Record | None) -> set[str]:
+    """Return the values, such as `failed`, with which the status columns of a row mark it as given up."""
+    statuses = (str(value) for field, value in (row or {}).items() if STATUS_FIELD.search(field))
+    return set(filter(_FAILED.fullmatch, statuses))

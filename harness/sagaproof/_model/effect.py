@@ -7,10 +7,15 @@ from typing import Any, NamedTuple
 
 from sagaproof._model.operation import EffectClass
 
-__all__ = ["Binding", "Change", "Effect", "Record"]
+__all__ = ["Binding", "Change", "Effect", "Record", "agree"]
 
 Record = Mapping[str, Any]
 """A row of JSON values by field name. Rows are replaced, never changed in place."""
+
+
+def agree(first: Record, second: Record) -> bool:
+    """Return whether two requests have the same value in each field that they share."""
+    return all(first[field] == second[field] for field in first.keys() & second.keys())
 
 
 class Change(NamedTuple):

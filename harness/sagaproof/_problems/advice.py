@@ -281,12 +281,23 @@ def _ignored_failure(operation: Operation, _operations: Operations, conduct: Con
             committed."""
 
 
+def _redelivery(operation: Operation, _operations: Operations, conduct: Conduct) -> Iterator[str]:
+    if not conduct.skipped:
+        yield _GENERAL[_M.REDELIVERY]
+        return
+    yield """The next delivery takes the work for done, and skips {operations}. Treat a request as done only
+        after its last step, or let each delivery check each step and make those that are missing."""
+    if takes_key(operation):
+        yield "With the same idempotency key, {operations} is safe to repeat."
+
+
 _SPECIFIC: Final[dict[str, Callable[[Operation, Operations, Conduct], Iterator[str]]]] = {
     _M.DUPLICATE_WRITE: _duplicate_write,
     _M.DOUBLE_COMPENSATION: _double_compensation,
     _M.UNKNOWN_OUTCOME: _unknown_outcome,
     _M.MISSING_COMPENSATION: _missing_compensation,
     _M.IGNORED_FAILURE: _ignored_failure,
+    _M.REDELIVERY: _redelivery,
 }
 
 

@@ -20,6 +20,7 @@ class Conduct(NamedTuple):
         reported: Whether the failure was reported as well as the level asks for.
         returned: Whether the saga logged the failure and returned, instead of reporting an outcome.
         crashed: Whether the process crashed.
+        skipped: Whether the saga completed without the call.
     """
 
     repeat: Repeat | None = None
@@ -28,6 +29,7 @@ class Conduct(NamedTuple):
     reported: bool = False
     returned: bool = False
     crashed: bool = False
+    skipped: bool = False
 
 
 class Cause(NamedTuple):

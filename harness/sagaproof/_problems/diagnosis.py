@@ -133,21 +133,27 @@ class _Diagnosis:
         """Explain why a saga that completed lacks an effect or a row."""
         missing = self._policy.refused(self._fates.missing)
         if missing and all(fate.is_forced for fate in missing):
-            usual = (self._history.twin or self._history).calls[missing[0].effect.call]
-            name = usual.operation.full
-            cause = Cause(Mistake.UNRECORDED_CALL.value, name, usual.first.site, name)
-            return cause._replace(has_amount=_has_amount(usual.first.args))
-        return self._mishandled_redelivery() or self._ignored_failure()
+            return self._of_missing(Mistake.UNRECORDED_CALL, missing[0])
+        if not self._was_left_to_redelivery():
+            return self._ignored_failure()
+        if missing:
+            return self._of_missing(Mistake.REDELIVERY, missing[0])
+        return self._cause(Mistake.REDELIVERY, self._history.calls[0] if self._history.calls else None)
 
-    def _mishandled_redelivery(self) -> Cause | None:
+    def _of_missing(self, mistake: Mistake, fate: Fate) -> Cause:
+        """Blame the call that the fault-free run makes for a missing effect."""
+        usual = (self._history.twin or self._history).calls[fate.effect.call]
+        name, has_amount = usual.operation.full, _has_amount(usual.first.args)
+        return Cause(mistake.value, name, usual.first.site, name, (), Conduct(skipped=True), has_amount)
+
+    def _was_left_to_redelivery(self) -> bool:
+        """Return whether the request was delivered again, and no write of the last delivery failed."""
         history = self._history
         if Redelivered not in history.kinds:
-            return None
+            return False
         last = max(at for at, event in enumerate(history.events) if isinstance(event, Redelivered))
         failed = (call for call in history.calls if call.operation.writes and not call.ok)
-        if any(call.arrivals[-1].told_position > last for call in failed):
-            return None  # the last delivery has tried
-        return self._cause(Mistake.REDELIVERY, history.calls[0] if history.calls else None)
+        return all(call.arrivals[-1].told_position <= last for call in failed)
 
     def _ignored_failure(self) -> Cause | None:
         """Blame a write that had no effect, or else any failure after which the saga skipped its work."""
@@ -436,7 +442,7 @@ class _Diagnosis:
             return self._incomplete_escalation(call)
         if prevented := self._prevented_compensation(call):
             return prevented
-        if fate.reason is Reason.ROLLBACK_STOPPED and history.claim is Claim.RAISED:
+        if fate.reason is Reason.ROLLBACK_STOPPED and history.claim in {Claim.RAISED, Claim.COMPLETED}:
             return self._cause(Mistake.ROLLBACK_STOPS, fate.cause, Mistake.SILENT_COMPENSATION_FAILURE)
         # An irreversible call whose fence failed can only be escalated.
         if fate.reason is Reason.UNDO_FAILED or (needs_only_a_report(fate) and fate.is_raised):

@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final, NamedTuple
 
 from sagaproof._inject.reply import Reply
+from sagaproof._model.effect import agree
 from sagaproof._model.field_paths import read_path
 from sagaproof._model.history import mask
 from sagaproof._model.operation import Operation
@@ -326,6 +327,8 @@ class ObservedSystem(System):
             if row["operation"] in operation.undoes and row[REF] == ref
             if operation.name not in row.get(_PARTS_DONE, ())
         ]
+        if ref is None:  # only the arguments tell such rows apart
+            keys = [key for key in keys if agree(self.effects[key]["arguments"], delivery.args)] or keys
         if keys:
             row = self.effects[keys[-1]]
             done = [*row.get(_PARTS_DONE, ()), operation.name]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from sagaproof._model.effect import Binding, Change, Effect, Record
+from sagaproof._model.effect import Binding, Change, Effect, Record, agree
 from sagaproof._model.operation import ANY_FIELD, Operation
 
 __all__ = ["ActiveEffects"]
@@ -43,7 +43,7 @@ class ActiveEffects:
         """Return the target of an undo, by its explicit reference or else by the value that it restores."""
         if operation.undoes and operation.ref is not None:
             ref = args.get(operation.ref)
-            found = self._by_reference(operation, None if ref is None else str(ref))
+            found = self._by_reference(operation, None if ref is None else str(ref), args)
             return None if found is None else Binding(found.call, found.id)
         if operation.restores is not None and operation.ref is not None:
             written = self._by_value(operation, args)
@@ -64,10 +64,13 @@ class ActiveEffects:
         """Return the latest effect of a logical call, if any."""
         return next((e for e in reversed(self.effects) if e.call == call), None)
 
-    def _by_reference(self, operation: Operation, ref: str | None) -> Effect | None:
+    def _by_reference(self, operation: Operation, ref: str | None, args: Record) -> Effect | None:
         candidates: list[Effect] = []
         for target in operation.undoes:
             candidates += self._by_ref.get((operation.system, target, ref), ())
+        if ref is None:  # only the arguments tell such effects apart
+            active = [effect for effect in candidates if effect.id not in self._undone]
+            candidates = [effect for effect in active if agree(effect.args, args)] or candidates
         return self._latest(sorted(candidates, key=_id), operation.name)
 
     def _by_value(self, operation: Operation, args: Record) -> Effect | None:

@@ -83,7 +83,7 @@ def test_a_missing_effect_is_found_and_named(judged: Judged) -> None:
 def test_an_effect_with_another_amount_is_named_as_what_stands_in_its_place(judged: Judged) -> None:
     verdict = judged(shrugs, "bank.issue.1=rounded")[SLUG]
 
-    assert verdict.claim == "returned normally, but bank.issue (3) was never applied"
+    assert verdict.claim == "returned normally, but bank.issue (3) of the fault-free run is missing"
     assert verdict.because.startswith("bank.issue.1 (called from test_completed_is_complete.py:")
     assert verdict.because.endswith("applied bank.issue cr_1 (2) instead")
     assert verdict.calls == (0,)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 from collections.abc import Hashable, Iterator, Sequence
 from typing import Any, Final, NamedTuple
@@ -11,7 +10,7 @@ from sagaproof._checks.analysis.uncertainty import failed_at
 from sagaproof._checks.analysis.wording import call_at, reported
 from sagaproof._checks.protocol import HELD, NOT_REACHED, State, Verdict, violated
 from sagaproof._model.claim import Claim
-from sagaproof._model.diff import Difference, changed_fields, is_gone
+from sagaproof._model.diff import STATUS_FIELD, Difference, changed_fields, failure_statuses, is_gone
 from sagaproof._model.effect import Change, Record
 from sagaproof._model.event import Applied, Wrote
 from sagaproof._model.history import Call, History, mask
@@ -20,11 +19,6 @@ from sagaproof._model.operation import EffectClass, TableInfo
 from sagaproof._model.timestamps import without_timestamps
 
 _DIGITS: Final = 9
-
-_STATUS: Final = re.compile(r"(^|_)(status|state)$", re.IGNORECASE)
-_FAILED: Final = re.compile(
-    r"fail(ed|ure)|error(ed)?|declined|rejected|aborted|cancell?ed|void(ed)?", re.IGNORECASE
-)
 
 
 class _Row(NamedTuple):
@@ -97,10 +91,10 @@ def pending_rows(history: History) -> list[Record]:
     rows: dict[str, Record | None] = {}
     for role in ("business", "journal", "outbox"):
         for row in _rows(history.twin or history, role):
-            if row.before is not None and any(map(_STATUS.search, row.fields)):
+            if row.before is not None and any(map(STATUS_FIELD.search, row.fields)):
                 rows[row.name] = row.before
         for row in _rows(history, role):
-            is_pending = row.before is None or any(map(_STATUS.search, row.after or ()))
+            is_pending = row.before is None or any(map(STATUS_FIELD.search, row.after or ()))
             rows[row.name] = row.after if is_pending and not row.is_marked else None
     return [row for row in rows.values() if row is not None]
 
@@ -111,8 +105,7 @@ def _marks(info: TableInfo, row: Record | None) -> set[tuple[str, str]]:
         return set()
     if is_gone(info, row):
         return {(info.name, "")}
-    statuses = (str(value) for field, value in row.items() if _STATUS.search(field))
-    return {(info.name, status) for status in statuses if _FAILED.fullmatch(status)}
+    return {(info.name, status) for status in failure_statuses(row)}
 
 
 def _usual_marks(history: History) -> set[tuple[str, str]]:

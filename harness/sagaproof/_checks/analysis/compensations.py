@@ -29,15 +29,20 @@ def decisive_undo(history: History, effect: Effect, undos: list[Call]) -> Call:
     return undos[-1]
 
 
+def all_undos(history: History) -> list[Call]:
+    """Return the compensations, and the calls that take a temporary step back as the fault-free run does."""
+    if not history.routine:
+        return history.undo_calls
+    routine = [c for c in history.calls if c.operation.full in history.routine and c.phase is Phase.UNDO]
+    return sorted([*history.undo_calls, *routine], key=lambda call: call.index)
+
+
 def undos_for(history: History, effect: Effect) -> list[Call]:
     """Return the calls meant to take an effect back, also those that the fault-free run makes too.
 
     This includes calls that delete its resource, which are bound only to the last write inside it.
     """
-    undos = history.undo_calls
-    if history.routine:
-        routine = (call for call in history.calls if call.operation.full in history.routine)
-        undos = sorted([*undos, *(c for c in routine if c.phase is Phase.UNDO)], key=lambda call: call.index)
+    undos = all_undos(history)
     return [undo for undo in undos if undo.undoes is not None and undo.undoes.call == effect.call] or [
         undo
         for undo in undos

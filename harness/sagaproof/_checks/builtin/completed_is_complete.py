@@ -86,9 +86,12 @@ def _lacks(history: History, twin: History, missing: Fate) -> Verdict:
 
 def _another_instead(history: History, twin: History, wanted: Effect, name: str) -> Verdict:
     """Report a missing effect for which no call failed: the call had a different effect, or was not made."""
-    claim = f"{reported(history)}, but {name} was never applied"
     for effect in history.standing:
         if effect.full == wanted.full and history.meaning(effect) not in twin.net:
-            because = f"{call_at(history.calls[effect.call])} applied {effect_text(effect)} instead"
-            return violated(claim, because=because, calls=[effect.call])
+            return violated(
+                f"{reported(history)}, but {name} of the fault-free run is missing",
+                because=f"{call_at(history.calls[effect.call])} applied {effect_text(effect)} instead",
+                calls=[effect.call],
+            )
+    claim = f"{reported(history)}, but {name} was never applied"
     return violated(claim, because=f"{wanted.full} was never called for it")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from sagaproof._checks.analysis.wording import accepted_text, any_of_text, call_at, effect_text, reported
 from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.fate.derive import fates_of
-from sagaproof._checks.fate.record import State
+from sagaproof._checks.fate.record import Reason, State
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
@@ -45,7 +45,9 @@ class NoSilentResidue(Builtin):
                 return NOT_REACHED
         if not any(_matters(effect) for effect in history.effects):
             return NOT_REACHED
-        if silent := [fate.effect for fate in self.policy.refused(left)]:
+        # A failed compensation has a check of its own, so name an effect that has none first.
+        refused = sorted(self.policy.refused(left), key=lambda fate: fate.reason is Reason.UNDO_FAILED)
+        if silent := [fate.effect for fate in refused]:
             call = history.calls[silent[0].call]
             unconfirmed = "" if call.ok else ", although the saga received no confirmation"
             return violated(

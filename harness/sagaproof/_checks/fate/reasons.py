@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from sagaproof._checks.analysis.committed_rows import is_only_notifying
-from sagaproof._checks.analysis.compensations import decisive_undo, has_compensation, undos_for
+from sagaproof._checks.analysis.compensations import all_undos, decisive_undo, has_compensation, undos_for
 from sagaproof._checks.analysis.crash import deaths
 from sagaproof._checks.analysis.responses import is_nothing_to_undo
 from sagaproof._checks.analysis.uncertainty import failed_at, found_at, in_doubt, may_have_passed, pivot_calls
@@ -37,7 +37,7 @@ def why_step_remains(history: History, effect: Effect, *, is_temporary: bool, ha
     # What is taken back after a success has to be taken back after a failure too, pivot or not.
     if not is_temporary and (why := _no_way_back(history, effect)):
         return why
-    if undo := next((undo for undo in history.undo_calls if not undo.ok), None):
+    if undo := next((undo for undo in all_undos(history) if not undo.ok), None):
         return Why(Reason.ROLLBACK_STOPPED, undo, failed_at(undo))
     if death := next((at for at in deaths(history) if at > call.started), None):
         return Why(Reason.LOST_IN_CRASH, call, death)

@@ -30,6 +30,8 @@ def is_in_window(history: History, effect: Effect, attempt: Arrival) -> bool:
     record = _first_write(twin, twin.events[twin.applied_at[usual.id] :])
     if record is None or not _is_record(twin, record, usual):
         return False
+    if attempt.told is None or not attempt.told.ok:
+        return True  # whatever it did next, it had no success to record
     for event in history.events[attempt.position + 1 :]:
         if isinstance(event, Restarted | Redelivered):
             return True

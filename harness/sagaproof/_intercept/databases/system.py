@@ -8,7 +8,7 @@ from typing import Any, Final
 from sagaproof._inject.gate import Gate
 from sagaproof._intercept.databases.backend import Backend, RowChange
 from sagaproof._intercept.databases.declaration import DatabaseSpec, Row
-from sagaproof._model.diff import changed_fields, is_gone
+from sagaproof._model.diff import changed_fields, failure_statuses, is_gone
 from sagaproof._model.effect import Change, Record
 from sagaproof._model.operation import COMMIT, TableInfo, database_commit
 from sagaproof._wire.normalize import Normalizer, masked_times
@@ -115,7 +115,9 @@ class Database(System):
 
 
 def _takes_back(info: TableInfo, earlier: Change, later: Change) -> bool:
-    """Whether a row goes that had come, comes that had gone, or has a field moved back."""
+    """Whether a row goes that had come, comes that had gone, has failed, or has a field moved back."""
+    if failure_statuses(later.after) - failure_statuses(later.before):
+        return True
     fields = changed_fields(info, earlier) & changed_fields(info, later)
     if "" in fields:
         return is_gone(info, earlier.before) == is_gone(info, later.after)
