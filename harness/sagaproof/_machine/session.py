@@ -19,6 +19,7 @@ from sagaproof._machine.vocabulary import Vocabulary
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import Script
+from sagaproof._problems.cause import Cause
 from sagaproof._search.candidates import cells_of
 from sagaproof._search.coverage import Coverage
 from sagaproof.errors import SagaproofError
@@ -61,7 +62,7 @@ class Session:
     Attributes:
         levels: The runs of each level to search, lowest first. The last is the machine's own.
         trials: The runs of the current level, which in the end is the one that is reported.
-        seen: The best example so far of each kind that any counted run of this level has shown.
+        seen: The first example of each kind that any counted run of this level has shown.
         found: The shrunk trial of each kind that is reported.
         first: The number of the example, from 1, that first showed each kind.
         passed_over: The kinds that no longer fail an example.
@@ -98,6 +99,7 @@ class Session:
         self.matrix = Matrix(trials.settings.faults)
         self.coverage = Coverage()
         self.seen: dict[Kind, Trial] = {}
+        self._by_cause: dict[Cause, Trial] = {}
         self.found: dict[Kind, Trial] = {}
         self.first: dict[Kind, int] = {}
         self.passed_over: set[Kind] = set()
@@ -181,19 +183,29 @@ class Session:
     def shrink(self, violation: Violation) -> None:
         """Add the smallest example of a violation to `found`, unless no script and plan reproduce it."""
         kind = violation.kind
-        examples = [violation.trial]
-        if kind in self.seen and self.seen[kind].rank(kind) < violation.trial.rank(kind):
-            examples.insert(0, self.seen[kind])
+        examples = [violation.trial, *(trial for trial in self._by_cause.values() if kind in trial.problems)]
+        examples.sort(key=lambda example: (self._is_symptom(example, kind), example.rank(kind)))
         trial = next(filter(None, (self.replayed(Violation(example, kind)) for example in examples)), None)
         if trial is None:
             return
-        is_worst = kind_of(trial) == kind
+        is_worst, is_symptom = kind_of(trial) == kind, self._is_symptom(trial, kind)
 
         def fails(smaller: Trial) -> bool:
+            if not is_symptom and self._is_symptom(smaller, kind):
+                return False
             # A worse problem in the same run would take over its regression test.
             return kind_of(smaller) == kind if is_worst else kind in smaller.problems
 
         self.found[kind] = shrunk(self.trials, trial, fails)
+
+    def _is_symptom(self, trial: Trial, kind: Kind) -> bool:
+        """Return whether the report would file this example under another mistake at the same step."""
+        known = {(cause.mistake, cause.step) for cause in self._by_cause}
+        return all(
+            any((deeper, cause.step) in known for deeper in cause.unless)
+            for cause in trial.causes
+            if cause.mistake == kind.problem
+        )
 
     def failing_below(self) -> tuple[Trials, Trial] | None:
         """Return the lowest level below this one at which a shrunk example fails too, with its run there."""
@@ -262,8 +274,11 @@ class Session:
         self.coverage.add(trial.history)
         for kind in trial.problems:
             self.first.setdefault(kind, self.tables.examples)
-            if kind not in self.seen or trial.rank(kind) < self.seen[kind].rank(kind):
-                self.seen[kind] = trial
+            self.seen.setdefault(kind, trial)
+        for cause in trial.causes:
+            kind = Kind(str(cause.mistake))
+            if cause not in self._by_cause or trial.rank(kind) < self._by_cause[cause].rank(kind):
+                self._by_cause[cause] = trial
 
     def _count(self, trial: Trial, rule_of: Mapping[str, str]) -> None:
         self._count_run(trial, rule_of)

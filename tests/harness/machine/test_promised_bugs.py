@@ -1,0 +1,52 @@
+"""With default settings, a machine puts each of the three promised bugs where a newcomer will see it."""
+
+import pytest
+from hypothesis import seed, settings
+from tests.harness.machine.first_drafts import ORDER, PIVOT, STORIES, SWALLOWED, Careful, Draft, machine_of
+
+from sagaproof._api.machine_results import RESULTS
+from sagaproof._machine.profiles import PROFILES
+from sagaproof._machine.run_script import Found
+from sagaproof._report.build.scenario import build_scenario
+from sagaproof._search.expected_findings import Outcome
+
+DEFAULT = settings(**PROFILES["default"], database=None, derandomize=False)
+
+each_seed = pytest.mark.parametrize(
+    "seeded", [1, *(pytest.param(n, marks=pytest.mark.soak) for n in range(2, 6))]
+)
+each_story = pytest.mark.parametrize("story", STORIES)
+each_bug = pytest.mark.parametrize("bug", [ORDER, PIVOT, SWALLOWED])
+
+
+def problems_of(machine, seeded):
+    with pytest.raises((Found, ExceptionGroup)):
+        seed(seeded)(machine).run(DEFAULT)
+    report = build_scenario(Outcome(RESULTS.pop().campaign("support")))
+    assert report.level == "basic"
+    for problem in report.problems:
+        assert problem.example.origin == "shrunk"
+        assert f"def test_{problem.id.replace('-', '_')}()" in problem.example.snippet
+    return [problem.id for problem in report.problems]
+
+
+@each_seed
+@each_story
+@each_bug
+def test_in_a_first_draft_it_is_among_the_first_three_problems(bug, story, seeded):
+    problems = problems_of(machine_of(story, Draft, bug), seeded)
+    assert bug in problems[:3]
+
+
+@each_seed
+@each_story
+@each_bug
+def test_in_an_otherwise_correct_saga_it_is_the_only_problem(bug, story, seeded):
+    assert problems_of(machine_of(story, Careful, bug), seeded) == [bug]
+
+
+@each_seed
+@each_story
+def test_without_the_bug_that_saga_passes(story, seeded):
+    seed(seeded)(machine_of(story, Careful, options={"level": "basic"})).run(DEFAULT)
+    assert RESULTS.pop().as_json()["unchecked"] == {}

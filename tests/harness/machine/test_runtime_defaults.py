@@ -1,0 +1,52 @@
+"""The runtime passes its own harness with every default, including the desk that only logs."""
+
+import pytest
+from hypothesis import seed, settings
+
+from sagaproof import AgentMachine, Script, ToolCall, explore
+from sagaproof._api.machine_results import RESULTS
+from sagaproof._machine.profiles import PROFILES
+from sagaproof.saga import Runtime
+from sagaproof_scenarios.credit_ticket_reply.on_runtime import issue_credit, read_order, reply, set_status
+from sagaproof_scenarios.credit_ticket_reply.scenarios import set_up
+
+TOOLS = [read_order, issue_credit, set_status, reply]
+CREDIT = ToolCall("issue_credit", {"customer": "cus_7", "amount": 100, "order": "4921"}, "c1")
+REPLY = ToolCall("reply", {"to": "ada@example.com", "subject": "Done", "text": "Done."}, "c2")
+
+
+def start(world):
+    return Runtime(TOOLS, journal=world.journal).start("ticket-9104")
+
+
+def resume(world):
+    return Runtime(TOOLS, journal=world.journal).resume("ticket-9104")
+
+
+@pytest.mark.parametrize("seeded", [1, *(pytest.param(n, marks=pytest.mark.soak) for n in range(2, 6))])
+@pytest.mark.parametrize("recover", [None, resume], ids=["one process", "with crashes"])
+def test_it_passes_a_default_machine(recover, seeded):
+    # No schema says which statuses the service accepts.
+    tools = {
+        "read_order": {},
+        "issue_credit": {},
+        "set_status": {"status": ["solved", "pending"]},
+        "reply": {},
+    }
+    machine = type(
+        "Support", (AgentMachine,), {"agent": start, "recover": recover, "set_up": set_up, "tools": tools}
+    )
+    seed(seeded)(machine).run(settings(**PROFILES["default"], database=None, derandomize=False))
+    result = RESULTS.pop().as_json()
+    assert (result["level"], result["unchecked"]) == ("strict", {})
+
+
+@pytest.mark.parametrize(
+    "options", [{"faults": 1}, pytest.param({}, marks=pytest.mark.soak)], ids=["singles", "pairs"]
+)
+def test_it_passes_a_default_exploration(options):
+    @explore(agent=start, scripts=[Script("credit, reply", (CREDIT, REPLY))], **options)
+    def support(world):
+        set_up(world)
+
+    support()
