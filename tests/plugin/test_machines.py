@@ -145,7 +145,7 @@ DESK = """
     TestAgent.settings = settings(max_examples=40, stateful_step_count=5, database=None, derandomize=True)
 """
 BASIC = {"level": "basic"}
-BASIC_FAULTS = {"503", "422", "timeout", "lost"}
+BASIC_FAULTS = {"503", "422", "timeout", "lost", "cancel"}
 
 
 def desk(example, options, *, logs=False, **files):
