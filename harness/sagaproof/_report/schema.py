@@ -506,6 +506,7 @@ class SettingsPart(Part):
     require_sometimes: tuple[str, ...] | None = None
     level: Literal["basic", "standard", "strict"] = "strict"
     best_effort: tuple[str, ...] = ()
+    delivery: tuple[tuple[str, str], ...] = ()
 
 
 class ShardPart(Part):

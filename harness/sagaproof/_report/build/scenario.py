@@ -212,6 +212,7 @@ def _settings_part(settings: Settings) -> SettingsPart:
         require_sometimes=required if isinstance(required, tuple) else None if required else (),
         level=settings.level,  # type: ignore[arg-type]  # Settings has validated it
         best_effort=settings.best_effort,
+        delivery=settings.delivery,
     )
 
 
