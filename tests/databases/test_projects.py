@@ -53,9 +53,14 @@ def test_two_requests_for_one_order(pytester):
 
 
 def test_webhook_before_the_commit(pytester):
-    findings, problems = verdicts(*explore_both_forms(pytester, "webhook_before_commit"))
+    buggy, fixed = explore_both_forms(pytester, "webhook_before_commit")
+    findings = {(finding["check"], finding["plan"]) for finding in buggy["findings"]}
     assert ("user-invariant", "provider.events.1=event-early") in findings
-    assert problems == {"early-event"}
+    # Both forms charge inside the transaction, and keep the money if its commit fails.
+    assert {problem["id"] for problem in buggy["problems"]} == {"early-event", "missing-compensation"}
+    assert [(problem["id"], problem["plan"]) for problem in fixed["problems"]] == [
+        ("missing-compensation", "db.commit.1=commit-fails")
+    ]
 
 
 def test_checkout_without_its_stock_rollback(pytester):

@@ -35,6 +35,9 @@ def explored(pytester: pytest.Pytester, *options: str) -> tuple[Any, str]:
     result = pytester.runpytest_subprocess("--saga-runs=400", "--saga-stable", "--saga-report=out", *options)
     result.assert_outcomes(failed=1)
     (scenario,) = json.loads((pytester.path / "out/report.json").read_text(encoding="utf-8"))["scenarios"]
+    scenario["notices"] = [
+        notice for notice in scenario["notices"] if notice["text"] not in scenario["notes"]
+    ]
     return scenario, str(scenario.pop("notes"))
 
 

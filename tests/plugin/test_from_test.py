@@ -240,5 +240,7 @@ def test_libraries(
 
     output = init(project, "test_it.py", "--dry-run")
 
-    assert re.search(r"explored \d+ problems? from", output), output
+    # The upload is correct: its only duplicate comes from the default retry of botocore.
+    result = "no problems in" if files is projects.MOTO else r"\d+ problems? from"
+    assert re.search(f"explored {result}", output), output
     assert [text for text in expected if text not in output] == [], output

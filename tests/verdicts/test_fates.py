@@ -549,6 +549,19 @@ def test_a_duplicate_from_the_default_retry_of_an_sdk_is_a_warning(is_configured
     assert not is_configured or "retry policy of the client" in worst(campaign).fix
 
 
+def test_the_retry_of_an_installed_application_is_not_taken_for_that_of_an_sdk():
+    source = """
+def saga(site):
+    try:
+        site.announce("sold")
+    except TimeoutError:
+        site.announce("sold")
+"""
+    module = {"__name__": "shop.sales"}
+    exec(compile(source, "/env/site-packages/shop/sales.py", "exec"), module)
+    assert problems(run(module["saga"], "announce", plan="site.announce.1=lost")) == {"duplicate-write"}
+
+
 @pytest.mark.parametrize(("step", "severity"), [("reserve", "high"), ("bill", "critical")])
 def test_critical_means_money_or_an_irreversible_effect(step, severity):
     def saga(site):

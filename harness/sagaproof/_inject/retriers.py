@@ -89,13 +89,28 @@ def _retrier(earlier: Activation, current: Activation, *, has_default_retries: b
         return "sdk" if has_default_retries else "transport"
     if _Code.USER in repeated:
         return "transport" if retrier is _Code.TRANSPORT else "framework"
+    if not _has_user_caller(stack[depth:]):
+        return ""  # the saga itself is installed, and cannot be told from an SDK
+    return _library_retrier(running[: running.index(_Code.USER)])
+
+
+def _library_retrier(running: list[_Code]) -> RetriedBy:
+    """Return who retried below the user's innermost function, from the kinds of code in between."""
     # An SDK may be built on a retry library or an HTTP client, so what counts is which one the user called.
-    if _Code.USER in running:
-        running = running[: running.index(_Code.USER)]
     called = next((kind for kind in reversed(running) if kind not in {_Code.NEUTRAL, _Code.FRAMEWORK}), None)
     if called is None:
         return "framework"
     return "transport" if called is _Code.TRANSPORT else "sdk"
+
+
+def _has_user_caller(stack: list[Activation]) -> bool:
+    """Return whether the user's code is on a stack, within the saga and not in the test that started it."""
+    for activation in stack:
+        if _kind_of(activation.module, activation.file) is _Code.USER:
+            return True
+        if activation.module.startswith("sagaproof._run."):
+            break
+    return False
 
 
 @lru_cache(maxsize=1024)
