@@ -118,7 +118,7 @@ ALL: tuple[Check, ...] = checks()
 TRAITS: Final[Mapping[str, Traits]] = {
     check.slug: check.traits for check in ALL if isinstance(check, Builtin)
 }
-"""What each built-in check declares, by its slug."""
+"""The traits of each built-in check, by its slug."""
 
 
 def rank(slug: str) -> tuple[int, str]:

@@ -241,7 +241,7 @@ class Session:
                     advice += f"It returned: {errors[tool]}"
                 self.trials.runner.note(f"the tool {tool} never succeeded. {advice}", f"the tool {tool}")
         gaps = self.coverage.gaps(getattr(self.trials.subject.driver, "tools", ()))
-        self.notes += [gap.text for gap in gaps if gap.kind != "called"]
+        self.notes += [gap.text for gap in gaps if gap.kind != "uncalled"]
 
     def _compared(self, history: History) -> History:
         """Return the history with the fault-free run that a replay would compare it with."""

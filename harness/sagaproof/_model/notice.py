@@ -11,7 +11,9 @@ from typing import Final, Literal, NamedTuple, TypeAlias, get_args
 from sagaproof._model.plan import Plan
 from sagaproof.errors import SagaproofError
 
-GapKind: TypeAlias = Literal["check", "sometimes", "undo", "taken back", "called", "when", "idle", "expected"]
+GapKind: TypeAlias = Literal[
+    "check", "sometimes", "undo", "uncompensated", "uncalled", "when", "idle", "expected"
+]
 """Something that no run reached. Another shard may reach it, so only the whole campaign can decide."""
 
 NoticeKind: TypeAlias = Literal["note", "unchecked", "incomplete", "interrupted", "skipped", "error", GapKind]
@@ -27,7 +29,7 @@ class Notice(NamedTuple):
     - "unchecked": the short name of what happened without being checked, such as "database writes";
     - "skipped": the reason why plans did not run;
     - "error": the slug of the exception, if it was one of ours;
-    - a gap: what was not reached, such as the slug of a check. "taken back" and "called" list several
+    - a gap: what was not reached, such as the slug of a check. "uncompensated" and "uncalled" list several
       names, separated by commas.
 
     `run` is the script and the plan that caused an error.

@@ -11,7 +11,7 @@ from sagaproof._model.operation import EffectClass, Operation
 
 
 class Conduct(NamedTuple):
-    """What the code did in the run, so that the fix does not advise it.
+    """The behaviour of the code in the run, so that the fix does not advise what it already does.
 
     Attributes:
         repeat: For a duplicate, who repeated the request.

@@ -108,13 +108,13 @@ class Coverage:
 def never_taken_back(names: Iterable[str]) -> Notice:
     """Return the gap for reversible calls that no run compensated."""
     listed = ", ".join(names)
-    return Notice("taken back", listed, f"no run compensated these operations: {listed}")
+    return Notice("uncompensated", listed, f"no run compensated these operations: {listed}")
 
 
 def never_called(names: Iterable[str]) -> Notice:
     """Return the gap for tools that no script calls."""
     listed = ", ".join(names)
-    return Notice("called", listed, f"no script calls {listed}")
+    return Notice("uncalled", listed, f"no script calls {listed}")
 
 
 def _undos_of(full: str, operations: Mapping[str, Operation]) -> tuple[str, ...]:

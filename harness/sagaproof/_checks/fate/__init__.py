@@ -1,1 +1,1 @@
-"""What happened to each effect of a run, why, and who can know of it. `derive.fates_of` is the way in."""
+"""The state of each effect of a run, its reason, and who can know of it. See `derive.fates_of`."""

@@ -56,7 +56,7 @@ class Caveat(NamedTuple):
 
 
 class Policy(NamedTuple):
-    """What a test accepts: the `least` visibility of its level, and the guarantees of `delivery=`."""
+    """The terms of a test: the `least` visibility of its level, and the guarantees of `delivery=`."""
 
     least: Visibility = Visibility.ESCALATED
     delivery: tuple[tuple[str, str], ...] = ()

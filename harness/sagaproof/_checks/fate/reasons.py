@@ -34,7 +34,7 @@ def why_step_remains(history: History, effect: Effect, *, is_temporary: bool, ha
     call = history.calls[effect.call]
     if why := _own_calls(history, effect):
         return why
-    # What is taken back after a success has to be taken back after a failure too, pivot or not.
+    # A step that is reverted after a success has to be reverted after a failure too, pivot or not.
     if not is_temporary and (why := _no_way_back(history, effect)):
         return why
     if undo := next((undo for undo in all_undos(history) if not undo.ok), None):

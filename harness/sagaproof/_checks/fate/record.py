@@ -62,7 +62,7 @@ class Repeat(Enum):
 
 
 class Fate(NamedTuple):
-    """What happened to one effect.
+    """The record of one effect.
 
     Attributes:
         effect: The effect. If it is missing, it is that of the fault-free run.

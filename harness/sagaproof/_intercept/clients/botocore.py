@@ -46,7 +46,7 @@ _CODES: Final = {
 
 
 class _ApiCall(NamedTuple):
-    """What is known of a call above its attempts."""
+    """The facts of a call that hold for all its attempts."""
 
     params: Mapping[str, Any]
     timeout_s: float = DEFAULT_TIMEOUT

@@ -14,7 +14,7 @@ from sagaproof._search.sometimes import never_reached, unreachable
 
 _GapKey: TypeAlias = tuple[str, str]
 
-_LISTS: Final = {"taken back": never_taken_back, "called": never_called}
+_LISTS: Final = {"uncompensated": never_taken_back, "uncalled": never_called}
 """The kinds of gap whose subject lists several names, and how to restate one for fewer names."""
 
 
