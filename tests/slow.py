@@ -16,7 +16,7 @@ from pathlib import Path
 
 REPO = Path(__file__).parents[1]
 LIST = Path(__file__).with_name("slow.txt")
-KEPT_SHARE = 0.3
+KEPT_SHARE = 0.2
 
 _DURATION = re.compile(r"^(\d+\.\d+)s (setup|call|teardown) +(.+)$", re.MULTILINE)
 _CACHE = re.compile(r"^@(functools\.)?(lru_)?cache\b|^from tests\.scenarios\.expected import", re.MULTILINE)
