@@ -13,6 +13,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from sagaproof._checks.analysis.compensations import undos_for
+from sagaproof._checks.analysis.crash import crash_after
 from sagaproof._checks.analysis.responses import POOR
 from sagaproof._checks.analysis.retries import too_soon
 from sagaproof._checks.analysis.uncertainty import is_found, pivot_calls
@@ -24,7 +25,7 @@ from sagaproof._checks.fate.record import Fate, Reason, Repeat, Visibility
 from sagaproof._checks.mistakes import Mistake
 from sagaproof._checks.protocol import Verdict
 from sagaproof._model.claim import LOST_MESSAGE, Claim
-from sagaproof._model.event import Died, HandlerReturned, Notified, Redelivered, Sent, ToolReturned, Woke
+from sagaproof._model.event import HandlerReturned, Notified, Redelivered, Sent, ToolReturned, Woke
 from sagaproof._model.fault import Observed
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Call, History, cached
@@ -501,7 +502,7 @@ class _Diagnosis:
         return call if is_unusable and (error.call == call.index or error.type in _PARSE_ERRORS) else None
 
     def _crashed_after(self, call: Call) -> bool:
-        return any(isinstance(event, Died) for event in self._history.events[call.started :])
+        return crash_after(self._history, call.started) is not None
 
     def _false_success(self) -> Cause | None:
         for mistake in (Mistake.AGENT_MISINFORMED, Mistake.FORGOTTEN_AFTER_CRASH):

@@ -26,6 +26,11 @@ def deaths(history: History) -> list[int]:
     return [at for at, event in enumerate(history.events) if event.__class__ is Died]
 
 
+def crash_after(history: History, position: int) -> int | None:
+    """Return the position of the first crash after this one, or None."""
+    return next((death for death in deaths(history) if death > position), None)
+
+
 def has_died(history: History, since: int, until: int) -> bool:
     """Whether the process was replaced between two positions."""
     return any(isinstance(event, Died | Restarted) for event in history.events[since:until])
@@ -73,7 +78,7 @@ def death_after(history: History, effect: Effect) -> int | None:
     applied = history.events[at]
     if isinstance(applied, Applied) and applied.late:
         at = history.calls[effect.call].started
-    return next((death for death in deaths(history) if death > at), None)
+    return crash_after(history, at)
 
 
 def is_adopted(history: History, effect: Effect, death: int) -> bool:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from sagaproof._checks.analysis.crash import (
     CRASHES,
     came_back,
+    crash_after,
     death_after,
-    deaths,
     is_adopted,
     steps_forward,
 )
@@ -45,7 +45,7 @@ class NothingForgotten(Builtin):
             death = death_after(history, fate.effect)
             if death is not None and not is_adopted(history, fate.effect, death):
                 return _forgotten(history, fate.effect, death)
-        is_reached = any(at > call.started for call in steps_forward(history) for at in deaths(history))
+        is_reached = any(crash_after(history, call.started) is not None for call in steps_forward(history))
         return HELD if is_reached else NOT_REACHED
 
 

@@ -132,10 +132,8 @@ class _Derivation:
             if row.effect not in rows:
                 commit = history.effects[row.effect]
                 why = why_rows_remain(history, commit)
-                visibility, is_raised = (
-                    evidence.visibility_of_rows(commit, why),
-                    evidence.is_raised(commit, why),
-                )
+                visibility = evidence.visibility_of_rows(commit, why)
+                is_raised = evidence.is_raised(commit, why)
                 rows[commit.id] = Fate(
                     commit, State.REMAINING, why.reason, why.cause, visibility, is_raised, row
                 )

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from sagaproof._checks.analysis.committed_rows import is_only_notifying
 from sagaproof._checks.analysis.compensations import all_undos, decisive_undo, has_compensation, undos_for
-from sagaproof._checks.analysis.crash import deaths
+from sagaproof._checks.analysis.crash import crash_after, deaths
 from sagaproof._checks.analysis.responses import is_nothing_to_undo
 from sagaproof._checks.analysis.uncertainty import failed_at, found_at, in_doubt, may_have_passed, pivot_calls
 from sagaproof._checks.fate.record import Reason
@@ -39,7 +39,7 @@ def why_step_remains(history: History, effect: Effect, *, is_temporary: bool, ha
         return why
     if undo := next((undo for undo in all_undos(history) if not undo.ok), None):
         return Why(Reason.ROLLBACK_STOPPED, undo, failed_at(undo))
-    if death := next((at for at in deaths(history) if at > call.started), None):
+    if death := crash_after(history, call.started):
         return Why(Reason.LOST_IN_CRASH, call, death)
     why = (_unrecorded(history, call) if has_row else None) or _unresolved_write(history)
     return why or Why(Reason.NEVER_TRIED, call, call.started)
@@ -116,7 +116,7 @@ def _no_way_back(history: History, effect: Effect) -> Why | None:
         # A loop may go on after a failure, so one that came before the effect explains it as well.
         cause = next((other for other in failed if failed_at(other) > call.started), failed[-1])
         return Why(Reason.NO_WAY_BACK, cause, failed_at(cause))
-    has_crashed = any(at > call.started for at in deaths(history))
+    has_crashed = crash_after(history, call.started) is not None
     return None if has_crashed else Why(Reason.NOTHING_FAILED, passed or call, call.started)
 
 
