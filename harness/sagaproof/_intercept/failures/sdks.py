@@ -1,0 +1,207 @@
+"""The exceptions of vendors' SDKs and of clients for other protocols than HTTP.
+
+Each function imports a library that is loaded. A protocol without statuses gets its closest equivalent: a
+temporary error for 429 and 5xx, an authentication error for 401 and 403, and else a rejected command.
+"""
+
+from __future__ import annotations
+
+import sys
+from importlib import import_module
+from typing import Any, Final
+
+from sagaproof._intercept.failures.failed_call import FailedCall
+from sagaproof._intercept.failures.http_clients import (
+    aiohttp_error,
+    requests_error,
+    urllib3_error,
+    urllib3_response,
+    urllib_error,
+)
+from sagaproof._wire.messages import Failure
+
+__all__ = [
+    "aiosmtplib_error",
+    "aws_error_body",
+    "botocore_error",
+    "kubernetes_error",
+    "pymongo_error",
+    "redis_error",
+    "slack_error",
+    "smtplib_error",
+    "stripe_error",
+    "twilio_error",
+]
+
+_STRIPE_ERRORS: Final = {401: "AuthenticationError", 403: "PermissionError", 429: "RateLimitError"}
+_AWS_ERRORS: Final = {
+    Failure.REFUSED: "EndpointConnectionError",
+    Failure.TIMEOUT: "ReadTimeoutError",
+    Failure.RESET: "ConnectionClosedError",
+}
+_AWS_CODES: Final = {
+    401: "InvalidClientTokenId",
+    403: "AccessDenied",
+    404: "ResourceNotFoundException",
+    409: "ConflictException",
+    429: "ThrottlingException",
+    503: "ServiceUnavailable",
+}
+_REDIS_ERRORS: Final = {
+    401: ("AuthenticationError", "NOAUTH"),
+    403: ("NoPermissionError", "NOPERM"),
+    429: ("MaxClientsReachedError", "ERR"),
+    503: ("BusyLoadingError", "LOADING"),
+}
+_SLACK_CODES: Final = {401: "invalid_auth", 403: "missing_scope", 404: "not_found", 429: "ratelimited"}
+
+
+def _is_temporary(failed: FailedCall) -> bool:
+    return failed.status == 429 or failed.status >= 500
+
+
+def stripe_error(failed: FailedCall) -> Any:
+    """Return what the Stripe SDK raises."""
+    stripe = import_module("stripe")
+    errors = stripe if hasattr(stripe, "StripeError") else stripe.error  # before version 7
+    if failed.failure is not None:
+        return errors.APIConnectionError(f"Unexpected error communicating with Stripe: {failed.message}")
+    details = {
+        "http_body": failed.response.body,
+        "http_status": failed.status,
+        "json_body": failed.response.decoded(),
+        "headers": failed.headers,
+    }
+    if failed.status in {400, 402, 404}:
+        kind = errors.CardError if failed.status == 402 else errors.InvalidRequestError
+        return kind(failed.message, None, failed.code, **details)
+    return getattr(errors, _STRIPE_ERRORS.get(failed.status, "APIError"))(failed.message, **details)
+
+
+def twilio_error(failed: FailedCall) -> Any:
+    """Return what the Twilio SDK raises. It lets the errors of its HTTP client through."""
+    if failed.failure is not None:
+        is_async = failed.method_name.endswith("_async") and "aiohttp" in sys.modules
+        return aiohttp_error(failed) if is_async else requests_error(failed)
+    kind = import_module("twilio.base.exceptions").TwilioRestException
+    return kind(failed.status, failed.url, failed.message, 20000 + failed.status, "POST")
+
+
+def aws_error_body(failed: FailedCall) -> dict[str, Any]:
+    """Return an error response as botocore parses it."""
+    code = _AWS_CODES.get(failed.status, "InternalFailure" if failed.status >= 500 else "ValidationException")
+    return {
+        "Error": {"Code": code, "Message": failed.message},
+        "ResponseMetadata": {"HTTPStatusCode": failed.status, "HTTPHeaders": failed.headers},
+    }
+
+
+def botocore_error(failed: FailedCall) -> Any:
+    """Return what botocore and boto3 raise."""
+    errors = import_module("botocore.exceptions")
+    if failed.failure is not None:
+        return getattr(errors, _AWS_ERRORS[failed.failure])(endpoint_url=failed.url)
+    operation = "".join(word[:1].upper() + word[1:] for word in failed.method_name.split("_"))
+    error = errors.ClientError(aws_error_body(failed), operation)
+    if failed.method_name == "upload_file" and "boto3" in sys.modules:  # the one method that wraps it
+        return import_module("boto3.exceptions").S3UploadFailedError(f"Failed to upload: {error}")
+    return error
+
+
+def redis_error(failed: FailedCall) -> Any:
+    """Return what redis-py raises, with or without asyncio."""
+    errors = import_module("redis.exceptions")
+    if failed.failure is Failure.TIMEOUT:
+        return errors.TimeoutError("Timeout reading from socket")
+    if failed.failure is not None:
+        return errors.ConnectionError(failed.message)
+    # An error reply means that the command was not run, which a 500 or a gateway's error does not promise.
+    if failed.status >= 500 and failed.status not in _REDIS_ERRORS:
+        return errors.ConnectionError(failed.message)
+    name, prefix = _REDIS_ERRORS.get(failed.status, ("ResponseError", "ERR"))
+    error = getattr(errors, name, errors.ConnectionError)(failed.message)  # older versions have fewer classes
+    error.status_code = prefix
+    return error
+
+
+def pymongo_error(failed: FailedCall) -> Any:
+    """Return what PyMongo raises."""
+    errors = import_module("pymongo.errors")
+    if failed.failure is not None:
+        kinds = {
+            Failure.REFUSED: errors.ServerSelectionTimeoutError,
+            Failure.TIMEOUT: errors.NetworkTimeout,
+            Failure.RESET: errors.AutoReconnect,
+        }
+        return kinds[failed.failure](failed.message)
+    if failed.status == 503:
+        return errors.NotPrimaryError(failed.message, {"ok": 0, "errmsg": failed.message, "code": 10107})
+    if failed.status >= 500:  # as for Redis, only a lost connection leaves the outcome open
+        return errors.AutoReconnect(failed.message)
+    code = {401: 18, 403: 13, 429: 462}.get(failed.status, 2)
+    return errors.OperationFailure(failed.message, code, {"ok": 0, "errmsg": failed.message, "code": code})
+
+
+def kubernetes_error(failed: FailedCall) -> Any:
+    """Return what the Kubernetes client raises. It lets the errors of urllib3 through."""
+    if failed.failure is not None:
+        return urllib3_error(failed)
+    kind = import_module("kubernetes.client.rest").ApiException
+    body = failed.response.body.decode("utf-8", "replace")
+    if hasattr(kind, "from_response"):  # newer versions have a subclass for each status
+        try:
+            kind.from_response(
+                http_resp=urllib3_response(failed.response, failed.target), body=body, data=None
+            )
+        except kind as raised:
+            return raised.with_traceback(None)
+    error = kind(failed.status, failed.response.reason)
+    error.body, error.headers = body, failed.headers
+    return error
+
+
+def slack_error(failed: FailedCall) -> Any:
+    """Return what Slack's `WebClient` raises. It lets the errors of urllib through."""
+    if failed.failure is not None:
+        return urllib_error(failed)
+    code = _SLACK_CODES.get(failed.status, "internal_error" if failed.status >= 500 else "invalid_arguments")
+    headers = failed.headers
+    if "retry-after" in headers:  # the SDK provides both spellings
+        headers["Retry-After"] = headers["retry-after"]
+    response = import_module("slack_sdk.web").SlackResponse(
+        client=None,
+        http_verb="POST",
+        api_url=failed.url,
+        req_args={},
+        data={"ok": False, "error": code},
+        headers=headers,
+        status_code=failed.status,
+    )
+    return import_module("slack_sdk.errors").SlackApiError("The request to the Slack API failed.", response)
+
+
+def smtplib_error(failed: FailedCall) -> Any:
+    """Return what smtplib raises when it connects and sends a message."""
+    smtplib = import_module("smtplib")
+    if failed.failure is Failure.REFUSED:
+        return failed.socket_error()
+    if failed.failure is not None:
+        return smtplib.SMTPServerDisconnected(f"Connection unexpectedly closed: {failed.message}")
+    if failed.status in {401, 403}:
+        return smtplib.SMTPSenderRefused(530, failed.message.encode(), "")
+    return smtplib.SMTPDataError(451 if _is_temporary(failed) else 554, failed.message.encode())
+
+
+def aiosmtplib_error(failed: FailedCall) -> Any:
+    """Return what aiosmtplib raises when it connects and sends a message."""
+    errors = import_module("aiosmtplib")
+    if failed.failure is not None:
+        kinds = {
+            Failure.REFUSED: errors.SMTPConnectError,
+            Failure.TIMEOUT: errors.SMTPReadTimeoutError,
+            Failure.RESET: errors.SMTPServerDisconnected,
+        }
+        return kinds[failed.failure](failed.message)
+    if failed.status in {401, 403}:
+        return errors.SMTPSenderRefused(530, failed.message, "")
+    return errors.SMTPDataError(451 if _is_temporary(failed) else 554, failed.message)
