@@ -15,6 +15,7 @@ from python_http_client.exceptions import BadRequestsError
 from sendgrid.helpers.mail import Attachment, Mail
 from tests.campaigns import explored
 from tests.dialects.support import letter, send_letter, sendgrid, speaking
+from tests.intercept import failing_servers
 
 from sagaproof import explore
 from sagaproof._model.event import Responded
@@ -106,10 +107,11 @@ def test_hosts_limits_smtp_to_one_server():
 
 
 def test_smtp_clients_are_left_alone_without_the_dialect():
-    originals = (smtplib.SMTP._get_socket, aiosmtplib.SMTP._create_connection)
-
-    with speaking(mail="resend"):
-        assert (smtplib.SMTP._get_socket, aiosmtplib.SMTP._create_connection) == originals
+    with failing_servers.serving(failing_servers.smtp, "refused") as port, speaking(mail="resend"):
+        with pytest.raises(ConnectionRefusedError):
+            smtplib.SMTP("127.0.0.1", port, "shop")
+        with pytest.raises(aiosmtplib.SMTPConnectError):
+            asyncio.run(aiosmtplib.send(letter(), hostname="127.0.0.1", port=port, local_hostname="shop"))
 
 
 async def send_async():

@@ -22,7 +22,7 @@ from sagaproof._sandbox.greenlet_bridge import bridged, wait
 from sagaproof._wire.arguments import Misfit
 from sagaproof._wire.dialect import json_response, outcome_of
 from sagaproof._wire.hosts import Found, Hosts
-from sagaproof._wire.messages import SMTP, Request, Response, Target
+from sagaproof._wire.messages import MAIL_SEND, SMTP, Request, Response, Target
 from sagaproof._wire.normalize import Normalizer
 from sagaproof._wire.observed import BackendFailed, NotMocked, ObservedSystem
 from sagaproof._wire.redirect import result_page, see_other
@@ -53,7 +53,8 @@ class Dispatcher:
 
     For reports it keeps `would_hang`, the places where a client without a read timeout got no response;
     `unrouted`, the requests that no operation answers; and `passed`, the other hosts that were contacted.
-    `on_passed_write` is called with the host and the user's line for each write to one of those in a run.
+    `on_passed_write` is called with the host and the user's line for each write to one of those in a run,
+    and `on_passed_mail` with that line for each message if mail is not declared.
     """
 
     def __init__(
@@ -67,6 +68,7 @@ class Dispatcher:
         self.unrouted: list[str] = []
         self.passed: dict[str, str] = {}
         self.on_passed_write: Callable[[str, str], None] = lambda _host, _site: None
+        self.on_passed_mail: Callable[[str], None] = lambda _site: None
         self.adopt_thread: Callable[[], None] | None = None
         self.observed = [system for system in systems.values() if isinstance(system, ObservedSystem)]
         self.normalizer = Normalizer()
@@ -142,8 +144,10 @@ class Dispatcher:
             return True
         found = self._find(target)
         if isinstance(found, Found) and isinstance(found.system, ObservedSystem):
-            return self._is_observing or found.system.spec.app is not None
-        if found is not None or target.scheme == SMTP:
+            return self._is_observing or found.system.spec.is_served
+        if found is None and target == MAIL_SEND and self._is_observing:
+            self.on_passed_mail(caller_site())
+        if found is not None or target.scheme == SMTP or target.is_mail:
             return found is not None
         is_allowed = any(fnmatchcase(endpoint or target.host, pattern) for pattern in self._allowed)
         is_webhook = is_own_app and self._gate().actor.events.is_handling
@@ -163,13 +167,14 @@ class Dispatcher:
         candidates = [
             (system, path)
             for system in self.observed
-            if (self._is_observing or system.spec.app is not None)
+            if (self._is_observing or system.spec.is_served)
             and target.scheme != SMTP
+            and target.is_mail == system.spec.is_mail
             and (address := system.address()) is not None
             and (path := address.relative(target.host, target.port, target.path)) is not None
         ]
         if not candidates:
-            return self._hosts.find(target)
+            return None if target.is_mail else self._hosts.find(target)
         place = (target.host, target.port)
         system, path = max(
             candidates,

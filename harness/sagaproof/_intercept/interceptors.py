@@ -10,7 +10,7 @@ from typing import Final, NamedTuple, Protocol, TypeVar
 
 from sagaproof._intercept.forwarding import is_forwarding
 from sagaproof._sandbox.patching import ImportWatcher, Patches
-from sagaproof._wire.messages import Outcome, Request, Target
+from sagaproof._wire.messages import SMTP, Outcome, Request, Target
 from sagaproof.errors import UsageError
 
 __all__ = [
@@ -36,10 +36,9 @@ _INTERCEPTORS: Final = {
     "botocore.client": "botocore",
     "smtplib": "smtplib",
     "aiosmtplib": "aiosmtplib",
+    "django.core.mail.backends.locmem": "django_mail",
 }
 """For each library, the module of `clients` whose `install(library, stack)` intercepts it."""
-
-_SMTP_CLIENTS: Final = frozenset({"smtplib", "aiosmtplib"})
 
 PATCHES: Final = Patches()
 
@@ -71,6 +70,7 @@ class Handler(Protocol):
 
 
 _active: Final[list[Handler]] = []
+_smtp_servers: Final[list[Handler]] = []
 _on_conflict: Final[list[Callable[[], None]]] = []
 
 
@@ -81,7 +81,7 @@ def intercepting(
     """Offer the requests of all supported clients to `handler`, including clients that already exist.
 
     `on_conflict` is called when another handler is about to start, and may end this block to make room.
-    SMTP clients are left alone unless `smtp` is true.
+    Each mail message is offered as a whole; with `smtp`, the stages of an SMTP session are offered first.
     """
     if _on_conflict:
         _on_conflict[0]()
@@ -95,11 +95,12 @@ def intercepting(
         def install(library: ModuleType) -> None:
             import_module(f"{__package__}.clients.{_INTERCEPTORS[library.__name__]}").install(library, stack)
 
-        libraries = [name for name in _INTERCEPTORS if smtp or name not in _SMTP_CLIENTS]
         stack.callback(PATCHES.restore)
-        stack.enter_context(ImportWatcher(libraries, install))
+        stack.enter_context(ImportWatcher(list(_INTERCEPTORS), install))
         _active.append(handler)
         stack.callback(_active.clear)
+        _smtp_servers.extend([handler] if smtp else [])
+        stack.callback(_smtp_servers.clear)
         _on_conflict.extend(filter(None, [on_conflict]))
         stack.callback(_on_conflict.clear)
         yield
@@ -112,8 +113,9 @@ def is_active() -> bool:
 
 def handler_for(target: Target, endpoint: str = "", *, is_own_app: bool = False) -> Handler | None:
     """Return the handler of a request, or None if the client is to send it as usual."""
-    if _active and not is_forwarding() and _active[0].wants(target, endpoint, is_own_app=is_own_app):
-        return _active[0]
+    handlers = _smtp_servers if target.scheme == SMTP else _active
+    if handlers and not is_forwarding() and handlers[0].wants(target, endpoint, is_own_app=is_own_app):
+        return handlers[0]
     return None
 
 

@@ -125,6 +125,7 @@ class Environment:
         self._is_setting_up = False
         dispatcher.adopt_thread = self.adopt_thread
         dispatcher.on_passed_write = self._note_passed_write
+        dispatcher.on_passed_mail = self._note_passed_mail
         world.provide("journal", self.journals)
 
     def __enter__(self) -> Self:
@@ -311,6 +312,14 @@ class Environment:
                 f"the saga writes to {host}{where}. These requests get no faults and their effects are "
                 "not checked. Declare the service with observed(...)",
                 traffic_gap(host),
+            )
+
+    def _note_passed_mail(self, site: str) -> None:
+        if run_of_thread() is not None:
+            where = f" at {site}" if site else ""
+            self.note(
+                f"the saga sends mail{where}, which gets no faults and is not checked. Declare it with "
+                'observed("smtp", writes=[write("send", irreversible=True)])'
             )
 
     # Forked processes

@@ -242,4 +242,5 @@ class _SagaRun:
         if fault is _Fault.LOST_RESPONSE:
             return Failure.TIMEOUT
         status = 503 if fault is _Fault.OUTAGE else 422
-        return json_response(status, {"error": {"code": "injected", "message": "injected by sagaproof"}})
+        message = "injected by sagaproof"
+        return json_response(status, {"error": {"code": "injected", "message": message}, "message": message})

@@ -49,6 +49,8 @@ def _what_to_check(spec: ObservedService) -> str:
             "as with mock.patch or monkeypatch, let a fixture return the replacement, and observe that with "
             "fixture="
         )
+    if spec.is_mail:
+        return "Check that the saga uses smtplib, aiosmtplib or Django's mail, and that no mock replaces them"
     if spec.is_aws:
         return "Check that the saga uses boto3, and that no mock replaces its client"
     return (

@@ -11,7 +11,7 @@ from ipaddress import ip_address
 from typing import Any, Final, NamedTuple
 from urllib.parse import unquote, urlsplit
 
-from sagaproof._wire.messages import AWS
+from sagaproof._wire.messages import AWS, MAIL, MAIL_SEND
 from sagaproof.errors import UsageError
 
 __all__ = ["Address", "ObservedService", "Route", "Write", "name_for", "observed", "write"]
@@ -143,13 +143,25 @@ class ObservedService:
     def is_http(self) -> bool:
         """Whether the service is reached by HTTP requests."""
         if self.fixture is None:
-            return isinstance(self.target, str) and self.target != AWS
+            return isinstance(self.target, str) and self.target != AWS and not self.is_mail
         return any(route.method for route in self.routes)
 
     @property
     def is_aws(self) -> bool:
         """Whether the service is AWS, as boto3 calls it."""
         return isinstance(self.target, str) and self.target == AWS
+
+    @property
+    def is_mail(self) -> bool:
+        """Whether the service is the mail that the code sends. With HTTP routes, `smtp` is a host."""
+        if not isinstance(self.target, str) or self.target != MAIL:
+            return False
+        return any(not route.method for route in self.routes)
+
+    @property
+    def is_served(self) -> bool:
+        """Whether sagaproof stands in for its server, and so has to respond outside the saga too."""
+        return self.app is not None or self.is_mail
 
     @property
     def is_object(self) -> bool:
@@ -231,9 +243,9 @@ def observed(
 ) -> ObservedService:
     """Declare a service that your test already mocks or serves. Pass it to `@explore(systems=[...])`.
 
-    `target` is a base URL, `"$NAME"` for a base URL in an environment variable, `"aws"` for boto3, or an
-    object, class or module whose functions are the service. With `fixture`, the URL or the object is the
-    value of that fixture in each run.
+    `target` is a base URL, `"$NAME"` for a base URL in an environment variable, `"aws"` for boto3,
+    `"smtp"` for mail, or an object, class or module whose functions are the service. With `fixture`, the URL
+    or the object is the value of that fixture in each run.
 
     `writes` are made with `write`. `reads` are calls that change nothing although they look like writes,
     such as `"POST /search"`. `key` names the header or field in which the real service accepts an
@@ -297,6 +309,12 @@ def _check(spec: ObservedService) -> None:
     if spec.is_http and isinstance(spec.target, str) and spec.variable is None:
         Address.parse(spec.target)
     for route in spec.routes:
+        if spec.is_mail and str(route) != MAIL_SEND.path:
+            raise UsageError(
+                f"mail has no route {str(route)!r}",
+                where=where,
+                advice='Its only route is "send": write("send", irreversible=True).',
+            )
         if bool(route.method) != spec.is_http:
             example = "POST /charges" if spec.is_http else "charge" if spec.is_object else "s3.PutObject"
             raise UsageError(

@@ -12,6 +12,9 @@ from urllib.parse import parse_qsl
 
 __all__ = [
     "AWS",
+    "MAIL",
+    "MAIL_CONNECT",
+    "MAIL_SEND",
     "SMTP",
     "Failure",
     "Headers",
@@ -30,6 +33,9 @@ AWS: Final = "aws"
 
 SMTP: Final = "smtp"
 """The scheme of a stage of an SMTP session, whose name is the path."""
+
+MAIL: Final = "smtp"
+"""The host of every observed message, whichever server or backend it is sent to."""
 
 _DEFAULT_PORTS: Final = {"http": 80, "https": 443}
 _SAFE_METHODS: Final = frozenset({"GET", "HEAD", "OPTIONS", "TRACE", "QUERY"})
@@ -75,10 +81,24 @@ class Target(NamedTuple):
         """Whether the HTTP method, or the name of the AWS operation, says that nothing is changed."""
         if self.method:
             return self.method in _SAFE_METHODS
+        if self.is_mail:
+            return self == MAIL_CONNECT
         return self.host == AWS and self.path.partition(".")[2].startswith(_AWS_READS)
+
+    @property
+    def is_mail(self) -> bool:
+        """Whether it is a call to `observed("smtp")`, and not a request to a host of that name."""
+        return self.host == MAIL and not self.scheme
 
     def __str__(self) -> str:
         return f"{self.method} {self.origin}{self.path}" if self.method else self.path
+
+
+MAIL_SEND: Final = Target.call(MAIL, "send")
+"""The target of one message."""
+
+MAIL_CONNECT: Final = Target.call(MAIL, "connect")
+"""Never a call: a mail client offers it to learn whether its messages will be handled."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -23,7 +23,7 @@ from sagaproof._wire.endpoints import (
     read_operation,
     reference_of,
 )
-from sagaproof._wire.messages import AWS, Failure, Request, Response, Target, header
+from sagaproof._wire.messages import Failure, Request, Response, Target, header
 from sagaproof._wire.normalize import Normalizer, leaves, plain
 from sagaproof._world.delivery import Delivery, Handled
 from sagaproof._world.operation import Declared
@@ -114,7 +114,7 @@ class ObservedSystem(System):
         """Return where the service is in this run; None for an object, or while its variable is unset."""
         spec = self.spec
         if not spec.is_http:
-            return None if spec.is_object else Address(AWS, None, "")
+            return None if spec.is_object else Address(str(spec.target), None, "")
         if spec.fixture is not None:
             return Address.parse(str(self.fixture_value(spec.fixture)))
         if spec.variable is None:
@@ -186,9 +186,12 @@ class ObservedSystem(System):
 
     def encode(self, reply: Reply) -> Response:
         """Return the backend's own response, or an injected error as JSON."""
-        return (
-            reply.wire if isinstance(reply.wire, Response) else json_response(reply.status or 200, reply.body)
-        )
+        if isinstance(reply.wire, Response):
+            return reply.wire
+        # The real format is unknown. Clients look for the message in one of these two places.
+        message = read_path(reply.body, "error.message")
+        body = reply.body if message is None else {**reply.body, "message": message}
+        return json_response(reply.status or 200, body)
 
     def _key(self, endpoint: Endpoint, request: Request, fields: Mapping[str, Any]) -> str | None:
         operation = endpoint.operation

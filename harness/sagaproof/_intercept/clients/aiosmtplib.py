@@ -1,4 +1,7 @@
-"""Intercept aiosmtplib where it asks the event loop for a connection. Nothing is encrypted."""
+"""Intercept aiosmtplib: sessions with the mail fake at the connection, and observed messages at `sendmail`.
+
+Nothing that is sent to a simulated server is encrypted.
+"""
 
 from __future__ import annotations
 
@@ -11,9 +14,19 @@ from contextlib import ExitStack
 from types import ModuleType
 from typing import Any
 
+from sagaproof._intercept.failures.sdks import aiosmtplib_error
 from sagaproof._intercept.interceptors import PATCHES, Handler, handler_for, tagged
+from sagaproof._intercept.mail import (
+    accept_stages,
+    error_on_open_connection,
+    is_mail_observed,
+    mail_request,
+    raw_fields,
+)
+from sagaproof._intercept.socket_addresses import is_loopback
+from sagaproof._sandbox.greenlet_bridge import wait
 from sagaproof._sandbox.patching import require
-from sagaproof._wire.messages import Failure
+from sagaproof._wire.messages import MAIL_SEND, Failure, Response
 from sagaproof._wire.smtp import SmtpSession, smtp_target
 
 __all__ = ["install"]
@@ -28,9 +41,12 @@ def install(library: ModuleType, _stack: ExitStack) -> None:
 
 
 class _Transport(asyncio.Transport):
-    """The connection of a session. The server works while the client waits for a reply, in its task."""
+    """The connection of a session. The server works while the client waits for a reply, in its task.
 
-    def __init__(self, handler: Handler, session: SmtpSession) -> None:
+    Without a `handler`, it accepts everything.
+    """
+
+    def __init__(self, handler: Handler | None, session: SmtpSession) -> None:
         super().__init__()
         self._handler = handler
         self._is_closed = False
@@ -38,6 +54,9 @@ class _Transport(asyncio.Transport):
         self.protocol: Any = None
 
     async def run(self) -> None:
+        if self._handler is None:
+            accept_stages(self.session)
+            return
         for stage in self.session.stages():
             self.session.resolve(stage, *await self._handler.handle_async(stage))
 
@@ -80,9 +99,18 @@ class _Loop:
 
 async def _create_connection(original: Callable[..., Any], client: Any, timeout: float | None) -> Any:  # noqa: ASYNC109
     target = smtp_target(client.hostname or "localhost", int(client.port or 25))
-    handler = None if client.sock or client.socket_path else handler_for(target)
+    has_own_socket = client.sock or client.socket_path
+    handler = None if has_own_socket else handler_for(target)
+    client.sagaproof_has_fake = handler is not None
     if handler is None:
-        return await original(client, timeout)
+        if has_own_socket or not is_mail_observed():
+            return await original(client, timeout)
+        if is_loopback(target.host):
+            try:
+                return await original(client, timeout)
+            except sys.modules["aiosmtplib"].SMTPConnectError as error:
+                if not isinstance(error.__cause__, OSError):  # else nothing listens there
+                    raise
     session = client.sagaproof_session = SmtpSession(target, timeout, is_encrypted=client.use_tls)
     transport, loop = _Transport(handler, session), client.loop
     await transport.run()
@@ -96,7 +124,43 @@ async def _create_connection(original: Callable[..., Any], client: Any, timeout:
         client.loop = loop
 
 
-async def _sendmail(original: Callable[..., Any], client: Any, *args: Any, **options: Any) -> Any:
+async def _sendmail(
+    original: Callable[..., Any],
+    client: Any,
+    sender: Any,
+    recipients: Any,
+    message: Any,
+    *args: Any,
+    **options: Any,
+) -> Any:
+    is_observable = client.is_connected and not getattr(client, "sagaproof_has_fake", False)
+    handler = handler_for(MAIL_SEND) if is_observable else None
+    if handler is None:
+        return await _linking_errors(original, client, sender, recipients, message, *args, **options)
+    library = sys.modules["aiosmtplib"]
+    address = client.transport.get_extra_info("peername")
+
+    async def deliver() -> Any:
+        if not isinstance(address, tuple) or not is_loopback(address[0]):
+            return None
+        if client.is_connected:
+            return await original(client, sender, recipients, message, *args, **options)
+        # A late message arrives after its client has given up.
+        async with library.SMTP(hostname=address[0], port=address[1], start_tls=False) as late_client:
+            return await original(late_client, sender, recipients, message, *args, **options)
+
+    request = mail_request(lambda: wait(deliver()), recipients, raw_fields(message), client.timeout)
+    result = await handler.handle_async(request)
+    error = error_on_open_connection(result, aiosmtplib_error)
+    if error is None:
+        assert isinstance(result.outcome, Response)
+        return result.outcome.value or ({}, "2.0.0 OK")
+    if not isinstance(error, library.SMTPResponseException):
+        client.close()
+    raise error
+
+
+async def _linking_errors(original: Callable[..., Any], client: Any, *args: Any, **options: Any) -> Any:
     try:
         return await original(client, *args, **options)
     except Exception as error:

@@ -1,17 +1,30 @@
-"""Intercept `smtplib` where it opens its socket. TLS is negotiated, but nothing is encrypted."""
+"""Intercept `smtplib`: sessions with the mail fake at the socket, and observed messages at `sendmail`.
+
+TLS is negotiated with a simulated server, but nothing is encrypted.
+"""
 
 from __future__ import annotations
 
 import errno
 import os
+import smtplib
 import socket
 from collections.abc import Callable
-from contextlib import ExitStack
+from contextlib import ExitStack, closing, suppress
 from types import ModuleType
 from typing import Any
 
+from sagaproof._intercept.failures.sdks import smtplib_error
 from sagaproof._intercept.interceptors import PATCHES, Handler, handler_for, tagged
-from sagaproof._wire.messages import Failure
+from sagaproof._intercept.mail import (
+    accept_stages,
+    error_on_open_connection,
+    is_mail_observed,
+    mail_request,
+    raw_fields,
+)
+from sagaproof._intercept.socket_addresses import is_loopback
+from sagaproof._wire.messages import MAIL_SEND, Failure, Response
 from sagaproof._wire.smtp import SmtpSession, smtp_target
 
 __all__ = ["install"]
@@ -22,18 +35,24 @@ def install(library: ModuleType, _stack: ExitStack) -> None:
     PATCHES.wrap(library.SMTP, "_get_socket", _get_socket)
     PATCHES.wrap(library.SMTP_SSL, "_get_socket", _get_socket)
     PATCHES.wrap(library.SMTP, "starttls", _starttls)
-    for name in ("__init__", "sendmail"):
-        PATCHES.wrap(library.SMTP, name, _linking_errors)
+    PATCHES.wrap(library.SMTP, "__init__", _linking_errors)
+    PATCHES.wrap(library.SMTP, "sendmail", _sendmail)
 
 
 class _Socket:
-    """The socket of a session and the file that its replies are read from."""
+    """The socket of a session and the file that its replies are read from.
 
-    def __init__(self, handler: Handler, session: SmtpSession) -> None:
+    Without a `handler`, the server accepts everything.
+    """
+
+    def __init__(self, handler: Handler | None, session: SmtpSession) -> None:
         self._handler = handler
         self.session = session
 
     def run(self) -> None:
+        if self._handler is None:
+            accept_stages(self.session)
+            return
         for stage in self.session.stages():
             self.session.resolve(stage, *self._handler.handle(stage))
 
@@ -66,8 +85,13 @@ class _Socket:
 def _get_socket(original: Callable[..., Any], client: Any, host: str, port: int, timeout: Any) -> Any:
     target = smtp_target(host, int(port))
     handler = handler_for(target)
+    client.sagaproof_has_fake = handler is not None
     if handler is None:
-        return original(client, host, port, timeout)
+        if not is_mail_observed():
+            return original(client, host, port, timeout)
+        if is_loopback(target.host):
+            with suppress(ConnectionRefusedError):
+                return original(client, host, port, timeout)
     timeout_s = timeout if isinstance(timeout, int | float) else socket.getdefaulttimeout()
     session = SmtpSession(target, timeout_s, is_encrypted=hasattr(client, "context"))
     client.sagaproof_session = session
@@ -82,6 +106,41 @@ def _starttls(original: Callable[..., Any], client: Any, *args: Any, **options: 
     if isinstance(client.sock, _Socket):
         return original(client, context=client.sock)
     return original(client, *args, **options)
+
+
+def _sendmail(
+    original: Callable[..., Any],
+    client: Any,
+    from_addr: Any,
+    to_addrs: Any,
+    msg: Any,
+    *args: Any,
+    **options: Any,
+) -> Any:
+    is_observable = getattr(client, "sock", None) and not getattr(client, "sagaproof_has_fake", False)
+    handler = handler_for(MAIL_SEND) if is_observable else None
+    if handler is None:
+        return _linking_errors(original, client, from_addr, to_addrs, msg, *args, **options)
+    is_served = not isinstance(client.sock, _Socket)
+    address = client.sock.getpeername() if is_served else None
+
+    def deliver() -> Any:
+        if not isinstance(address, tuple) or not is_loopback(address[0]):
+            return {}
+        if client.sock is not None:
+            return original(client, from_addr, to_addrs, msg, *args, **options)
+        # A late message arrives after its client has given up.
+        with closing(smtplib.SMTP(address[0], address[1], client.local_hostname)) as late_client:
+            return original(late_client, from_addr, to_addrs, msg, *args, **options)
+
+    result = handler.handle(mail_request(deliver, to_addrs, raw_fields(msg), client.timeout))
+    error = error_on_open_connection(result, smtplib_error)
+    if error is None:
+        assert isinstance(result.outcome, Response)
+        return result.outcome.value or {}
+    if isinstance(error, smtplib.SMTPServerDisconnected):
+        client.close()
+    raise error
 
 
 def _linking_errors(original: Callable[..., Any], client: Any, *args: Any, **options: Any) -> Any:
