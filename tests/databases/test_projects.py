@@ -9,6 +9,8 @@ from psycopg.conninfo import conninfo_to_dict
 pytestmark = pytest.mark.integration
 
 PROJECTS = Path(__file__).with_name("projects")
+WITHOUT_PYTEST_DJANGO = ("-p", "no:django")
+"""The projects configure Django themselves. The plugin would replace their mail backend."""
 
 
 @pytest.fixture(params=["sqlite", "postgresql"])
@@ -26,7 +28,7 @@ def django(request, pytester, tmp_path):
 def explore_both_forms(pytester, name, change=lambda source: source):
     """Return the reports of the buggy and the fixed form."""
     pytester.makepyfile(test_it=change((PROJECTS / f"{name}.py").read_text(encoding="utf-8")))
-    pytester.runpytest_subprocess("--saga-report=report", timeout=120)
+    pytester.runpytest_subprocess(*WITHOUT_PYTEST_DJANGO, "--saga-report=report", timeout=120)
     scenarios = json.loads((pytester.path / "report/report.json").read_text(encoding="utf-8"))["scenarios"]
     return sorted(scenarios, key=lambda scenario: scenario["name"])
 
@@ -89,5 +91,7 @@ def test_the_commit_hooks_of_django_do_not_survive_a_crash(pytester):
         return source.replace("@explore(", "@explore(redeliver=True, ")
 
     pytester.makepyfile(test_it=redelivered((PROJECTS / "mail_before_commit.py").read_text(encoding="utf-8")))
-    result = pytester.runpytest_subprocess("-k", "fixed", "--saga-plan=db.commit.1=crash-before", timeout=120)
+    result = pytester.runpytest_subprocess(
+        *WITHOUT_PYTEST_DJANGO, "-k", "fixed", "--saga-plan=db.commit.1=crash-before", timeout=120
+    )
     result.assert_outcomes(passed=1)
