@@ -12,7 +12,7 @@ from typing import Final, NamedTuple, Self
 from sagaproof._inject.gate import Gate
 from sagaproof._inject.reply import Reply
 from sagaproof._intercept.forwarding import forward, send_to_app
-from sagaproof._intercept.interceptors import Result, intercepting
+from sagaproof._intercept.interceptors import RUN_STATE, Result, intercepting
 from sagaproof._intercept.methods import intercepting_methods
 from sagaproof._intercept.socket_addresses import is_loopback
 from sagaproof._intercept.turns import Turns
@@ -110,6 +110,7 @@ class Dispatcher:
         """
         self._is_observing, self._is_strict, self._entry = True, strict, entry
         self._undeclared, self._ports, self._turns = {}, {}, {}
+        RUN_STATE.clear()
         try:
             with ExitStack() as stack:
                 for system in self.observed:

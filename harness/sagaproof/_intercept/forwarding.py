@@ -14,6 +14,7 @@ from typing import Any, Final, NoReturn, TypeAlias
 
 import httpx
 
+from sagaproof._intercept.cassettes import played
 from sagaproof._intercept.socket_addresses import is_loopback
 from sagaproof._sandbox.greenlet_bridge import wait
 from sagaproof._wire.messages import Failure, Request, Response, Target, Truncated
@@ -105,7 +106,9 @@ def _refuse(state: _Forward, host: str) -> NoReturn:
 
 
 def send_over_socket(request: Request) -> Response | Failure:
-    """Send a request to a loopback server on a new connection."""
+    """Send a request to a loopback server on a new connection, unless a cassette has its response."""
+    if (recorded := played(request)) is not None:
+        return recorded
     target = request.target
     require_local(target)
     connection = (

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from importlib import import_module
 from types import ModuleType
-from typing import Final, NamedTuple, Protocol, TypeVar
+from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
 from sagaproof._intercept.forwarding import is_forwarding
 from sagaproof._sandbox.patching import ImportWatcher, Patches
@@ -15,11 +15,13 @@ from sagaproof.errors import UsageError
 
 __all__ = [
     "PATCHES",
+    "RUN_STATE",
     "Handler",
     "Result",
     "handler_for",
     "intercepting",
     "is_active",
+    "is_only_watching",
     "share_clock",
     "tagged",
 ]
@@ -34,6 +36,8 @@ _INTERCEPTORS: Final = {
     "requests": "requests",
     "aiohttp": "aiohttp",
     "botocore.client": "botocore",
+    "botocore.session": "aws_recorders",
+    "vcr.cassette": "vcr",
     "smtplib": "smtplib",
     "aiosmtplib": "aiosmtplib",
     "django.core.mail.backends.locmem": "django_mail",
@@ -41,6 +45,9 @@ _INTERCEPTORS: Final = {
 """For each library, the module of `clients` whose `install(library, stack)` intercepts it."""
 
 PATCHES: Final = Patches()
+
+RUN_STATE: Final[dict[str, Any]] = {}
+"""What interceptors remember between the calls of one run, by the name of their module."""
 
 
 class Result(NamedTuple):
@@ -97,6 +104,7 @@ def intercepting(
 
         stack.callback(PATCHES.restore)
         stack.enter_context(ImportWatcher(list(_INTERCEPTORS), install))
+        stack.callback(RUN_STATE.clear)
         _active.append(handler)
         stack.callback(_active.clear)
         _smtp_servers.extend([handler] if smtp else [])
@@ -109,6 +117,11 @@ def intercepting(
 def is_active() -> bool:
     """Whether requests are being intercepted."""
     return bool(_active)
+
+
+def is_only_watching() -> bool:
+    """Whether the handler is one that gives way to any other, because it changes no request."""
+    return bool(_on_conflict)
 
 
 def handler_for(target: Target, endpoint: str = "", *, is_own_app: bool = False) -> Handler | None:

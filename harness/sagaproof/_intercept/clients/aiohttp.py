@@ -14,6 +14,7 @@ import aiohttp
 from aiohttp.client_proto import ResponseHandler
 from aiohttp.connector import Connection
 
+from sagaproof._intercept.cassettes import played
 from sagaproof._intercept.forwarding import require_local, send_over_socket, serialized
 from sagaproof._intercept.interceptors import PATCHES, Result, handler_for, tagged
 from sagaproof._sandbox.greenlet_bridge import is_bridged, wait
@@ -58,6 +59,8 @@ async def _connect(original: Callable[..., Any], connector: Any, req: Any, trace
 
 def _send(request: Request) -> Response | Failure:
     """Forward from a thread, because the server may run on this event loop."""
+    if (recorded := played(request)) is not None:  # a cassette may belong to this thread
+        return recorded
     return wait(asyncio.to_thread(send_over_socket, request)) if is_bridged() else send_over_socket(request)
 
 

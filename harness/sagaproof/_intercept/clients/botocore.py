@@ -8,13 +8,13 @@ from __future__ import annotations
 
 import copy
 import io
-import json
 from collections import ChainMap
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack
 from contextvars import ContextVar
+from dataclasses import dataclass
 from types import ModuleType
-from typing import Any, Final, NamedTuple
+from typing import Any
 from urllib.parse import urlsplit
 
 import urllib3
@@ -22,38 +22,39 @@ from botocore.awsrequest import AWSResponse
 from botocore.client import BaseClient
 from botocore.configprovider import BOTOCORE_DEFAUT_SESSION_VARIABLES
 from botocore.endpoint import DEFAULT_TIMEOUT, Endpoint
-from botocore.exceptions import ConnectionClosedError, EndpointConnectionError, ReadTimeoutError
 
-from sagaproof._intercept.interceptors import PATCHES, handler_for, tagged
+from sagaproof._intercept.failures.failed_call import FailedCall
+from sagaproof._intercept.failures.sdks import aws_error_body, botocore_error
+from sagaproof._intercept.forwarding import Send
+from sagaproof._intercept.interceptors import PATCHES, Handler, handler_for, tagged
 from sagaproof._sandbox.patching import require
 from sagaproof._wire.messages import AWS, Failure, Request, Response, Target, Truncated
 
-__all__ = ["install"]
-
-_ERRORS: Final = {
-    Failure.REFUSED: EndpointConnectionError,
-    Failure.TIMEOUT: ReadTimeoutError,
-    Failure.RESET: ConnectionClosedError,
-}
-_CODES: Final = {
-    401: "InvalidClientTokenId",
-    403: "AccessDenied",
-    404: "ResourceNotFoundException",
-    409: "ConflictException",
-    429: "ThrottlingException",
-    503: "ServiceUnavailable",
-}
+__all__ = ["CALL", "ApiCall", "attempt", "install", "is_injected", "response_of", "target_of"]
 
 
-class _ApiCall(NamedTuple):
-    """The facts of a call that hold for all its attempts."""
+@dataclass(slots=True)
+class ApiCall:
+    """The facts of a call that hold for all its attempts.
 
+    `given` are the parameters as the code passed them, and `params` also has those that botocore adds. The
+    other fields are for a call that a recorder responds to: its handler, and the entry in a Stubber's queue.
+    """
+
+    client: Any
+    given: Mapping[str, Any]
     params: Mapping[str, Any]
-    timeout_s: float = DEFAULT_TIMEOUT
-    has_default_retries: bool = False
+    is_offered: bool = False
+    handler: Handler | None = None
+    stub: Any = None
+
+    @property
+    def endpoint(self) -> str:
+        """The host that the client sends to."""
+        return urlsplit(self.client.meta.endpoint_url).hostname or ""
 
 
-_call: ContextVar[_ApiCall | None] = ContextVar("sagaproof_aws_call", default=None)
+CALL: ContextVar[ApiCall | None] = ContextVar("sagaproof_aws_call", default=None)
 
 
 def install(_library: ModuleType, _stack: ExitStack) -> None:
@@ -67,12 +68,12 @@ def install(_library: ModuleType, _stack: ExitStack) -> None:
 def _make_api_call(original: Callable[..., Any], client: Any, operation_name: str, api_params: Any) -> Any:
     """Keep the parameters, which are serialized by the time of the attempt."""
     # botocore adds idempotency tokens to them in place, and also replaces bytes by streams.
-    params, config = ChainMap(dict(api_params), api_params), client.meta.config
-    token = _call.set(_ApiCall(params, config.read_timeout, _is_default(config.retries)))
+    given = dict(api_params)
+    token = CALL.set(ApiCall(client, given, ChainMap(given, api_params)))
     try:
         return original(client, operation_name, api_params)
     finally:
-        _call.reset(token)
+        CALL.reset(token)
 
 
 def _is_default(retries: Mapping[str, Any]) -> bool:
@@ -84,7 +85,7 @@ def _is_default(retries: Mapping[str, Any]) -> bool:
 def _get_response(
     original: Callable[..., Any], endpoint: Any, request: Any, operation_model: Any, context: Any
 ) -> tuple[Any, Exception | None]:
-    target = Target.call(AWS, f"{operation_model.service_model.service_name}.{operation_model.name}")
+    target = target_of(operation_model)
     handler = handler_for(target, urlsplit(request.url).hostname or "")
     if handler is None:
         return original(endpoint, request, operation_model, context)  # type: ignore[no-any-return]
@@ -97,21 +98,46 @@ def _get_response(
         received, error = original(endpoint, attempt, operation_model, context)
         if error is not None:
             raise error
-        http, parsed = received
-        return Response(http.status_code, list(http.headers.items()), value=_Parsed(parsed, http))
+        return response_of(*received)
 
-    params, timeout_s, is_default = _call.get() or _ApiCall({})
-    intercepted = Request(target, send, timeout_s=timeout_s, params=params, has_default_retries=is_default)
+    return attempt(handler, CALL.get(), operation_model, send, request.url)
+
+
+def target_of(operation_model: Any) -> Target:
+    """Return the target of an operation."""
+    return Target.call(AWS, f"{operation_model.service_model.service_name}.{operation_model.name}")
+
+
+def response_of(http: Any, parsed: dict[str, Any]) -> Response:
+    """Return the response of a backend. That of a recorder may have no headers."""
+    headers = getattr(http, "headers", None) or {}
+    return Response(http.status_code, list(headers.items()), value=_Parsed(parsed, http))
+
+
+def attempt(
+    handler: Handler, call: ApiCall | None, operation_model: Any, send: Send, url: str
+) -> tuple[Any, Exception | None]:
+    """Have one attempt handled. Return the HTTP response with the parsed output, or else an exception."""
+    request = Request(target_of(operation_model), send, timeout_s=DEFAULT_TIMEOUT, params={})
+    if call is not None:
+        config = call.client.meta.config
+        request = request._replace(
+            timeout_s=config.read_timeout, params=call.params, has_default_retries=_is_default(config.retries)
+        )
     try:
-        outcome, call = handler.handle(intercepted)
+        outcome, number = handler.handle(request)
     except Exception as error:  # noqa: BLE001  # botocore decides whether to retry it
         return None, error
     if isinstance(outcome, Failure | Truncated):
-        kind = _ERRORS[outcome if isinstance(outcome, Failure) else Failure.RESET]
-        return None, tagged(kind(endpoint_url=request.url), call)
+        return None, tagged(botocore_error(FailedCall(outcome, request.target), url), number)
     if isinstance(outcome.value, _Parsed):
         return (outcome.value.http, dict(outcome.value)), None
-    return _synthetic(outcome, request.url), None
+    return _synthetic(outcome, request.target, url), None
+
+
+def is_injected(received: tuple[Any, dict[str, Any]]) -> bool:
+    """Whether the result of an attempt is an injected error."""
+    return isinstance(received[0], _Synthetic) and "Error" in received[1]
 
 
 class _Parsed(dict[str, Any]):
@@ -122,13 +148,14 @@ class _Parsed(dict[str, Any]):
         self.http = http
 
 
-def _synthetic(response: Response, url: str) -> tuple[Any, dict[str, Any]]:
+class _Synthetic(AWSResponse):  # type: ignore[misc]
+    """An HTTP response that no backend has sent."""
+
+
+def _synthetic(response: Response, target: Target, url: str) -> tuple[Any, dict[str, Any]]:
     """Return an injected error or a canned success as botocore would have parsed it."""
-    status, headers = response.status, dict(response.headers)
-    parsed: dict[str, Any] = {"ResponseMetadata": {"HTTPStatusCode": status, "HTTPHeaders": headers}}
-    if status >= 400:
-        code = _CODES.get(status, "InternalFailure" if status >= 500 else "ValidationException")
-        parsed["Error"] = {"Code": code, "Message": json.loads(response.body)["error"].get("message", "")}
-    return AWSResponse(
-        url, status, headers, urllib3.HTTPResponse(io.BytesIO(), preload_content=False)
-    ), parsed
+    parsed = aws_error_body(FailedCall(response, target))
+    if response.status < 400:
+        del parsed["Error"]
+    empty = urllib3.HTTPResponse(io.BytesIO(), preload_content=False)
+    return _Synthetic(url, response.status, dict(response.headers), empty), parsed

@@ -96,11 +96,11 @@ def aws_error_body(failed: FailedCall) -> dict[str, Any]:
     }
 
 
-def botocore_error(failed: FailedCall) -> Any:
-    """Return what botocore and boto3 raise."""
+def botocore_error(failed: FailedCall, url: str = "") -> Any:
+    """Return what botocore and boto3 raise. `url` is that of the endpoint, if it is known."""
     errors = import_module("botocore.exceptions")
     if failed.failure is not None:
-        return getattr(errors, _AWS_ERRORS[failed.failure])(endpoint_url=failed.url)
+        return getattr(errors, _AWS_ERRORS[failed.failure])(endpoint_url=url or failed.url)
     operation = "".join(word[:1].upper() + word[1:] for word in failed.method_name.split("_"))
     error = errors.ClientError(aws_error_body(failed), operation)
     if failed.method_name == "upload_file" and "boto3" in sys.modules:  # the one method that wraps it

@@ -1,0 +1,44 @@
+"""Play a forwarded request from the vcr.py cassette that is open, if there is one."""
+
+from __future__ import annotations
+
+import copy
+import http.client
+import sys
+from importlib import import_module
+from typing import Any
+
+from sagaproof._wire.messages import Request, Response
+from sagaproof._wire.observed import NotMocked
+
+__all__ = ["open_cassette", "played"]
+
+
+def open_cassette() -> Any:
+    """Return the innermost cassette, or None. In all versions, vcr.py gives it to new connections."""
+    if "vcr" not in sys.modules:
+        return None
+    return getattr(http.client.HTTPConnection("localhost"), "cassette", None)
+
+
+def played(request: Request) -> Response | None:
+    """Return the recorded response; None without a cassette, or if the cassette ignores the request."""
+    cassette = open_cassette()
+    if cassette is None:
+        return None
+    native = import_module("vcr.request").Request(
+        request.target.method, request.url, request.body or None, dict(request.headers)
+    )
+    if not cassette.filter_request(native):
+        return None
+    if not cassette.can_play_response_for(native):
+        raise NotMocked(str(request.target))
+    recorded = import_module("vcr.filters").decode_response(copy.deepcopy(cassette.play_response(native)))
+    headers = [
+        (name, str(value))
+        for name, values in recorded["headers"].items()
+        for value in (values if isinstance(values, list) else [values])
+    ]
+    body = recorded["body"].get("string") or b""
+    content = body.encode() if isinstance(body, str) else body
+    return Response.of_backend(recorded["status"]["code"], headers, content)
