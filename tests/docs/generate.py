@@ -199,6 +199,7 @@ _HOOKS: Final = {hook: f" with a hook `{hook}=`" for hook in STORE_HOOKS}
 _TRAITS: Final = {
     "amount": "writes with an `amount=`",
     "bounced": "writes with `meanwhile=` for it",
+    "batch": '[batch operations](clients.md#aws-batches) of `observed("aws")`',
     "bulk": "writes with a list of items (`bulk=`)",
     "commit": "commits",
     "consumed": "writes with `meanwhile=` for it",

@@ -80,6 +80,12 @@ class Deliveries:
             return world.read_stale(admission.system, delivery)
         if fault.applied is Application.PARTLY:
             operation = world.operations[admission.point.operation]
+            if operation.batch is not None:
+                # The response of an observed service lists the refused entries in its own format.
+                half = len(operation.batch.entries(delivery.args)) // 2
+                args = operation.batch.sliced(delivery.args, slice(half))
+                smaller = delivery._replace(args=args, accepted=half)
+                return world.deliver(admission.system, smaller, logical.index, logical.undoes)
             part = _first_half(delivery, operation)
             if part is None:
                 return _nothing_done()

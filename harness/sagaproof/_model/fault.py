@@ -9,6 +9,7 @@ from sagaproof._model.operation import COMMIT, EffectClass, Operation
 from sagaproof._model.point import Phase
 
 __all__ = [
+    "BATCH",
     "CALLABLE",
     "CALLS",
     "FORWARDED",
@@ -244,6 +245,9 @@ FORWARDED = "forwarded"
 
 NO_HTTP = "no-http"
 """The trait of an operation whose caller gets a result object instead of an HTTP body."""
+
+BATCH = "batch"
+"""The trait of an observed operation that can refuse single entries inside a successful response."""
 
 CALLABLE = "callable"
 """The trait of a function that `world.tool` wraps."""

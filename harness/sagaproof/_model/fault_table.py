@@ -5,7 +5,7 @@ from __future__ import annotations
 import errno
 from typing import Any, Final
 
-from sagaproof._model.fault import CALLS, Application, Damage, Fault, Lands, Observed, Scope
+from sagaproof._model.fault import BATCH, CALLS, Application, Damage, Fault, Lands, Observed, Scope
 from sagaproof._model.operation import COMMIT
 from sagaproof._model.point import Phase
 
@@ -250,6 +250,11 @@ _TABLE: Final = (
     _partial("partial", Observed.STATUS, "first half applied, 500", 500),
     _partial("partial-422", Observed.STATUS, "first half applied, 422", 422),
     _partial("some-refused", Observed.ANSWER, "first half applied, response lists the rejected items"),
+    Fault(
+        "entries-refused", 64, "batch", _PARTLY, Observed.ANSWER,
+        "first half applied, 200 that lists the other entries as refused",
+        trait=BATCH, phases=_BOTH_WAYS, writes_only=True, spans=False,
+    ),
     _meanwhile("meddled", 25, "other writer", "then another writer changes it"),
     _meanwhile("consumed", 26, "other writer", "then another writer consumes it"),
     Fault(

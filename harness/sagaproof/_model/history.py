@@ -9,6 +9,7 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from functools import lru_cache
 from typing import Any, Final, Generic, TypeVar, overload
 
+from sagaproof._model.batches import covering_groups
 from sagaproof._model.claim import Claim, Ending
 from sagaproof._model.diff import Difference, changed_fields, differences
 from sagaproof._model.effect import Effect
@@ -338,7 +339,9 @@ class History:
         return False
 
     def is_hollow(self, effect: Effect) -> bool:
-        """Return whether an effect changed only volatile fields."""
+        """Return whether an effect changed only volatile fields, or only completed an earlier batch."""
+        if effect.id in self._batches and self._batches[effect.id] is None:
+            return True
         settled = self._reversals.settled_rows
         return not any(
             changed_fields(self.tables[effect.system, c.table], c)
@@ -490,11 +493,44 @@ class History:
     @cached
     def net(self) -> Counter[Hashable]:
         """The `meaning` of each remaining effect, as a multiset."""
-        return Counter(self.meaning(effect) for effect in self.standing)
+        parts = {part for part, meaning in self._batches.items() if meaning is None}
+        return Counter(self.meaning(effect) for effect in self.standing if effect.id not in parts)
 
     def meaning(self, effect: Effect) -> Hashable:
         """Return an effect's operation and arguments, with ids and timestamps masked."""
-        return self._requests[effect.id].meaning
+        of_batch = self._batches.get(effect.id)
+        return self._requests[effect.id].meaning if of_batch is None else of_batch
+
+    @cached
+    def _batches(self) -> dict[int, Hashable | None]:
+        """The meaning of the batch effects that add up to those of the fault-free run, by id.
+
+        Where it took more calls here, the further ones have None, and count as part of the others. If an
+        entry was applied twice, they are copies instead.
+        """
+        twin = self.twin
+        meanings: dict[int, Hashable | None] = {}
+        if twin is None or twin is self:
+            return meanings
+        for name in {effect.full for effect in self.effects}:
+            batch = self.operations[name].batch
+            if batch is None:
+                continue
+            created = self.created | twin.created
+            ours, theirs = (
+                [e for e in run.effects if e.full == name and e.undoes is None] for run in (self, twin)
+            )
+            sent, wanted = (
+                [Counter(mask(entry, created) for entry in batch.split(effect.args)) for effect in effects]
+                for effects in (ours, theirs)
+            )
+            for parts, wholes, has_repeats in covering_groups(sent, wanted):
+                if len(parts) >= len(wholes):
+                    usual = [twin.meaning(theirs[index]) for index in wholes]
+                    further = usual[-1] if has_repeats and not batch.is_repeatable else None
+                    usual += [further] * (len(parts) - len(wholes))
+                    meanings.update(zip((ours[index].id for index in parts), usual, strict=True))
+        return meanings
 
     @cached
     def _requests(self) -> dict[int, Request]:

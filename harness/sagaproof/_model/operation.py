@@ -8,6 +8,7 @@ from enum import IntEnum
 from math import inf
 from typing import Literal, NamedTuple
 
+from sagaproof._model.batches import Batch
 from sagaproof.errors import UsageError
 
 __all__ = [
@@ -90,7 +91,7 @@ class Operation:
     `key_lifetime_s` is how long its system remembers an idempotency key. `deletes` lists the writes inside
     the resource that this operation deletes, each with the parameter that names the resource. `vendor` is
     set for the operations of a dialect. If its compensation takes several calls, `undo_parts` has their
-    operations.
+    operations. `batch` is set if the service can refuse single entries of a request.
     """
 
     system: str
@@ -110,6 +111,7 @@ class Operation:
     deletes: tuple[tuple[str, str], ...] = ()
     vendor: Vendor | None = None
     undo_parts: tuple[str, ...] = ()
+    batch: Batch | None = None
     full: str = field(init=False, default="")
 
     def __post_init__(self) -> None:

@@ -351,13 +351,18 @@ class _Diagnosis:
         """Find a 2xx response without an effect, after which the saga went on as it does after a success."""
         history = self._history
         for call in history.calls:
-            told = call.last_told
-            if told is None or told.learnt not in _LOOKS_SUCCESSFUL or not call.operation.writes:
+            if not self._only_looks_successful(call) or not call.operation.writes:
                 continue
             if call.phase is Phase.FORWARD and len(call.arrivals) == 1 and self._went_on(call):
                 unless = (Mistake.IGNORED_FAILURE, Mistake.AGENT_MISINFORMED)
                 return self._cause(Mistake.UNCHECKED_RESPONSE, call, *unless)
         return None
+
+    def _only_looks_successful(self, call: Call) -> bool:
+        """Whether the last response to a call had a success status, although work was left undone."""
+        if call.arrivals[-1].called.fault == "entries-refused" and call.ok:
+            return call.phase is Phase.UNDO or bool(self._fates.missing)
+        return call.last_told is not None and call.last_told.learnt in _LOOKS_SUCCESSFUL
 
     def _went_on(self, call: Call) -> bool:
         later = [one for one in self._history.calls[call.index + 1 :] if one.operation.writes]
@@ -477,8 +482,7 @@ class _Diagnosis:
         return None
 
     def _failed_compensation(self, undo: Call) -> Cause:
-        told = undo.last_told
-        if told is not None and told.learnt in _LOOKS_SUCCESSFUL and len(undo.arrivals) == 1:
+        if self._only_looks_successful(undo) and len(undo.arrivals) == 1:
             return self._cause(Mistake.UNCHECKED_RESPONSE, undo)
         fates = [fate for fate in self._fates.left if fate.cause is undo]
         if any(fate.visibility >= Visibility.LOGGED for fate in fates):

@@ -47,7 +47,9 @@ class Profile(NamedTuple):
         )
 
 
-_BASIC_FAULTS: Final = frozenset({"503", "422", "timeout", "lost", "commit-fails", "cancel"})
+_BASIC_FAULTS: Final = frozenset(
+    {"503", "422", "timeout", "lost", "entries-refused", "commit-fails", "cancel"}
+)
 _STANDARD_FAULTS: Final = _BASIC_FAULTS | {
     *("outage", "429", "500-applied", "commit-lost"),
     *("late", "late-undo", "late-end", "duplicate", "again"),

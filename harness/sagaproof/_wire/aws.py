@@ -7,6 +7,8 @@ from functools import cache
 from importlib import import_module
 from typing import Any, Final, NamedTuple
 
+from sagaproof._wire.aws_batches import AwsBatch, batch_in_model
+
 _REPEATABLE: Final = {
     "dynamodb": ("BatchWriteItem", "DeleteItem", "PutItem"),
     "ec2": (
@@ -15,7 +17,13 @@ _REPEATABLE: Final = {
     ),
     "s3": ("CompleteMultipartUpload", "DeleteObjects"),
     "sns": ("CreateTopic", "DeleteTopic"),
-    "sqs": ("CreateQueue", "DeleteMessage", "DeleteQueue"),
+    "sqs": (
+        "CreateQueue",
+        "DeleteMessage",
+        "DeleteMessageBatch",
+        "ChangeMessageVisibilityBatch",
+        "DeleteQueue",
+    ),
 }
 """Operations that change nothing more when they are repeated, although their models do not say so."""
 
@@ -23,12 +31,14 @@ _REPEATABLE: Final = {
 class AwsOperation(NamedTuple):
     """The parameter that is an operation's idempotency `token`, and the parameters that it requires.
 
-    `is_idempotent` says that equal requests have one effect even without a token.
+    `is_idempotent` says that equal requests have one effect even without a token. `batch` is set if the
+    service can refuse single entries of a request.
     """
 
     token: str | None = None
     is_idempotent: bool = False
     required: tuple[str, ...] = ()
+    batch: AwsBatch | None = None
 
 
 def aws_operation(path: str) -> AwsOperation:
@@ -50,9 +60,10 @@ def _operations_of(service: str) -> dict[str, AwsOperation]:
             or operation.get("http", {}).get("method") in {"PUT", "DELETE"}
             or name in _REPEATABLE.get(service, ())
         )
+        batch = batch_in_model(f"{service}.{name}", operation, model["shapes"])
         # An operation with a token is idempotent only for that token, and the client adds one per call.
         operations[name] = AwsOperation(
-            token, is_idempotent and not token, tuple(request.get("required", ()))
+            token, is_idempotent and not token, tuple(request.get("required", ())), batch
         )
     return operations
 

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
-from sagaproof._model.fault import FORWARDED, NO_HTTP
+from sagaproof._model.fault import BATCH, FORWARDED, NO_HTTP
 from sagaproof._model.field_paths import read_path
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._wire.aws import AwsOperation, aws_operation
@@ -108,6 +108,9 @@ def _endpoint(
         key_lifetime_s=LIFETIME_S,
     )
     is_upsert = write is not None and _is_upsert(write, aws)
+    if aws.batch is not None and key is None:  # with a key, a retry gets the stored response
+        batch = aws.batch.batch._replace(is_repeatable=is_upsert)
+        operation = replace(operation, batch=batch, traits=operation.traits | {BATCH})
     return Endpoint(route, operation, write, tuple(undoes.values()), key, is_upsert, aws)
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
 from sagaproof._inject.reply import Reply
@@ -11,6 +12,7 @@ from sagaproof._model.effect import agree
 from sagaproof._model.field_paths import read_path
 from sagaproof._model.history import mask
 from sagaproof._model.operation import Operation
+from sagaproof._wire.aws_batches import ACCEPTED_HEADER
 from sagaproof._wire.declarations import Address, ObservedService, Route, Write
 from sagaproof._wire.dialect import json_response
 from sagaproof._wire.endpoints import (
@@ -97,6 +99,8 @@ class ObservedSystem(System):
         """The writes that any run has applied. The fault-free run comes first."""
         self._last_responses: dict[tuple[str, str], Response] = {}
         self._undo_results: dict[tuple[str, object], str | None] = {}
+        self._rows_of_write: dict[str, list[str]] = {}
+        """For the key of each row, those of all rows of its call. A batch has several."""
         self._response = Response(200)
 
     def reset(self) -> None:
@@ -107,6 +111,7 @@ class ObservedSystem(System):
         self._references = {}
         self._last_responses = {}
         self._undo_results = {}
+        self._rows_of_write = {}
 
     # Matching requests ----------------------------------------------------------------------------------
 
@@ -244,10 +249,15 @@ class ObservedSystem(System):
     # Forwarding -----------------------------------------------------------------------------------------
 
     def _execute(self, known: Declared, delivery: Delivery) -> Handled:
-        response = self._forward(known.operation, delivery.request.request)
+        if delivery.accepted is None:
+            response = self._forward(known.operation, delivery.request.request)
+        else:
+            response = self._forward_part(known.operation, delivery.request.request, delivery.accepted)
         if response.status >= 400:
             code = str(read_path(response.decoded(), "error.code") or "refused")
             return Handled(response.status, {"error": {"code": code}}, code=code, wire=response)
+        if delivery.accepted == 0:
+            return Handled(response.status, None, wire=response)
         self._response = response
         return super()._execute(known, delivery)._replace(status=response.status, wire=response)
 
@@ -266,6 +276,18 @@ class ObservedSystem(System):
             raise BackendFailed(outcome)
         self._last_responses[endpoint] = outcome
         return outcome
+
+    def _forward_part(self, operation: Operation, request: Request, accepted: int) -> Response:
+        """Forward the first entries of a batch. The interceptor adds the others to the output as refused."""
+        aws_batch = self._endpoints[operation.name].aws.batch
+        assert aws_batch is not None
+        if accepted < aws_batch.least_accepted:
+            return json_response(503, {"error": {"code": "nothing_done", "message": "no entry was applied"}})
+        response = Response(200)
+        if accepted:
+            params = aws_batch.batch.sliced(request.fields(), slice(accepted))
+            response = self._forward(operation, request._replace(params=params))
+        return replace(response, headers=[*response.headers, (ACCEPTED_HEADER, str(accepted))])
 
     def _not_mocked(self, operation: Operation, target: Target) -> UsageError:
         advice = "Calls to observed services go to mocks and loopback servers only. Mock this one"
@@ -290,10 +312,23 @@ class ObservedSystem(System):
         operation = endpoint.operation
         value = None if write.alert else self._reference(write, delivery.request.fields)
         ref = None if value is None else self.normalizer.identifier(operation.full, "ref", value)
-        row = {"operation": operation.name, REF: ref, "arguments": delivery.args}
         self._recorded.add(operation.name)
         if ref is not None:
             self._references.setdefault(ref, []).append(write)
+        # With a row for each entry of a batch, the state does not depend on how they were grouped.
+        entries = [] if operation.batch is None else list(operation.batch.split(delivery.args))
+        keys = []
+        for arguments in entries or [delivery.args]:
+            row = {"operation": operation.name, REF: ref, "arguments": arguments}
+            keys.append(self._put_row(endpoint, write, row, value, delivery))
+        self._rows_of_write.update(dict.fromkeys(keys, keys))
+        return {REF: ref}
+
+    def _put_row(
+        self, endpoint: Endpoint, write: Write, row: dict[str, Any], value: object, delivery: Delivery
+    ) -> str:
+        """Store a row and return its key. `value` is its reference as the backend knows it."""
+        operation, ref = endpoint.operation, row[REF]
         key = None
         if endpoint.is_upsert:
             # A mock may return a new id for the same object. An id that the caller chose does name it, and so
@@ -305,7 +340,7 @@ class ObservedSystem(System):
             key = self.ids.next(operation.name) if ref is None or ref in self.effects else ref
         if self.effects.get(key) != row:  # a repeated upsert is no effect
             self.effects.put(key, row)
-        return {REF: ref}
+        return key
 
     def _row_to_replace(self, write: Write, row: Mapping[str, Any], *, is_ref_identity: bool) -> str | None:
         """Return the key of the row that an upsert repeats or updates, if there is one."""
@@ -336,7 +371,9 @@ class ObservedSystem(System):
             row = self.effects[keys[-1]]
             done = [*row.get(_PARTS_DONE, ()), operation.name]
             if set(done).issuperset(self._endpoints[row["operation"]].operation.undo_parts):
-                self.effects.drop(keys[-1])
+                for key in self._rows_of_write.get(keys[-1], keys[-1:]):
+                    if key in self.effects:
+                        self.effects.drop(key)
             else:
                 self.effects.patch(keys[-1], **{_PARTS_DONE: done})
             self._undo_results[operation.name, ref] = self._new_id(ref)

@@ -12,7 +12,7 @@ from collections import ChainMap
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack
 from contextvars import ContextVar
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from types import ModuleType
 from typing import Any
 from urllib.parse import urlsplit
@@ -22,13 +22,16 @@ from botocore.awsrequest import AWSResponse
 from botocore.client import BaseClient
 from botocore.configprovider import BOTOCORE_DEFAUT_SESSION_VARIABLES
 from botocore.endpoint import DEFAULT_TIMEOUT, Endpoint
+from botocore.exceptions import ClientError
 
 from sagaproof._intercept.failures.failed_call import FailedCall
 from sagaproof._intercept.failures.sdks import aws_error_body, botocore_error
 from sagaproof._intercept.forwarding import Send
 from sagaproof._intercept.interceptors import PATCHES, Handler, handler_for, tagged
 from sagaproof._sandbox.patching import require
-from sagaproof._wire.messages import AWS, Failure, Request, Response, Target, Truncated
+from sagaproof._wire.aws import aws_operation
+from sagaproof._wire.aws_batches import ACCEPTED_HEADER
+from sagaproof._wire.messages import AWS, Failure, Request, Response, Target, Truncated, header
 
 __all__ = ["CALL", "ApiCall", "attempt", "install", "is_injected", "response_of", "target_of"]
 
@@ -37,13 +40,15 @@ __all__ = ["CALL", "ApiCall", "attempt", "install", "is_injected", "response_of"
 class ApiCall:
     """The facts of a call that hold for all its attempts.
 
-    `given` are the parameters as the code passed them, and `params` also has those that botocore adds. The
+    `given` are the parameters as the code passed them, and `params` also has those that botocore adds.
+    `low_level` are those after the event handlers, which convert the items of a DynamoDB resource. The
     other fields are for a call that a recorder responds to: its handler, and the entry in a Stubber's queue.
     """
 
     client: Any
     given: Mapping[str, Any]
     params: Mapping[str, Any]
+    low_level: Mapping[str, Any] = field(default_factory=dict)
     is_offered: bool = False
     handler: Handler | None = None
     stub: Any = None
@@ -62,6 +67,7 @@ def install(_library: ModuleType, _stack: ExitStack) -> None:
     require(BaseClient, "_make_api_call", "operation_name", "api_params")
     require(Endpoint, "_do_get_response", "request", "operation_model", "context")
     PATCHES.wrap(BaseClient, "_make_api_call", _make_api_call)
+    PATCHES.wrap(BaseClient, "_emit_api_params", _emit_api_params)
     PATCHES.wrap(Endpoint, "_do_get_response", _get_response)
 
 
@@ -74,6 +80,13 @@ def _make_api_call(original: Callable[..., Any], client: Any, operation_name: st
         return original(client, operation_name, api_params)
     finally:
         CALL.reset(token)
+
+
+def _emit_api_params(original: Callable[..., Any], client: Any, *args: Any, **options: Any) -> Any:
+    params = original(client, *args, **options)
+    if (call := CALL.get()) is not None:
+        call.low_level = params
+    return params
 
 
 def _is_default(retries: Mapping[str, Any]) -> bool:
@@ -91,7 +104,11 @@ def _get_response(
         return original(endpoint, request, operation_model, context)  # type: ignore[no-any-return]
     body = request.body.read() if hasattr(request.body, "read") else None
 
-    def send(_: Request) -> Response:
+    call = CALL.get()
+
+    def send(forwarded: Request) -> Response:
+        if call is not None and forwarded.params is not call.params:
+            return _sent_anew(call.client, operation_model.name, dict(forwarded.params or {}))
         attempt = copy.copy(request)
         attempt.headers = request.headers.copy()
         attempt.body = request.body if body is None else io.BytesIO(body)
@@ -100,7 +117,18 @@ def _get_response(
             raise error
         return response_of(*received)
 
-    return attempt(handler, CALL.get(), operation_model, send, request.url)
+    return attempt(handler, call, operation_model, send, request.url)
+
+
+def _sent_anew(client: Any, operation_name: str, params: dict[str, Any]) -> Response:
+    """Send a part of a batch, which has to be serialized and signed again."""
+    try:
+        parsed = require(client, "_make_api_call")(operation_name, params)
+    except ClientError as error:
+        parsed = error.response
+    metadata = parsed["ResponseMetadata"]
+    http = AWSResponse("", metadata["HTTPStatusCode"], metadata.get("HTTPHeaders", {}), _no_body())
+    return response_of(http, parsed)
 
 
 def target_of(operation_model: Any) -> Target:
@@ -131,8 +159,15 @@ def attempt(
     if isinstance(outcome, Failure | Truncated):
         return None, tagged(botocore_error(FailedCall(outcome, request.target), url), number)
     if isinstance(outcome.value, _Parsed):
-        return (outcome.value.http, dict(outcome.value)), None
-    return _synthetic(outcome, request.target, url), None
+        http, parsed = outcome.value.http, dict(outcome.value)
+    else:
+        http, parsed = _synthetic(outcome, request.target, url)
+    accepted = header(outcome.headers, ACCEPTED_HEADER)
+    if accepted is not None and outcome.status < 400 and call is not None:
+        aws_batch = aws_operation(request.target.path).batch
+        assert aws_batch is not None
+        parsed = aws_batch.refusing(parsed, call.low_level, int(accepted))
+    return (http, parsed), None
 
 
 def is_injected(received: tuple[Any, dict[str, Any]]) -> bool:
@@ -157,5 +192,8 @@ def _synthetic(response: Response, target: Target, url: str) -> tuple[Any, dict[
     parsed = aws_error_body(FailedCall(response, target))
     if response.status < 400:
         del parsed["Error"]
-    empty = urllib3.HTTPResponse(io.BytesIO(), preload_content=False)
-    return _Synthetic(url, response.status, dict(response.headers), empty), parsed
+    return _Synthetic(url, response.status, dict(response.headers), _no_body()), parsed
+
+
+def _no_body() -> urllib3.HTTPResponse:
+    return urllib3.HTTPResponse(io.BytesIO(), preload_content=False)

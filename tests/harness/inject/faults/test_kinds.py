@@ -151,13 +151,16 @@ REDIRECTS = {"redirect", "redirect-403"}
 COMMITS = {"commit-fails", "commit-lost"}
 """These need a database. `tests/databases/test_commits.py` has their rows."""
 
+BATCHES = {"entries-refused"}
+"""These need an observed AWS operation. `tests/intercept/test_aws_batches.py` has their rows."""
+
 SINKS: dict[str, tuple[int, object]] = {"sink-raises": (0, "OSError"), "sink-blocks": (1, "noted")}
 """At a function that takes logs: how often the line arrives that meets the fault, and what is seen."""
 
 
 def test_every_kind_that_is_put_on_a_call_has_a_row_here() -> None:
     on_calls = {name for name, fault in FAULTS.items() if fault.phases & CALLS}
-    assert KINDS.keys() | SINKS.keys() | REDIRECTS | COMMITS == on_calls
+    assert KINDS.keys() | SINKS.keys() | REDIRECTS | COMMITS | BATCHES == on_calls
 
 
 @pytest.mark.parametrize("name", sorted(REDIRECTS))
