@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
-from functools import cache
-from typing import TYPE_CHECKING, NamedTuple
-
-if TYPE_CHECKING:
-    from faker import Faker
+from typing import Final, NamedTuple
 
 __all__ = ["Person", "person"]
+
+_NAMES: Final = (
+    *("Leah Le", "Sherry Fitzgerald", "Jordan Scott", "Angelica Armstrong", "Danny Larson"),
+    *("Colton Cameron", "Sarah Garcia", "Jason Smith", "Cynthia Dominguez", "Whitney Murphy"),
+    *("Tracy Perkins", "Mark Miller", "Julie Kelly", "Warren Washington", "Dan Acevedo"),
+    *("Kaitlin Ortiz", "Joseph Kent", "Katherine Coleman", "Courtney Jackson", "Elizabeth Hebert"),
+    *("Michael Waters", "Seth Sullivan", "Anthony Robinson", "Jessica Hansen", "Joshua Gray"),
+)
 
 
 class Person(NamedTuple):
@@ -18,17 +22,9 @@ class Person(NamedTuple):
     email: str
 
 
-@cache
 def person(number: int) -> Person:
-    """The person with this number; whom others asked for before makes no difference."""
-    faker = _faker()
-    faker.seed_instance(f"person {number}")
-    first, last = faker.first_name(), faker.last_name()
+    """The person with this number. Each pass through the list pairs the first and last names differently."""
+    passes, index = divmod(number, len(_NAMES))
+    first = _NAMES[index].split()[0]
+    last = _NAMES[(index + passes) % len(_NAMES)].split()[1]
     return Person(f"{first} {last}", f"{first}.{last}.{number}@example.com".lower())
-
-
-@cache
-def _faker() -> Faker:
-    from faker import Faker  # noqa: PLC0415  # takes a quarter of a second, and many runs name everybody
-
-    return Faker("en_US", providers=["faker.providers.person"])  # finding all providers is slow too

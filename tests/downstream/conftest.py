@@ -14,12 +14,34 @@ from pathlib import Path
 
 import pytest
 from packaging.requirements import Requirement
+from packaging.version import Version
 
 collect_ignore = ["repo"]
 
 HERE = Path(__file__).parent
 REPO = HERE.parents[1]
 TOOLS = ("pytest-cov", "pytest-xdist")
+
+FIRST_ON_PYTHON = {
+    "3.12": {
+        "coverage": "7.3",
+        "greenlet": "3",
+        "pydantic": "1.10.17",
+        "pytest": "7.4",
+    },
+    "3.13": {"coverage": "7.6.1", "greenlet": "3.1.1", "hypothesis": "6.112", "pydantic": "1.10.20"},
+    "3.14": {
+        "coverage": "7.10.6",
+        "greenlet": "3.2.4",
+        "httpx": "0.27",
+        "hypothesis": "6.135",
+        "pluggy": "1.5",
+        "pydantic": "2.12",
+        "pytest": "8.4",
+        "respx": "0.22",
+    },
+}
+"""Versions that replace our floors from this Python on, because the floors themselves do not run on it."""
 
 _OF_OURS = re.compile(r"PYTHON|PYTEST|COV_|COVERAGE|SAGAPROOF|VIRTUAL_ENV$|COLUMNS$|CI$|GITHUB_")
 _NO_INDEX = re.compile(r"error sending request|dns error|Failed to fetch|network was disabled", re.IGNORECASE)
@@ -48,6 +70,13 @@ class Theirs:
 
     folder: Path
     bin: Path
+    uv: str
+
+    def install(self, *requirements: str) -> None:
+        must(
+            [self.uv, "pip", "install", "--quiet", "--python", self.bin / "python", *requirements],
+            self.folder,
+        )
 
     def run(self, name: str, *arguments: str) -> subprocess.CompletedProcess[str]:
         return call([self.bin / name, *arguments], self.folder)
@@ -86,7 +115,11 @@ def lowest() -> Callable[[str], str]:
         bounds = {
             one.name: min(bound.version for bound in one.specifier if bound.operator == ">=") for one in here
         }
-        return "".join(f"{name}=={bound}\n" for name, bound in bounds.items())
+        for python, versions in FIRST_ON_PYTHON.items():
+            if Version(python) <= Version(release):
+                bounds |= versions
+        # An old typer does not say that it fails with a later click.
+        return "".join(f"{name}=={bound}\n" for name, bound in bounds.items()) + "click<8.2\n"
 
     return of
 
@@ -119,6 +152,6 @@ def theirs(uv: str, wheel: Path, tmp_path: Path) -> Callable[[Path, str], Theirs
             limits,
         ]
         must([*install, wheel, *TOOLS, "--editable", folder], tmp_path)
-        return Theirs(folder, venv / "bin")
+        return Theirs(folder, venv / "bin", uv)
 
     return make

@@ -112,20 +112,64 @@ def test_their_tests_pass_with_the_newest_of_all(release: str, theirs: Callable[
     assert {undo["file"] for undo in measured["test_the_naive_refund"]} == {"src/inn/naive.py"}
 
 
+MACHINE = """
+from hypothesis import Phase, settings
+from sagaproof import AgentMachine
+
+from harness.guests import check_in
+from inn.agent import Dispatcher
+from scenarios.stories import CREDIT_THEN_REPLY
+
+
+class Desk(AgentMachine):
+    agent = Dispatcher
+    scripts = [CREDIT_THEN_REPLY]
+    set_up = staticmethod(check_in)
+
+
+TestDesk = Desk.TestCase
+TestDesk.settings = settings(max_examples=10, derandomize=True, phases=[Phase.generate])
+"""
+
+
+def expect_reports_and_options_to_be_validated(theirs):
+    """These go through pydantic, whose version 1 has another API."""
+    merged = theirs.run("sagaproof", "report", "--merge", "reports/saga/report.json", "--json")
+    assert merged.returncode == 1, merged.stderr
+    assert len(json.loads(merged.stdout)["scenarios"]) == len(scenarios(theirs))
+    rejected = theirs.run("pytest", "--saga-faults=9")
+    assert "faults = 9 is not valid" in rejected.stderr
+
+
 @pytest.mark.parametrize("release", releases(in_ci=0))
 def test_their_tests_pass_with_the_oldest_that_we_allow(
     release: str, theirs: Callable[..., Any], lowest: Callable[[str], str]
 ) -> None:
     repo = theirs(PYTHONS[release], lowest(release))
+    assert f"pytest=={repo.version('pytest').removesuffix('.0')}\n" in lowest(release)
 
     said = expect_all_as_it_should_be(repo, "--no-cov", "--saga-coverage")
 
     assert "undo code not reached: src/inn/right.py:38\n" in said, "of a measurement of our own"
-    assert repo.version("pytest") == "8.0.0"
     expect_a_suggestion(repo)
-    listed = repo.run("sagaproof", "list")
-    assert "credit-runtime" in listed.stdout, listed.stderr
+    expect_reports_and_options_to_be_validated(repo)
     assert repo.run("sagaproof", "run", "--help").returncode == 0
+
+    # The features that need more say so, and work with the oldest version that they ask for.
+    (repo.folder / "tests/test_machine.py").write_text(MACHINE, encoding="utf-8")
+    machine = ("pytest", "--no-cov", "tests/test_machine.py")
+    assert "AgentMachine needs hypothesis>=6.146, but 6." in repo.run(*machine).stdout
+    if repo.version("pydantic").startswith("1."):
+        refused = repo.run("sagaproof", "saga", "list", "sagas.db")
+        assert refused.returncode == 3
+        assert "error: the runtime sagaproof.saga needs pydantic>=2.8, but 1.10." in refused.stderr
+        repo.install("pydantic==2.8.0")
+    repo.install("hypothesis==6.146.0", "hypothesis-jsonschema==0.23.1")
+
+    generated = repo.run(*machine)
+    assert re.search(r"problems? from .* examples", generated.stdout), generated.stdout
+    ran = repo.run("sagaproof", "run", "credit-runtime", "--faults=0")
+    assert ran.returncode == 0, ran.stdout + ran.stderr
 
 
 @pytest.mark.integration

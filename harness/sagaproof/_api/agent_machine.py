@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from contextvars import ContextVar
 from dataclasses import replace
+from importlib.metadata import version
 from pathlib import Path
 from typing import Any, ClassVar, Final
 from unittest import SkipTest
@@ -39,6 +40,7 @@ from sagaproof._search.scenario import Scenario
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject, runner_of
 from sagaproof._sometimes.protocol import Sometimes
+from sagaproof._versions import require_version
 from sagaproof._wire.vendor import DialectSpec
 from sagaproof.errors import NotInjected, SagaproofError, UsageError
 
@@ -46,6 +48,9 @@ __all__ = ["PROFILES", "AgentMachine", "close_unfinished_machine"]
 
 
 register()
+
+_OLDEST: Final = {"hypothesis": "6.146", "hypothesis-jsonschema": "0.23.1"}
+"""What generating examples needs. The rest of sagaproof installs beside older versions."""
 
 _SESSION: Final[ContextVar[Session | None]] = ContextVar("machine_session", default=None)
 """The session of the machine that `AgentMachine.run` is running."""
@@ -213,8 +218,8 @@ class AgentMachine(AgentRules):
         Args:
             how: The Hypothesis settings. By default those of the active profile.
         """
-        how = at_leisure(how or usual())
         with cls._new_session() as session:
+            how = at_leisure(how or usual())
             result = MachineResult(session.trials.subject.name, cls, session, {})
             RESULTS.append(result)
             token = _SESSION.set(session)
@@ -236,6 +241,8 @@ class AgentMachine(AgentRules):
     @classmethod
     @contextmanager
     def _new_session(cls) -> Iterator[Session]:
+        for library, oldest in _OLDEST.items():
+            require_version("AgentMachine", library, version(library), oldest)
         with cls._levels(stages_of) as levels:
             trials = levels[-1]
             for name in unused_attributes(cls, AgentMachine):

@@ -8,13 +8,12 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Any
 
-from pydantic import ConfigDict, Field, ValidationError, create_model
-
 from _sagaproof_options import CAMPAIGN_OPTIONS, PYPROJECT, Option, options_for
 from sagaproof._input import parse_toml, read_text
 from sagaproof._model.event import Called
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._search.settings import Condition, Exclusion, Settings, Shard
+from sagaproof._validation import Field, TrimmedModel, ValidationError, create_model, first_error
 from sagaproof.errors import UsageError, suggest
 
 __all__ = [
@@ -39,8 +38,7 @@ def _model(options: Iterable[Option]) -> Any:
         )
         for one in options
     }
-    config = ConfigDict(frozen=True, extra="forbid", str_strip_whitespace=True)
-    return create_model("Table", __config__=config, **fields)
+    return create_model("Table", __base__=TrimmedModel, **fields)
 
 
 class Options(_model(CAMPAIGN_OPTIONS)):  # type: ignore[misc]  # the base is derived from the table
@@ -56,13 +54,13 @@ def validate(values: Mapping[str, Any], where: str, model: Any = Options) -> Any
     try:
         return model.model_validate(dict(values))
     except ValidationError as error:
-        first = error.errors(include_url=False)[0]
-    key = ".".join(map(str, first["loc"]))
-    if first["type"] == "extra_forbidden":
+        first = first_error(error, values)
+    key = first.key
+    if first.is_unknown_key:
         raise UsageError(
             f"there is no option {key!r}", where=where, advice=suggest(key, sorted(model.model_fields))
         )
-    raise UsageError(f"{key} = {first['input']!r} is not valid", where=where, advice=f"{first['msg']}.")
+    raise UsageError(f"{key} = {first.value!r} is not valid", where=where, advice=f"{first.message}.")
 
 
 def campaign_options(values: Mapping[str, Any], where: str) -> Options:

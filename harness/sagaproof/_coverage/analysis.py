@@ -12,6 +12,7 @@ from typing import Any, Final, NamedTuple
 from coverage import Coverage
 from coverage.exceptions import CoverageException
 
+from sagaproof._coverage.measurement import close_data
 from sagaproof._coverage.recording import Hits, Sites
 from sagaproof._coverage.results import Branch, CodeFound, UndoFunction
 
@@ -198,7 +199,7 @@ def _judged(ran: Mapping[str, Hits], *, branch: bool) -> dict[str, dict[str, Any
     try:
         files = _reported(judge, ran, branch=branch)
     finally:
-        judge.get_data().close(force=True)  # a database in memory, which Python 3.13 warns of
+        close_data(judge.get_data())
     resolved = {str(Path(file).resolve()): file for file in ran}
     by_path = {str(Path(name).resolve()): found for name, found in files.items()}  # possibly relative
     return {resolved[path]: found for path, found in by_path.items() if path in resolved}

@@ -16,7 +16,7 @@ from coverage.exceptions import ConfigError
 
 from sagaproof.errors import InternalError, UsageError
 
-__all__ = ["Collector", "Measurement", "Sink", "collector_of"]
+__all__ = ["Collector", "Measurement", "Sink", "close_data", "collector_of"]
 
 
 Pairs = dict[str, set[tuple[int, int]]]
@@ -41,7 +41,7 @@ def collector_of(measuring: Coverage) -> Collector:
     if not all(hasattr(collector, name) for name in ("covdata", "branch", "flush_data", "tracer_name")):
         raise InternalError(
             "this version of coverage.py is not supported",
-            advice="Install coverage>=7.6,<8, and please report the version that you have.",
+            advice="Install coverage>=6.5,<8, and please report the version that you have.",
         )
     assert collector is not None
     if collector.tracer_name() == "SysMonitor":
@@ -50,6 +50,12 @@ def collector_of(measuring: Coverage) -> Collector:
             advice="Set COVERAGE_CORE=ctrace, or core = 'ctrace' under [tool.coverage.run].",
         )
     return collector
+
+
+def close_data(data: CoverageData) -> None:
+    """Close a database in memory, of which Python 3.13 would warn. That needs coverage.py 7.10.6."""
+    if hasattr(data, "close"):
+        data.close(force=True)
 
 
 class Sink(CoverageData):
@@ -124,7 +130,7 @@ class Measurement:
         if self._own is not None:
             self._own.stop()
             if self._theirs is not None:
-                self._theirs.close(force=True)
+                close_data(self._theirs)
 
     def _hand_over(self, collector: Collector) -> None:
         if collector.branch:

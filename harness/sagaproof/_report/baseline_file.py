@@ -9,14 +9,13 @@ from datetime import date
 from pathlib import Path
 from typing import Any, Final, Literal
 
-from pydantic import BaseModel, ConfigDict, Field, ValidationError
-
 from sagaproof._input import parse_toml, read_text, reason, toml_tokens
 from sagaproof._report.baseline import Known
 from sagaproof._report.files import write_atomically
 from sagaproof._report.formatting import one_line
 from sagaproof._report.problems import new_problems
 from sagaproof._report.schema import Report
+from sagaproof._validation import Field, Invalid, TrimmedModel, ValidationError, first_error
 from sagaproof.errors import UsageError, suggest
 
 __all__ = ["read_known", "write_known"]
@@ -27,9 +26,7 @@ _HEAD: Final = """\
 _HEADER: Final = re.compile(r"""[ \t]*\[\[\s*["']?known["']?\s*\]\]""")
 
 
-class _Entry(BaseModel):
-    model_config = ConfigDict(frozen=True, extra="forbid", str_strip_whitespace=True)
-
+class _Entry(TrimmedModel):
     check: str = ""
     problem: str | None = Field(None, min_length=1)
     operations: tuple[str, ...] | None = None
@@ -74,7 +71,7 @@ def _entry(values: object, where: str) -> Known:
     try:
         entry = _Entry.model_validate(values)
     except ValidationError as error:
-        raise _usage_error(error, where) from error
+        raise _usage_error(first_error(error, values), where) from error
     if bool(entry.check) == (entry.problem is not None):
         raise UsageError(
             "an entry needs either problem or check",
@@ -88,10 +85,9 @@ def _entry(values: object, where: str) -> Known:
     return Known(**entry.model_dump())
 
 
-def _usage_error(error: ValidationError, where: str) -> UsageError:
-    first = error.errors(include_url=False)[0]
-    key = ".".join(map(str, first["loc"]))
-    if first["type"] == "extra_forbidden":
+def _usage_error(first: Invalid, where: str) -> UsageError:
+    key = first.key
+    if first.is_unknown_key:
         return UsageError(
             f"there is no key {key!r}", where=where, advice=suggest(key, sorted(_Entry.model_fields))
         )
@@ -100,7 +96,7 @@ def _usage_error(error: ValidationError, where: str) -> UsageError:
     if key == "expires":
         advice = "Give the last day on which it is accepted: expires = 2030-12-31."
         return UsageError("there is no expiry date", where=where, advice=advice)
-    return UsageError(f"{key} = {first['input']!r} is invalid", where=where, advice=f"{first['msg']}.")
+    return UsageError(f"{key} = {first.value!r} is invalid", where=where, advice=f"{first.message}.")
 
 
 def write_known(

@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections.abc import Container, Iterable, Iterator, Mapping
 from typing import Final, Literal, NamedTuple
 
-from pydantic import ConfigDict, Field
-
 from sagaproof._report.build.cells import COVERED
 from sagaproof._report.findings import finding_key
 from sagaproof._report.schema import GridCellPart, Part, ProblemPart, Report, ScenarioPart
 from sagaproof._search.levels import is_at_least
+from sagaproof._validation import Field
 
 __all__ = ["Diff", "diff_lines", "difference"]
 
@@ -67,8 +66,6 @@ class Diff(Part):
     and gone otherwise. A problem or finding counts as fixed only if it was searched for again. A problem is
     also new if it has spread to other operations. `apart` lists differences in shards and settings.
     """
-
-    model_config = ConfigDict(frozen=True, extra="forbid", populate_by_name=True)
 
     schema_: Literal["sagaproof-diff/1"] = Field(default=DIFF_SCHEMA, alias="schema")
     new_problems: tuple[ProblemChange, ...] = ()

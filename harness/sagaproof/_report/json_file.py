@@ -6,11 +6,11 @@ import json
 import re
 from typing import Any, Final
 
-from pydantic import ValidationError
-
 from sagaproof._input import parse_json
 from sagaproof._report.schema import SCHEMA, Report
 from sagaproof._report.version_2 import with_notices
+from sagaproof._validation import VERSION, ValidationError, first_error
+from sagaproof._versions import require_version
 from sagaproof.errors import UsageError
 
 __all__ = ["as_json", "from_json", "json_schema"]
@@ -30,6 +30,7 @@ def as_json(report: Report) -> str:
 
 def json_schema() -> dict[str, Any]:
     """Return the JSON schema that is published as `report.schema.json`."""
+    require_version("the JSON schema of reports", "pydantic", VERSION, "2.5")
     found = Report.model_json_schema(by_alias=True, mode="serialization")
     return {"$schema": "https://json-schema.org/draft/2020-12/schema", "$id": SCHEMA, **found}
 
@@ -48,10 +49,11 @@ def from_json(text: str, *, where: str = "") -> Report:
         # Version 2 was written both with and without problems and levels. Missing fields have defaults.
         return with_notices(Report.model_validate({**found, "schema": SCHEMA}))
     except ValidationError as error:
-        first = error.errors()[0]
-        place = ".".join(map(str, first["loc"]))
+        first = first_error(error, found)
         raise UsageError(
-            f"{place}: {first['msg']}", where=where, advice="Generate the report again with this version."
+            f"{first.key}: {first.message}",
+            where=where,
+            advice="Generate the report again with this version.",
         ) from error
 
 

@@ -10,18 +10,17 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from typing import Any, Final, Self, TypeVar
 
-from pydantic import BaseModel
-
 from sagaproof._model.finding import Finding
 from sagaproof._model.history import History
 from sagaproof._model.notice import Notice
 from sagaproof._report.formatting import to_json_value
 from sagaproof._search.campaign import Campaign
+from sagaproof._validation import Model
 from sagaproof.saga.redaction import REDACTED, redact_data, redact_text, secrets_in
 
 __all__ = ["Redactor"]
 
-Part = TypeVar("Part", bound=BaseModel)
+Part = TypeVar("Part", bound=Model)
 
 _DEPTH_MAX: Final = 24
 _USER_DATA: Final = frozenset({"args", "body", "record", "before", "after", "key", "text", "detail", "error"})
@@ -155,7 +154,7 @@ class Redactor:
         return part.model_copy(update={name: self._shown(v) for name, v in part if name not in _IDENTIFIERS})
 
     def _shown(self, value: Any) -> Any:
-        if isinstance(value, BaseModel):
+        if isinstance(value, Model):
             return self.part(value)
         if isinstance(value, tuple):
             return tuple(map(self._shown, value))

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from typing import Final, Literal
 
-from pydantic import BaseModel, ConfigDict, Field, JsonValue
-
 from sagaproof._checks.mistakes import Severity
 from sagaproof._model.notice import GapKind, NoticeKind
+from sagaproof._validation import Field, JsonValue, Model
 
 __all__ = [
     "SCHEMA",
@@ -55,10 +54,8 @@ SCHEMA: Final = "sagaproof-report/3"
 CheckState = Literal["held", "violated", "not reached", "not applicable"]
 
 
-class Part(BaseModel):
+class Part(Model):
     """Base class of the immutable report models."""
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
 
 class UndoLinePart(Part):
@@ -633,8 +630,6 @@ class Report(Part):
     A merged report lists its `conflicts`, and embeds its originals in `made_of` so that it can be merged
     again.
     """
-
-    model_config = ConfigDict(frozen=True, extra="forbid", populate_by_name=True)
 
     schema_: Literal["sagaproof-report/3"] = Field(default=SCHEMA, alias="schema")
     version: str | None = None

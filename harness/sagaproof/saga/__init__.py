@@ -1,34 +1,57 @@
-"""The production runtime: run tool calls as a saga that completes, is compensated or is escalated."""
+"""The production runtime: run tool calls as a saga that completes, is compensated or is escalated.
+
+Most names are imported on first use, because the harness needs `redaction` and `advice` without the engine.
+"""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from importlib import import_module
+from typing import TYPE_CHECKING, Any, Final
 
 from sagaproof.saga import _aliases
-from sagaproof.saga._cases.case import CallableDesk, Case, CaseStep, Desk, LogDesk
-from sagaproof.saga._engine.admission import Call
-from sagaproof.saga._engine.ending import Ending, Status
-from sagaproof.saga._engine.pivot import PivotView
-from sagaproof.saga._journal.leases import Lease, LeasedJournal, ParkedSaga
-from sagaproof.saga._journal.sqlite import SqliteJournal
-from sagaproof.saga._journal.state import Decided
-from sagaproof.saga._tools.classify import Verdict
-from sagaproof.saga._tools.result import Outcome, Result
 from sagaproof.saga.advice import advice
-from sagaproof.saga.aio import AsyncRuntime, AsyncSaga
-from sagaproof.saga.decision import Choice, Decision, DecisionRefused
 from sagaproof.saga.errors import NotApplied, NothingToUndo, PartialEffect, SagaError, SagaMisuse, ToolMistake
-from sagaproof.saga.journal import (
-    Journal,
-    JournalError,
-    Leased,
-    Parked,
-    Record,
-    Superseded,
-    UnreadableJournal,
-)
-from sagaproof.saga.runtime import Runtime, Saga
 from sagaproof.saga.tool import ABSENT, IN_FLIGHT, EffectClass, Found, Retry, Step, Tool, Unseen, tool
+
+if TYPE_CHECKING:
+    from sagaproof.saga._cases.case import CallableDesk, Case, CaseStep, Desk, LogDesk
+    from sagaproof.saga._engine.admission import Call
+    from sagaproof.saga._engine.ending import Ending, Status
+    from sagaproof.saga._engine.pivot import PivotView
+    from sagaproof.saga._journal.leases import Lease, LeasedJournal, ParkedSaga
+    from sagaproof.saga._journal.sqlite import SqliteJournal
+    from sagaproof.saga._journal.state import Decided
+    from sagaproof.saga._tools.classify import Verdict
+    from sagaproof.saga._tools.result import Outcome, Result
+    from sagaproof.saga.aio import AsyncRuntime, AsyncSaga
+    from sagaproof.saga.decision import Choice, Decision, DecisionRefused
+    from sagaproof.saga.journal import (
+        Journal,
+        JournalError,
+        Leased,
+        Parked,
+        Record,
+        Superseded,
+        UnreadableJournal,
+    )
+    from sagaproof.saga.runtime import Runtime, Saga
+
+# `advice` and `tool` cannot be deferred: importing their modules would rebind the names.
+_DEFERRED: Final = {
+    "_cases.case": ("CallableDesk", "Case", "CaseStep", "Desk", "LogDesk"),
+    "_engine.admission": ("Call",),
+    "_engine.ending": ("Ending", "Status"),
+    "_engine.pivot": ("PivotView",),
+    "_journal.leases": ("Lease", "LeasedJournal", "ParkedSaga"),
+    "_journal.sqlite": ("SqliteJournal",),
+    "_journal.state": ("Decided",),
+    "_tools.classify": ("Verdict",),
+    "_tools.result": ("Outcome", "Result"),
+    "aio": ("AsyncRuntime", "AsyncSaga"),
+    "decision": ("Choice", "Decision", "DecisionRefused"),
+    "journal": ("Journal", "JournalError", "Leased", "Parked", "Record", "Superseded", "UnreadableJournal"),
+    "runtime": ("Runtime", "Saga"),
+}
 
 __all__ = [
     "ABSENT",
@@ -83,4 +106,16 @@ __all__ = [
 _aliases.install()
 
 if not TYPE_CHECKING:  # a visible `__getattr__` would make type checkers accept any name
-    __getattr__ = _aliases.import_alias
+
+    def __getattr__(name: str) -> Any:
+        for module, names in _DEFERRED.items():
+            if name in names:
+                globals()[name] = getattr(import_module(f"{__name__}.{module}"), name)
+                return globals()[name]
+        if name in {*_DEFERRED, "redaction"}:
+            return import_module(f"{__name__}.{name}")
+        return _aliases.import_alias(name)
+
+
+def __dir__() -> list[str]:
+    return sorted({*globals(), *__all__})

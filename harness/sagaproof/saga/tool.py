@@ -6,14 +6,15 @@ import inspect
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from enum import Enum, IntEnum
-from typing import Any, Final, Literal, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, Literal, TypeAlias
 
-from pydantic import BaseModel
-
-from sagaproof.saga._tools.classify import Verdict
-from sagaproof.saga._tools.schema import KEY, Schema, takes_key
-from sagaproof.saga._tools.serialization import unjournalled_field
+from sagaproof.saga._tools.key_parameter import KEY, takes_key
 from sagaproof.saga.errors import ToolMistake
+
+if TYPE_CHECKING:
+    from pydantic import BaseModel
+
+    from sagaproof.saga._tools.classify import Verdict
 
 __all__ = [
     "ABSENT",
@@ -219,6 +220,8 @@ class Tool:
         approval: bool | None = None,
         errors: Callable[[Exception], Verdict | None] | None = None,
     ) -> None:
+        from sagaproof.saga._tools.schema import Schema  # noqa: PLC0415  # the package does not load pydantic
+
         self.call = call
         self.name: str = name or str(getattr(call, "__name__", type(call).__name__))
         self.cls = _effect_class(self.name, effect, cls)
@@ -331,7 +334,7 @@ def _validate(made: Tool) -> None:
         )
     if made.approval and made.cls is not EffectClass.IRREVERSIBLE:
         raise ToolMistake(f"{where}: approval=True is only for irreversible tools")
-    if made.cls is not EffectClass.READ and (problem := unjournalled_field(made.schema.model)):
+    if made.cls is not EffectClass.READ and (problem := made.schema.unjournalled_field()):
         raise ToolMistake(f"{where}: {problem}")
     for name, hook in made.hooks().items():
         if name != "call" and not _accepts_one_argument(hook):

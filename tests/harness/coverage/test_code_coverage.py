@@ -337,7 +337,7 @@ def test_sys_monitoring_is_refused_with_advice() -> None:
 
 
 def test_another_coverage_inside_is_said_to_be_one() -> None:
-    with pytest.raises(InternalError, match=r"coverage>=7\.6"):
+    with pytest.raises(InternalError, match=r"coverage>=6\.5"):
         collector_of(cast("Any", SimpleNamespace(_collector=object())))
 
 

@@ -7,7 +7,7 @@ import json
 
 import pytest
 
-from sagaproof._cli.saga import format_details, format_summary, read_overview
+from sagaproof._cli.journals import format_details, format_summary, read_overview
 from sagaproof.saga import (
     AsyncRuntime,
     CallableDesk,

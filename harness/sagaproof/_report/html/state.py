@@ -8,10 +8,9 @@ from collections import Counter
 from collections.abc import Collection, Iterator
 from typing import Final, NamedTuple
 
-from pydantic import JsonValue
-
 from sagaproof._report.formatting import show
 from sagaproof._report.schema import FindingPart, WorldRow
+from sagaproof._validation import JsonValue
 
 __all__ = ["Leftover", "StateRow", "leftovers", "state_rows", "value_text"]
 

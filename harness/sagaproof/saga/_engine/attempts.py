@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
+import random
 import threading
 from collections.abc import Awaitable, Callable, Hashable
 from typing import Any
-
-from tenacity import RetryCallState, retry_if_result, stop_after_attempt, wait_exponential, wait_random
-from tenacity.asyncio import AsyncRetrying
 
 from sagaproof.saga._engine.ports import Port
 from sagaproof.saga._tools.classify import Verdict, retry_after
@@ -94,8 +92,10 @@ class Attempts:
             if self.maybe_applied and not self._is_key_valid():
                 self.error = TimeoutError("not sent again: its key ran out while a rate limit was waited for")
                 return self
-        if await self._once() and self._retry.attempts > 1:
-            await self._retry_loop(port)
+        while await self._once() and self.count < self._retry.attempts:
+            await port.sleep(self._wait_s())
+            if self.maybe_applied and not self._is_key_valid():
+                break
         return self
 
     @property
@@ -125,31 +125,12 @@ class Attempts:
             return False
         return self._repeatable or self.verdict is Verdict.TRANSIENT
 
-    async def _retry_loop(self, port: Port) -> None:
-        """Make the remaining attempts. The first is replayed as a no-op so that the backoff counts it."""
-        made = 0
-
-        async def attempt() -> bool:
-            nonlocal made
-            made += 1
-            if made > 1 and self.maybe_applied and not self._is_key_valid():
-                return False
-            return made == 1 or await self._once()
-
-        await AsyncRetrying(
-            sleep=port.sleep,
-            stop=stop_after_attempt(self._retry.attempts),
-            wait=self._wait,
-            retry=retry_if_result(bool),
-            retry_error_callback=_ignore_exhaustion,
-        )(attempt)
-
-    def _wait(self, state: RetryCallState) -> float:
+    def _wait_s(self) -> float:
+        """Return the wait before the next attempt."""
         policy = self._retry
-        grown = wait_exponential(policy.wait_s, max=policy.wait_max_s, exp_base=policy.factor)(state)
-        wait = max(grown, self.retry_after_s or 0.0)
-        return wait + wait_random(0, policy.jitter_s)(state) if policy.jitter_s else wait
-
-
-def _ignore_exhaustion(_state: RetryCallState) -> None:
-    """Suppress tenacity's `RetryError`; `Attempts` holds the outcome."""
+        try:
+            grown = min(policy.wait_s * policy.factor ** (self.count - 1), policy.wait_max_s)
+        except OverflowError:
+            grown = policy.wait_max_s
+        wait = float(max(grown, self.retry_after_s or 0.0))
+        return wait + random.random() * policy.jitter_s if policy.jitter_s else wait  # noqa: S311

@@ -11,8 +11,8 @@ from sagaproof.saga._engine.attempts import Attempts
 from sagaproof.saga._engine.core import CALLING_SAGA, Core, describe_error, json_copy
 from sagaproof.saga._engine.outcomes import record_applied, record_outcome, record_partial, resolve
 from sagaproof.saga._journal.state import StepState
+from sagaproof.saga._tools.key_parameter import KEY
 from sagaproof.saga._tools.result import Outcome, Result, with_redaction
-from sagaproof.saga._tools.schema import KEY
 from sagaproof.saga.errors import PartialEffect
 from sagaproof.saga.tool import EffectClass, Tool
 

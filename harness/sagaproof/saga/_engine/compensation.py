@@ -10,8 +10,8 @@ from sagaproof.saga._engine.escalation import close_saga, escalate
 from sagaproof.saga._engine.outcomes import call_hook, resolve
 from sagaproof.saga._journal.state import SagaState, StepState, UndoState
 from sagaproof.saga._tools.classify import Verdict
+from sagaproof.saga._tools.key_parameter import KEY
 from sagaproof.saga._tools.result import Outcome
-from sagaproof.saga._tools.schema import KEY
 from sagaproof.saga.errors import NothingToUndo
 from sagaproof.saga.tool import Tool
 

@@ -12,8 +12,6 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final
 
-from pydantic_core import to_jsonable_python
-
 from sagaproof.saga._cases.case import Desk
 from sagaproof.saga._cases.redactor import Redactor
 from sagaproof.saga._engine.attempts import Attempts, RateLimits
@@ -22,6 +20,7 @@ from sagaproof.saga._engine.lease_holder import LeaseHolder
 from sagaproof.saga._engine.ports import Port
 from sagaproof.saga._journal.leases import ATTEMPTS_MAX, LEASE_S, LeasedJournal
 from sagaproof.saga._journal.state import SagaState, StepState
+from sagaproof.saga._pydantic import to_jsonable_python
 from sagaproof.saga._tools.classify import Verdict, classify, classify_undo
 from sagaproof.saga.journal import Journal, Kind, Record
 from sagaproof.saga.tool import Retry, Step, Tool

@@ -7,8 +7,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any
 
-from pydantic_core import to_json
-
+from sagaproof.saga._pydantic import to_json
 from sagaproof.saga._text import encodable
 from sagaproof.saga.redaction import redact_data, redact_text
 

@@ -8,22 +8,27 @@ from contextlib import suppress
 from functools import cached_property
 from typing import Any, Final, get_type_hints
 
-from pydantic import BaseModel, ConfigDict, Field, ValidationError, create_model
-from pydantic_core import PydanticUndefined, to_json
-
+from sagaproof.saga._pydantic import (
+    BaseModel,
+    ConfigDict,
+    Field,
+    PydanticUndefined,
+    ValidationError,
+    create_model,
+    to_json,
+)
+from sagaproof.saga._tools.key_parameter import KEY, takes_key
 from sagaproof.saga._tools.serialization import (
     holds_secret,
     is_plain,
     is_same,
     is_same_but_for_order,
+    unjournalled_field,
     with_sorted_sets,
 )
 from sagaproof.saga.errors import ToolMistake
 
-__all__ = ["KEY", "BadArguments", "Schema", "takes_key"]
-
-KEY: Final = "key"
-"""The keyword-only parameter that receives the idempotency key. The agent cannot pass it."""
+__all__ = ["BadArguments", "Schema", "takes_key"]  # release 0.1.0 had `takes_key` here
 
 _PREFIX: Final = "arg_"  # no parameter can clash with an attribute of BaseModel
 
@@ -143,18 +148,13 @@ class Schema:
             if field in model.model_fields_set and not is_same(kwargs[parameter], again.__dict__[field])
         ]
 
+    def unjournalled_field(self) -> str | None:
+        """Name a field of which no value can be journalled, and say what to do."""
+        return unjournalled_field(self.model)
+
     def json(self) -> dict[str, Any]:
         """Return the JSON schema of the arguments."""
         return self.model.model_json_schema()
-
-
-def takes_key(function: Callable[..., Any]) -> bool:
-    """Return whether a function has a keyword-only parameter `key`."""
-    try:
-        found = inspect.signature(function).parameters.get(KEY)
-    except (TypeError, ValueError):
-        return False
-    return found is not None and found.kind is found.KEYWORD_ONLY
 
 
 def _parameters(function: Callable[..., Any], name: str) -> list[inspect.Parameter]:

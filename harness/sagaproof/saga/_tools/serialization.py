@@ -10,9 +10,7 @@ from contextlib import suppress
 from enum import Enum
 from typing import Any, Final, NamedTuple
 
-from pydantic import BaseModel
-from pydantic_core import to_jsonable_python
-
+from sagaproof.saga._pydantic import BaseModel, to_jsonable_python
 from sagaproof.saga._tools.client_errors import attribute, is_a
 from sagaproof.saga.journal import to_text
 

@@ -9,7 +9,9 @@ rooms = observed("https://rooms.example", canned=True, writes=[
 
 def book(room):
     with httpx.Client(base_url="https://rooms.example", timeout=5) as http:
-        hold = http.post("/holds", json={"room": room}).raise_for_status().json()["id"]
+        response = http.post("/holds", json={"room": room})
+        response.raise_for_status()
+        hold = response.json()["id"]
         try:
             http.post("/bookings", json={"hold": hold}).raise_for_status()
         except httpx.HTTPStatusError:

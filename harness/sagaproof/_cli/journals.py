@@ -1,0 +1,181 @@
+"""What the `sagaproof saga` commands do with a production journal, and how they describe it."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+import time
+from importlib import import_module
+from pathlib import Path
+from typing import Any
+
+from sagaproof.errors import UsageError
+from sagaproof.saga import (
+    AsyncRuntime,
+    Case,
+    Decision,
+    Ending,
+    Retry,
+    Runtime,
+    SqliteJournal,
+    Status,
+)
+from sagaproof.saga._journal.sqlite import JournalReader
+from sagaproof.saga._overview import SagaOverview, overview_of, unsettled_overviews
+from sagaproof.saga._text import on_one_line
+
+__all__ = [
+    "format_details",
+    "format_summary",
+    "parse_decision",
+    "read_overview",
+    "resolve",
+    "retry",
+    "unsettled",
+]
+
+
+class _NoDesk:
+    """Leaves a new case for the production runtime, which sends it in `send_cases()` or `recover()`."""
+
+    def open(self, case: Case, key: str) -> None:
+        """Raise, so that the case is not marked as sent."""
+        raise ConnectionRefusedError(
+            f"this command cannot deliver {key} of {case.saga}: the runtime sends it"
+        )
+
+
+def unsettled(path: Path) -> list[SagaOverview]:
+    """Return the sagas that are not settled."""
+    with JournalReader(path) as journal:
+        return list(unsettled_overviews(journal, time.time()))
+
+
+def read_overview(path: Path, saga: str) -> SagaOverview:
+    """Return the overview of a saga. Raises `UsageError` if there is none."""
+    with JournalReader(path) as journal:
+        found = overview_of(journal, saga, time.time(), journal.parking_reasons())
+    if found is None:
+        raise UsageError(f"there is no saga {saga!r} in {path}", advice=f"See sagaproof saga list {path}.")
+    return found
+
+
+def parse_decision(choice: str, reason: str, steps: list[str], call_id: str | None = None) -> Decision:
+    """Return a decision that needs no tools. Raises `UsageError` or `SagaMisuse` if it is incomplete."""
+    if choice == "accept":
+        return Decision.accept(reason)
+    if choice == "handled":
+        return Decision.handled(reason, steps=dict(map(_parse_step, steps)))
+    if choice == "approve":
+        return Decision.approve(call_id, why=reason)
+    if choice == "reject":
+        return Decision.reject(reason, call_id=call_id)
+    raise UsageError(f"--as {choice} is unknown", advice="Use accept, handled, approve or reject.")
+
+
+def resolve(path: Path, saga: str, decision: Decision, by: str, name: str | None) -> tuple[str, bool]:
+    """Apply a decision without tools. Return the resulting state and whether the saga is settled."""
+    read_overview(path, saga)
+    with SqliteJournal(path) as journal:
+        runtime = Runtime([], journal=journal, desk=_NoDesk(), desk_retry=Retry(1, wait_s=0))
+        ending = runtime.decide(saga, decision, by=by, id=name).ending
+    if decision.is_answer and ending is None:
+        return (
+            f"{saga}: the decision is recorded ({decision.choice}) and applies when the call is repeated",
+            True,
+        )
+    return _describe_ending(saga, ending)
+
+
+def retry(
+    path: Path, saga: str, decision: Decision, by: str, name: str | None, *, factory: str
+) -> tuple[str, bool]:
+    """Apply a decision with the user's runtime, or resume the saga if it is parked."""
+    is_parked = read_overview(path, saga).state == "parked"
+    with SqliteJournal(path) as journal:
+        runtime = _load_runtime(factory, journal)
+        if isinstance(runtime, AsyncRuntime):
+            return _describe_ending(
+                saga, asyncio.run(_retry_async(runtime, saga, None if is_parked else decision, by, name))
+            )
+        done = runtime.retry(saga) if is_parked else runtime.decide(saga, decision, by=by, id=name)
+        return _describe_ending(saga, done.ending)
+
+
+async def _retry_async(
+    runtime: AsyncRuntime, saga: str, decision: Decision | None, by: str, name: str | None
+) -> Ending | None:
+    if decision is None:
+        return (await runtime.retry(saga)).ending
+    return (await runtime.decide(saga, decision, by=by, id=name)).ending
+
+
+def _describe_ending(saga: str, ending: Ending | None) -> tuple[str, bool]:
+    if ending is None:
+        return f"{saga}: the saga was resumed and is running; continue, finish or abort it", True
+    if ending.settled and ending.status is Status.ESCALATED:
+        return f"{saga}: {ending.status}, {ending.settled}", True
+    if ending.status is not Status.ESCALATED:
+        return f"{saga}: {ending.status}", True
+    case = "" if ending.case is None else f"\n\n{ending.case.text()}"
+    return f"{saga}: {ending.status}, an escalation is open{case}", False
+
+
+def _parse_step(text: str) -> tuple[str, str]:
+    call_id, equals, done = text.partition("=")
+    if not equals:
+        raise UsageError(f"--step {text!r} has no text", advice="Write --step CALL=TEXT.")
+    return call_id, done
+
+
+def _load_runtime(factory: str, journal: SqliteJournal) -> Runtime | AsyncRuntime:
+    """Call the user's factory with the journal. Raises `UsageError` unless it returns a runtime."""
+    module, _, name = factory.partition(":")
+    if not module or not name:
+        raise UsageError(
+            f"--runtime {factory} does not name a factory", advice="Write --runtime MODULE:FACTORY."
+        )
+    if "" not in sys.path:
+        sys.path.insert(0, "")
+    try:
+        made: Any = getattr(import_module(module), name)(journal)
+    except (ImportError, AttributeError, TypeError) as error:
+        raise UsageError(
+            f"--runtime {factory} cannot be used: {error}",
+            advice="It must be a function that takes the journal and returns a Runtime or an AsyncRuntime.",
+        ) from error
+    if not isinstance(made, Runtime | AsyncRuntime):
+        raise UsageError(
+            f"--runtime {factory} returned {made!r}", advice="Return a Runtime or an AsyncRuntime."
+        )
+    return made
+
+
+_UNITS = (("d", 86400), ("h", 3600), ("min", 60))
+
+
+def format_summary(one: SagaOverview) -> str:
+    """Return one line for a saga, followed by its pending calls."""
+    pivot = f", past {one.pivot}" if one.pivot else ""
+    head = f"{one.saga}  {one.state}, {_age(one.age_s)}{pivot}"
+    return "\n".join(map(on_one_line, [head, *(f"    {line}" for line in one.due)]))
+
+
+def format_details(one: SagaOverview) -> str:
+    """Return the records, the decisions and the case of a saga."""
+    parts = [format_summary(one) if one.case is None else format_summary(one).partition("\n")[0]]
+    parts.append("\n".join(["Records", *map(on_one_line, one.lines)]))
+    if one.decisions:
+        parts.append("\n".join(["Decisions", *(f"  {on_one_line(line)}" for line in one.decisions)]))
+    if one.case is not None:
+        parts.append(one.case.text())
+    return "\n\n".join(parts)
+
+
+def _age(seconds: float | None) -> str:
+    if seconds is None:
+        return "age unknown"
+    for unit, size in _UNITS:
+        if seconds >= size:
+            return f"{seconds / size:.0f} {unit} old"
+    return f"{seconds:.0f} s old"

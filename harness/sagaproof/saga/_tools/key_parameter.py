@@ -1,0 +1,21 @@
+"""The parameter through which a tool or a hook receives its idempotency key."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable
+from typing import Any, Final
+
+__all__ = ["KEY", "takes_key"]
+
+KEY: Final = "key"
+"""The keyword-only parameter that receives the idempotency key. The agent cannot pass it."""
+
+
+def takes_key(function: Callable[..., Any]) -> bool:
+    """Return whether a function has a keyword-only parameter `key`."""
+    try:
+        found = inspect.signature(function).parameters.get(KEY)
+    except (TypeError, ValueError):
+        return False
+    return found is not None and found.kind is found.KEYWORD_ONLY
