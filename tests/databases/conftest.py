@@ -6,7 +6,9 @@ from contextlib import asynccontextmanager, closing, contextmanager
 from types import SimpleNamespace
 
 import aiosqlite
+import asyncpg
 import psycopg
+import psycopg2
 import pytest
 import sqlalchemy as sa
 from sqlalchemy.ext.asyncio import create_async_engine
@@ -60,6 +62,18 @@ def _sync(driver, place):
         return SimpleNamespace(target=engine, transaction=transaction, close=engine.dispose)
 
     @contextmanager
+    def with_psycopg2():
+        def execute(sql):
+            cursor.execute(sql)
+            return _rows(cursor)
+
+        with closing(psycopg2.connect(place)) as connection, connection, connection.cursor() as cursor:
+            yield execute
+
+    if driver == "psycopg2":
+        return SimpleNamespace(target=place, transaction=with_psycopg2, close=lambda: None)
+
+    @contextmanager
     def transaction():
         connection = (sqlite3 if driver == "sqlite3" else psycopg).connect(place)
         with closing(connection), connection if driver == "sqlite3" else connection.transaction():
@@ -96,7 +110,17 @@ def _async(driver, place):
             yield execute
             await connection.commit()
 
-    return SimpleNamespace(target=engine or place, transaction=with_engine if engine else with_driver)
+    @asynccontextmanager
+    async def with_asyncpg():
+        connection = await asyncpg.connect(place)
+        try:
+            async with connection.transaction():
+                yield connection.fetch
+        finally:
+            await connection.close()
+
+    transaction = {"sqlalchemy": with_engine, "asyncpg": with_asyncpg}.get(driver, with_driver)
+    return SimpleNamespace(target=engine or place, transaction=transaction)
 
 
 def _on_postgresql(name):
@@ -107,13 +131,18 @@ def _place(request, sqlite_scheme):
     driver, _, engine = request.param.partition(" on ")
     if engine == "postgresql":
         url = request.getfixturevalue("postgres_url")
-        return driver, url.replace("postgresql:", "postgresql+psycopg:") if driver == "sqlalchemy" else url
+        driver, _, below = driver.partition("+")
+        return driver, url.replace("postgresql:", f"postgresql+{below}:") if below else url
     path = request.getfixturevalue("sqlite_file")
     return driver, f"{sqlite_scheme}:///{path}" if driver == "sqlalchemy" else path
 
 
 @pytest.fixture(
-    params=["sqlite3", "sqlalchemy on sqlite", _on_postgresql("psycopg"), _on_postgresql("sqlalchemy")]
+    params=[
+        "sqlite3",
+        "sqlalchemy on sqlite",
+        *map(_on_postgresql, ("psycopg", "sqlalchemy+psycopg", "psycopg2", "sqlalchemy+psycopg2")),
+    ]
 )
 def shop(request):
     """`target` is for `database`, and `transaction()` yields a function that executes SQL."""
@@ -124,7 +153,11 @@ def shop(request):
 
 
 @pytest.fixture(
-    params=["aiosqlite", "sqlalchemy on sqlite", _on_postgresql("psycopg"), _on_postgresql("sqlalchemy")]
+    params=[
+        "aiosqlite",
+        "sqlalchemy on sqlite",
+        *map(_on_postgresql, ("psycopg", "sqlalchemy+psycopg", "asyncpg", "sqlalchemy+asyncpg")),
+    ]
 )
 def async_shop(request):
     """Like `shop`, with `async with` and `await`."""

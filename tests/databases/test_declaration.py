@@ -1,5 +1,6 @@
 """A database that is remote, not handed over, hidden by a fixture or wrongly declared is reported."""
 
+import shutil
 import sqlite3
 from contextlib import closing
 
@@ -51,12 +52,26 @@ def engine(sqlite_file):
         lambda path, _: f"sqlite:///{path}",
         lambda path, _: lambda _world: path,
         lambda *_: "$SHOP_DATABASE",
+        lambda *_: None,
     ],
 )
 def test_each_kind_of_target_leads_to_the_database(sqlite_file, engine, target, monkeypatch):
     monkeypatch.setenv("SHOP_DATABASE", f"sqlite:///{sqlite_file}")
     campaign = explored(declaring(database(target(sqlite_file, engine)), lambda: take(sqlite_file)))
     assert (len(campaign.baseline.commits), stock(sqlite_file)) == (1, 5)
+
+
+def test_without_a_target_each_database_that_the_test_writes_to_is_watched_and_reset(sqlite_file, tmp_path):
+    other = shutil.copy(sqlite_file, tmp_path / "other.db")
+    campaign = explored(declaring(database(), lambda: [take(sqlite_file), take(other)], faults=0))
+    assert (len(campaign.baseline.commits), campaign.unchecked) == (2, [])
+    assert (stock(sqlite_file), stock(other)) == (5, 5)
+
+
+def test_writes_that_are_never_committed_are_an_error(sqlite_file):
+    with closing(sqlite3.connect(sqlite_file)) as connection:
+        error = error_of(declaring(database(sqlite_file), lambda: connection.execute(TAKE)))
+    assert "writes to products were never committed" in error
 
 
 def test_a_database_that_was_not_handed_over_is_left_alone_and_reported(sqlite_file, tmp_path):
@@ -86,17 +101,16 @@ def test_a_remote_database_is_refused_without_connecting(target, variables, monk
     assert "made-up" not in error
 
 
-def test_a_session_inside_an_outer_transaction_is_an_error_with_the_remedy(sqlite_file, engine):
-    with engine.connect() as connection, connection.begin(), Session(connection) as session:
+def test_an_outer_transaction_that_outlives_a_run_is_an_error_with_the_remedy(sqlite_file, engine):
+    with engine.connect() as connection, Session(connection) as session:
+        connection.begin()
 
         def saga():
             session.execute(sa.text(TAKE))
             session.commit()
 
         errors = [error_of(declaring(database(target), saga)) for target in (session, engine)]
-    assert "begins inside a transaction" in errors[0]
-    assert "writes to products were never committed" in errors[1]
-    assert all("bind the session to the engine" in error for error in errors)
+    assert all("in a function-scoped fixture" in error for error in errors)
     assert stock(sqlite_file) == 5
 
 

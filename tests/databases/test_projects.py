@@ -79,10 +79,18 @@ def test_checkout_without_its_stock_rollback(pytester):
 
 
 @pytest.mark.usefixtures("django")
-def test_a_django_test_inside_a_transaction_gets_the_remedy(pytester):
-    fixture = "\n@pytest.fixture(autouse=True)\ndef db():\n    with transaction.atomic():\n        yield\n"
-    reports = explore_both_forms(pytester, "mail_before_commit", lambda source: source + fixture)
-    assert ["use transactional_db" in report["errors"][0] for report in reports] == [True, True]
+def test_a_fixture_may_open_an_atomic_block_of_its_own(pytester):
+    fixture = """
+@pytest.fixture(autouse=True)
+def db():
+    with transaction.atomic():
+        yield
+        transaction.set_rollback(True)
+"""
+    _, problems = verdicts(
+        *explore_both_forms(pytester, "mail_before_commit", lambda source: source + fixture)
+    )
+    assert problems == {"pivot-before-commit"}
 
 
 @pytest.mark.usefixtures("django")

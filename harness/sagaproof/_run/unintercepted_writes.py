@@ -16,6 +16,7 @@ from contextlib import suppress
 from types import FrameType
 from typing import Any, Final, Self
 
+from sagaproof._intercept.databases.postgresql_link import DRIVERS
 from sagaproof._intercept.socket_addresses import is_loopback, normal
 from sagaproof._sandbox.active_run import run_of_thread
 from sagaproof._sandbox.call_sites import frames_of, is_of_user, place
@@ -26,6 +27,9 @@ __all__ = ["Bypasses", "traffic_gap"]
 _STATEMENTS: Final = frozenset({"execute", "executemany", "executescript"})
 _FETCHES: Final = frozenset({"fetchone", "fetchmany", "fetchall"})
 """SQLite counts the changes of a statement with RETURNING only when its rows have been fetched."""
+
+_ASYNCPG: Final = frozenset({"_execute", "__do_execute"})
+"""The methods behind `fetch` and the like, which may write too."""
 
 _SENDS: Final = frozenset({"send", "sendall", "sendmsg", "write"})
 _READ_ONLY: Final = ("select", "show", "set", "pragma", "begin", "savepoint", "release", "rollback", "commit")
@@ -90,6 +94,8 @@ class Bypasses:
         elif event == "call":
             if frame.f_code.co_name in _STATEMENTS:
                 self._python_statement(frame)
+            elif frame.f_code.co_name in _ASYNCPG and _driver(frame.f_globals.get("__name__")) == "asyncpg":
+                self._asyncpg_statement(frame)
         elif event in {"c_call", "c_return"}:
             name = getattr(function, "__name__", "")
             if name in _STATEMENTS or name in _FETCHES:
@@ -102,6 +108,12 @@ class Bypasses:
         texts = (value for value in frame.f_locals.values() if isinstance(value, str)) if driver else iter(())
         if driver and not next(texts, "").lstrip().lower().startswith(_READ_ONLY):
             self._database(frame, driver, frame.f_locals.get("self"))
+
+    def _asyncpg_statement(self, frame: FrameType) -> None:
+        owner = frame.f_locals.get("self")  # a connection or a prepared statement
+        sql = frame.f_locals.get("query") or getattr(owner, "_query", "")
+        if not str(sql).lstrip().lower().startswith(_READ_ONLY):
+            self._database(frame, "asyncpg", owner)
 
     def _native_statement(self, frame: FrameType, owner: object, event: str) -> None:
         if not isinstance(owner, sqlite3.Connection | sqlite3.Cursor):
@@ -118,8 +130,9 @@ class Bypasses:
     def _database(self, frame: FrameType, driver: str, owner: object) -> None:
         module = str(frame.f_globals.get("__name__"))
         is_ours = module.startswith("sagaproof.") and not module.startswith(_PASSES_ON)
-        if not is_ours and not self._is_declared(getattr(owner, "connection", owner)):
-            advice = _DECLARE_DATABASE if driver in {"sqlite3", "psycopg"} else _DECLARE_CLIENT
+        connection = getattr(owner, "_connection" if driver == "asyncpg" else "connection", owner)
+        if not is_ours and not self._is_declared(connection):
+            advice = _DECLARE_DATABASE if driver in {"sqlite3", *DRIVERS} else _DECLARE_CLIENT
             self._report(frame, "database writes", f"writes to a database with {driver}", advice)
 
     def _send(self, frame: FrameType, owner: object) -> None:
@@ -153,7 +166,8 @@ def traffic_gap(host: str) -> str:
 def _driver(module: object) -> str:
     """Return the package of a module if it is a database driver. PEP 249 requires `paramstyle`."""
     package = str(module).partition(".")[0]
-    return package if "paramstyle" in getattr(sys.modules.get(package), "__dict__", ()) else ""
+    is_driver = package in DRIVERS or "paramstyle" in getattr(sys.modules.get(package), "__dict__", ())
+    return package if is_driver else ""
 
 
 def _site(frame: FrameType) -> str:

@@ -17,7 +17,16 @@ from typing import Any, Final, TypeAlias
 
 from sagaproof.errors import InternalError
 
-__all__ = ["Around", "ImportWatcher", "Patches", "hooked", "patched_type", "require", "unpatched"]
+__all__ = [
+    "Around",
+    "ImportWatcher",
+    "Patches",
+    "hooked",
+    "native_method",
+    "patched_type",
+    "require",
+    "unpatched",
+]
 
 Around: TypeAlias = Callable[..., Any]
 """Is called in place of a function, with the original function followed by its arguments."""
@@ -90,13 +99,14 @@ def patched_type(owner: type, methods: Mapping[str, Around]) -> Iterator[None]:
     """Wrap methods of a class that is written in C, for all instances, including those that exist already.
 
     Such a class rejects `setattr`, so its dictionary is changed directly. That does not affect operators and
-    iteration, but it does affect `with`.
+    iteration, but it does affect `with`. An inner use replaces the wrappers of an outer one until it ends.
     """
     namespace = gc.get_referents(vars(owner))[0]
     for name in methods:
         if (owner, name) not in _native_methods:
             _native_methods[owner, name] = _NativeMethod(namespace[name])
     wrapped = {name: _native_methods[owner, name] for name in methods}
+    outer = {name: (method.around, namespace[name]) for name, method in wrapped.items()}
     try:
         for name, method in wrapped.items():
             method.around, namespace[name] = methods[name], method.wrapper
@@ -104,8 +114,14 @@ def patched_type(owner: type, methods: Mapping[str, Around]) -> Iterator[None]:
         yield
     finally:
         for name, method in wrapped.items():
-            method.around, namespace[name] = None, method.original
+            method.around, namespace[name] = outer[name]
         ctypes.pythonapi.PyType_Modified(ctypes.py_object(owner))
+
+
+def native_method(owner: type, name: str) -> Any:
+    """Return a method of a class that is written in C, without the wrapper of `patched_type`."""
+    known = _native_methods.get((owner, name))
+    return vars(owner)[name] if known is None else known.original
 
 
 class _NativeMethod:

@@ -37,7 +37,7 @@ def install(library: ModuleType, connections: Connections, stack: ExitStack) -> 
         *args: Any,
         **kwargs: Any,
     ) -> Any:
-        if not connections.is_watching() or not _is_open(connection):
+        if not connections.is_active() or not _is_open(connection):
             return await original(connection, function, *args, **kwargs)
         return await _Call(connection).make(partial(function, *args, **kwargs))
 
@@ -115,6 +115,13 @@ class _Call:
             self._submit(function)
             with suppress(Empty):
                 self._to_task.get(timeout=_CLEAN_UP_S)
+
+    def result_in_thread(self, function: Callable[[], Any]) -> Any:
+        """Return what a function returns in the thread of the connection, or here if that has ended."""
+        if not _is_open(self._connection):
+            return function()
+        self._submit(function)
+        return self._to_task.get()[1]()
 
     def _submit(self, function: Callable[[], Any]) -> None:
         def job() -> None:

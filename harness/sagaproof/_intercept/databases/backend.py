@@ -30,6 +30,10 @@ _COMMENTS: Final = re.compile(r"\A(?:\s|--[^\n]*|/\*.*?\*/|\()*", re.DOTALL)
 _WORD: Final = re.compile(r"[\w$]+")
 _TEXT: Final = re.compile(r"'(?:[^']|'')*'")
 _WRITES: Final = frozenset({"insert", "update", "delete", "replace", "merge", "truncate"})
+_SAVEPOINT: Final = re.compile(
+    r"(?:savepoint|(?:release|rollback(?:\s+\w+)?\s+to)(?:\s+savepoint)?)\s+(\"[^\"]+\"|\w+)[\s;]*(?:/\*.*)?",
+    re.IGNORECASE | re.DOTALL,
+)
 _LOCKING_READ: Final = re.compile(r"\bfor\s+(no\s+key\s+)?update\b")
 
 
@@ -54,6 +58,8 @@ class Statement(NamedTuple):
 
     words: tuple[str, ...]
     writes: bool
+    savepoint: str | None = None
+    """The savepoint that it creates, releases or rolls back to, as it is written."""
 
     @property
     def verb(self) -> str:
@@ -80,7 +86,8 @@ def statement(sql: str) -> Statement:
     text = _TEXT.sub("''", _COMMENTS.sub("", sql)).lower()
     words = tuple(_WORD.findall(text))
     verbs = _WORD.findall(_LOCKING_READ.sub("", text)) if words[:1] == ("with",) else words[:1]
-    return Statement(words, not _WRITES.isdisjoint(verbs))
+    savepoint = _SAVEPOINT.fullmatch(_COMMENTS.sub("", sql))
+    return Statement(words, not _WRITES.isdisjoint(verbs), savepoint[1] if savepoint else None)
 
 
 @lru_cache(maxsize=2048)
@@ -99,8 +106,10 @@ class Backend(ABC):
     identity: Hashable
     """Equal for two backends of the same database. None if a forked process gets a copy of it."""
 
-    def __init__(self, spec: DatabaseSpec) -> None:
+    def __init__(self, spec: DatabaseSpec, enclosed: Any = None) -> None:
         self.spec = spec
+        self.enclosed = enclosed
+        """The user's connection on which the test holds a transaction that it will roll back, once known."""
 
     @abstractmethod
     def schema(self, connection: Any = None) -> Mapping[str, TableSchema]:
@@ -126,6 +135,17 @@ class Backend(ABC):
     def close(self) -> None:
         """Restore the rows that the database had when this backend was created, and disconnect."""
 
+    def enclose(self, connection: Any) -> None:
+        """Note a connection that is inside the transaction of the test."""
+        self.enclosed = connection
+
+    @abstractmethod
+    def rewind_ids(self, earlier: Any) -> Any:
+        """Between two runs, set the counters of ids back, so that the fixtures get the same ones again.
+
+        It is called after `close`. `earlier` is what the previous call has returned, or None.
+        """
+
     def uninstall(self) -> None:  # noqa: B027  # optional
         """Remove whatever stays in the database between runs."""
 
@@ -134,10 +154,9 @@ def never_committed(spec: DatabaseSpec, what: str) -> UsageError:
     """Return the error for a test whose commits do not reach the database."""
     return spec.error(
         what,
-        "A fixture that rolls the test back hides all commits. With Django, use transactional_db, "
-        "django_db(transaction=True) or TransactionTestCase. With SQLAlchemy, bind the session to the engine "
-        "instead of a connection, and commit the set-up. The database is reset after each run anyway. If the "
-        "saga's caller is what commits, name that function as saga=.",
+        "If the saga's caller is what commits, name that function as saga=. Inside a transaction that the "
+        "test rolls back, only Django's atomic blocks and SQLAlchemy's sessions can commit, and only on that "
+        "connection. Otherwise commit the set-up: the database is reset after each run anyway.",
     )
 
 

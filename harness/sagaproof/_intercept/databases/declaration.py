@@ -35,6 +35,11 @@ class DatabaseSpec:
     cancelled: Mapping[str, Cancelled]
     ignore: tuple[str, ...]
 
+    @property
+    def is_automatic(self) -> bool:
+        """Whether it stands for every database that the test writes to."""
+        return self.target is None and self.fixture is None
+
     def role_of(self, table: str) -> Literal["business", "journal", "outbox"]:
         """Return what the rows of a table stand for."""
         if _matches(table, self.outbox):
@@ -110,9 +115,10 @@ def database(
     Its commits get faults, its rows are checked against the saga's outcome, and it is reset after each run.
 
     Args:
-        target: A SQLAlchemy engine, session or sessionmaker; `django.db.connection`; a sqlite3 or psycopg
-            connection; a path or a URL; `"$NAME"` for one in an environment variable; or a function that
-            takes the world and returns any of these.
+        target: A SQLAlchemy engine, session or sessionmaker; `django.db.connection`; a connection of
+            sqlite3, psycopg, psycopg2 or asyncpg; a path or a URL; `"$NAME"` for one in an environment
+            variable; or a function that takes the world and returns any of these. By default, it is whichever
+            database the test writes to.
         fixture: The name of a fixture whose value is the target, instead of `target`.
         business: Globs of the tables that hold business state. By default all tables do, except those of
             `journal` and `outbox`.
@@ -126,9 +132,9 @@ def database(
     Raises:
         UsageError: If an argument is invalid. The names of tables and columns are checked in the first run.
     """
-    if (target is None) == (fixture is None):
+    if target is not None and fixture is not None:
         raise UsageError(
-            "database() needs either a target or fixture=",
+            "database() takes either a target or fixture=, not both",
             advice='Write database(engine) or database(fixture="engine").',
         )
     if not _NAME.fullmatch(str(name)) or name == "tools":

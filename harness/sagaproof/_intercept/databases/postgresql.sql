@@ -5,8 +5,7 @@ GRANT USAGE ON SCHEMA sagaproof TO PUBLIC;
 CREATE UNLOGGED TABLE sagaproof.log (id bigserial, relation regclass, old text, new text);
 
 CREATE VIEW sagaproof.tables AS
-SELECT c.oid::regclass AS relation,
-    CASE WHEN pg_table_is_visible(c.oid) THEN c.relname ELSE n.nspname || '.' || c.relname END AS name
+SELECT c.oid::regclass AS relation
 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 WHERE c.relkind IN ('r', 'p') AND NOT c.relispartition
     AND n.nspname NOT LIKE 'pg\_%' AND n.nspname NOT IN ('information_schema', 'sagaproof')
@@ -43,6 +42,13 @@ BEGIN
         RETURN NULL;
     END IF;
     RETURN (SELECT json_agg(json_build_array(relation::oid::bigint, old, new) ORDER BY id) FROM pg_temp.sagaproof_pending);
+END $$;
+
+CREATE FUNCTION sagaproof.forget() RETURNS void LANGUAGE plpgsql SECURITY DEFINER AS $$
+BEGIN
+    IF to_regclass('pg_temp.sagaproof_pending') IS NOT NULL THEN
+        DELETE FROM pg_temp.sagaproof_pending;
+    END IF;
 END $$;
 
 CREATE FUNCTION sagaproof.watch() RETURNS void LANGUAGE plpgsql SECURITY DEFINER AS $$

@@ -8,147 +8,178 @@ failures.
 from __future__ import annotations
 
 import json
-import os
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
+from functools import cache
 from pathlib import Path
 from typing import Any, Final
 
-import psycopg
-from psycopg import errors, pq
-from psycopg.conninfo import conninfo_to_dict, make_conninfo
-from psycopg.rows import dict_row
-
 from sagaproof._intercept.databases.backend import Backend, TableSchema, never_committed, quoted, statement
 from sagaproof._intercept.databases.declaration import DatabaseSpec
-from sagaproof._intercept.socket_addresses import is_loopback
+from sagaproof._intercept.databases.postgresql_link import (
+    Link,
+    is_local,
+    link_of,
+    local_parameters,
+    own_link_type,
+)
 
-__all__ = ["CHANGES_SCHEMA", "PostgresqlBackend", "require_local", "run"]
+__all__ = ["CHANGES_SCHEMA", "NOT_LOCKED", "PostgresqlBackend"]
 
 CHANGES_SCHEMA: Final = frozenset({"create", "alter", "drop"})
 
+NOT_LOCKED: Final = "55P03"
+_NOT_ALLOWED: Final = "42501"
+
+_SERVER: Final = "SELECT extract(epoch FROM pg_postmaster_start_time())::text || ' ' || current_database()"
+
 _TABLES: Final = """
-SELECT json_agg(json_build_array(relation::oid::bigint, name, relation::text, sagaproof.key(relation), (
+SELECT json_agg(json_build_array(oid::bigint, name, oid::regclass::text, (
+    SELECT json_agg(attname ORDER BY array_position(indkey::int2[], attnum))
+    FROM pg_index JOIN pg_attribute ON attrelid = indrelid AND attnum = ANY(indkey)
+    WHERE indrelid = tables.oid AND indisprimary
+), (
     SELECT json_agg(attname ORDER BY attnum) FROM pg_attribute
-    WHERE attrelid = relation AND attnum > 0 AND NOT attisdropped
-)) ORDER BY name) FROM sagaproof.tables
+    WHERE attrelid = tables.oid AND attnum > 0 AND NOT attisdropped
+)) ORDER BY name)::text FROM (
+    SELECT c.oid,
+        CASE WHEN pg_table_is_visible(c.oid) THEN c.relname ELSE nspname || '.' || c.relname END AS name
+    FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+    WHERE c.relkind IN ('r', 'p') AND NOT c.relispartition
+        AND nspname NOT LIKE 'pg\\_%' AND nspname NOT IN ('information_schema', 'sagaproof')
+        AND NOT EXISTS (SELECT FROM pg_depend WHERE objid = c.oid AND deptype = 'e')
+) tables
 """
 
 _SEQUENCES: Final = """
-SELECT format('%I.%I', schemaname, sequencename), coalesce(last_value, start_value), last_value IS NOT NULL
-FROM pg_sequences WHERE schemaname <> 'sagaproof' AND schemaname NOT LIKE 'pg\\_%'
+SELECT json_object_agg(
+    format('%I.%I', schemaname, sequencename),
+    json_build_array(coalesce(last_value, start_value), last_value IS NOT NULL)
+)::text FROM pg_sequences WHERE schemaname <> 'sagaproof' AND schemaname NOT LIKE 'pg\\_%'
 """
 
-_SERVER: Final = "SELECT extract(epoch FROM pg_postmaster_start_time())"
-_PARAMETERS: Final = frozenset(one.keyword.decode() for one in pq.Conninfo.get_defaults())
-_SUCCESS: Final = frozenset({pq.ExecStatus.COMMAND_OK, pq.ExecStatus.TUPLES_OK})
+_COLUMN_OF_SEQUENCE: Final = """
+SELECT (
+    SELECT format('SELECT max(%I)::text FROM %s', attname, attrelid::regclass)
+    FROM pg_depend JOIN pg_attribute ON attrelid = refobjid AND attnum = refobjsubid
+    WHERE classid = 'pg_class'::regclass AND objid = {}::regclass AND deptype IN ('a', 'i') LIMIT 1
+)
+"""
+
+_OTHERS_WRITE: Final = """
+SELECT EXISTS (
+    SELECT FROM pg_locks JOIN pg_stat_activity USING (pid)
+    WHERE locktype = 'relation' AND datname = current_database() AND state LIKE 'idle in transaction%'
+        AND mode NOT IN ('AccessShareLock', 'RowShareLock')
+)::text
+"""
 
 
-def run(connection: Any, sql: str) -> str | None:
-    """Execute statements without the driver's bookkeeping, and return the first value of the result."""
-    result = connection.pgconn.exec_(sql.encode(connection.info.encoding))
-    if result.status not in _SUCCESS:
-        raise errors.error_from_result(result, encoding=connection.info.encoding)
-    value = result.get_value(0, 0) if result.ntuples else None
-    return None if value is None else str(value.decode(connection.info.encoding))
+@cache
+def _definitions() -> str:
+    return Path(__file__).with_name("postgresql.sql").read_text(encoding="utf-8")
 
 
-def require_local(spec: DatabaseSpec, conninfo: str, parameters: Mapping[str, Any]) -> str:
-    """Return a connection string, or raise `UsageError` if it may lead to another machine."""
-    given = {name: value for name, value in parameters.items() if name in _PARAMETERS and value}
-    known = conninfo_to_dict(conninfo, **given)
-    service, *hosts = (
-        str(known.get(name) or os.environ.get(f"PG{name.upper()}", ""))
-        for name in ("service", "host", "hostaddr")
-    )
-    remote = [host for host in ",".join(hosts).split(",") if not _is_local(host)]
-    if remote or service:
-        raise spec.error(
-            f"the database on {remote[0]} is not local"
-            if remote
-            else f"the service {service!r} may not be local",
-            "sagaproof writes to it and resets it. Use a test database on localhost or a Unix socket.",
-        )
-    return make_conninfo("", **known)
-
-
-def _is_local(host: str) -> bool:
-    return not host or host.startswith(("/", "@")) or is_loopback(host)
+def _literal(text: str) -> str:
+    return "'" + text.replace("'", "''") + "'"
 
 
 class PostgresqlBackend(Backend):
-    """A database on a local server. `names` has the name of each table by its oid."""
+    """A database on a local server. `names` has the name of each table by its oid.
 
-    def __init__(self, spec: DatabaseSpec, conninfo: str, parameters: Mapping[str, Any]) -> None:
-        super().__init__(spec)
-        self._conninfo = require_local(spec, conninfo, parameters)
-        self._connection = self._connect()
+    `has_triggers` is false if a transaction of the test has kept the harness's connection from adding them.
+    """
+
+    def __init__(
+        self, spec: DatabaseSpec, conninfo: str, parameters: Mapping[str, Any], enclosed: Any = None
+    ) -> None:
+        super().__init__(spec, enclosed)
+        self._parameters = local_parameters(spec, conninfo, parameters)
+        self._link = self._connect()
         self._schema: dict[str, TableSchema] | None = None
         self._quoted: dict[str, str] = {}
         self.names: dict[int, str] = {}
         try:
-            self.identity = (run(self._connection, _SERVER), self._connection.info.dbname)
-            self._prepare()
-            self._sequences = self._connection.execute(_SEQUENCES).fetchall()
-            self.schema()
+            self.identity = self._link.value(_SERVER)
+            self.has_triggers = enclosed is None and self._link.value(_OTHERS_WRITE) == "false"
+            if self.has_triggers:
+                self._prepare()
+                self._sequences = _sequences(self._link)
         except BaseException:
-            self._connection.close()
+            self._link.close()
             raise
 
-    def _connect(self) -> psycopg.Connection[Any]:
-        connection = psycopg.connect(self._conninfo, autocommit=True)
-        run(connection, "SET lock_timeout = '2s'; SET synchronous_commit = off")
-        return connection
+    def _connect(self) -> Link:
+        link = own_link_type(self.spec).connect(self._parameters)
+        link.run("SET lock_timeout = '2s'; SET synchronous_commit = off; SET client_min_messages = warning")
+        return link
 
     def _prepare(self) -> None:
-        connection = self._connection
+        link = self._link
         try:
-            run(connection, "SET session_replication_role = replica; RESET session_replication_role")
-        except errors.InsufficientPrivilege as error:
-            user = quoted(connection.info.user)
+            link.run("SET session_replication_role = replica; RESET session_replication_role")
+        except link.errors as error:
+            if link.sqlstate(error) != _NOT_ALLOWED:
+                raise
+            user = quoted(str(link.value("SELECT current_user::text")))
             raise self.spec.error(
                 f"the user {user} may not turn foreign keys off, which a reset needs",
                 f"Connect as a superuser, or run: GRANT SET ON PARAMETER session_replication_role TO {user}",
             ) from error
-        if run(connection, "SELECT to_regclass('sagaproof.log')") is None:
-            run(connection, Path(__file__).with_name("postgresql.sql").read_text(encoding="utf-8"))
         with self._unlocked():
-            run(connection, "SELECT sagaproof.watch(); DELETE FROM sagaproof.log")
+            _install(link)
+            link.run("DELETE FROM sagaproof.log")
+
+    def install_through(self, link: Link) -> None:
+        """Add what is missing inside the transaction of a test, which also removes it again."""
+        _install(link)
+        link.run("SELECT sagaproof.forget()")
+        self._read_schema(link)
 
     @contextmanager
     def _unlocked(self) -> Iterator[None]:
         try:
             yield
-        except errors.LockNotAvailable as error:
+        except self._link.errors as error:
+            if self._link.sqlstate(error) != NOT_LOCKED:
+                raise
             raise never_committed(
                 self.spec, "another connection of the test has an open transaction"
             ) from error
 
-    def schema(self, connection: Any = None) -> Mapping[str, TableSchema]:
+    def _reader(self) -> Link:
+        """Return the link that sees the rows of the test."""
+        link = link_of(self.enclosed)
+        return link if link is not None and link.in_transaction else self._link
+
+    def schema(self, connection: Any = None) -> Mapping[str, TableSchema]:  # noqa: ARG002
         """Return the tables. One outside the search path is named `schema.table`."""
-        if self._schema is None:
-            tables = json.loads(run(connection or self._connection, _TABLES) or "[]")
-            self._schema = {
-                name: TableSchema(tuple(columns or ()), tuple(key or ()))
-                for _, name, _, key, columns in tables
-            }
-            self.names = {oid: name for oid, name, *_ in tables}
-            self._quoted = {name: text for _, name, text, *_ in tables}
+        return self._read_schema(self._link) if self._schema is None else self._schema
+
+    def _read_schema(self, link: Link) -> dict[str, TableSchema]:
+        tables = json.loads(link.value(_TABLES) or "[]")
+        self._schema = {
+            name: TableSchema(tuple(columns or ()), tuple(key or ())) for _, name, _, key, columns in tables
+        }
+        self.names = {oid: name for oid, name, *_ in tables}
+        self._quoted = {name: text for _, name, text, *_ in tables}
         return self._schema
 
-    def watch_new_tables(self, connection: Any) -> None:
-        """Note that a statement on this connection has changed the schema."""
-        run(connection, "SELECT sagaproof.watch()")
-        self._schema = None
-        self.schema(connection)
+    def watch_new_tables(self, link: Link) -> None:
+        """Note that a statement on this link has changed the schema."""
+        _install(link)
+        self._read_schema(link)
 
     def execute(self, sql: str, parameters: Sequence[Any] | Mapping[str, Any]) -> list[dict[str, Any]]:
         """Execute and commit a statement, and return its rows."""
+        link, parsed = self._reader(), statement(sql)
         with self._unlocked():
-            cursor = self._connection.cursor(row_factory=dict_row).execute(sql.encode(), parameters or None)
-            if statement(sql).verb in CHANGES_SCHEMA:
-                self.watch_new_tables(self._connection)
-        return [] if cursor.description is None else cursor.fetchall()
+            rows = link.rows(sql, parameters)
+            if parsed.verb in CHANGES_SCHEMA:
+                self.watch_new_tables(link)
+            elif parsed.writes and link is not self._link:
+                self.install_through(link)  # its rows are not the saga's
+        return rows
 
     def select(self, table: str) -> list[dict[str, Any]]:
         """Return the committed rows of a table, in the order of their keys."""
@@ -157,34 +188,67 @@ class PostgresqlBackend(Backend):
 
     def owns(self, connection: Any) -> bool:
         """Return whether a connection of the user's leads to this database."""
-        if not hasattr(connection, "pgconn") or connection is self._connection or connection.closed:
+        link = link_of(connection)
+        if link is None or self.is_own(connection) or link.pid is None:
             return False
-        if connection.info.dbname != self._connection.info.dbname or not _is_local(connection.info.host):
+        if not is_local(link.parameters().get("host")):
             return False
         # Its server process is one of ours. Asking the connection itself would begin its snapshot.
-        started = f"SELECT backend_start FROM pg_stat_activity WHERE pid = {connection.info.backend_pid:d}"  # noqa: S608
-        return run(self._connection, f"SELECT EXISTS ({started} AND datname = current_database())") == "t"
+        process = f"SELECT FROM pg_stat_activity WHERE pid = {link.pid:d} AND datname = current_database()"
+        return self._link.value(f"SELECT EXISTS ({process})::text") == "true"
 
     def is_own(self, connection: object) -> bool:
         """Return whether a connection is one that only the harness uses."""
-        return connection is self._connection
+        return connection is self._link.connection
 
     def close(self) -> None:
         """Undo the logged changes, newest first, and set the sequences back."""
-        with self._connection as connection, self._unlocked():
-            run(connection, "SET session_replication_role = replica; SELECT sagaproof.undo()")
-            before = {name: state for name, *state in self._sequences}
-            for name, *state in connection.execute(_SEQUENCES).fetchall():
-                if name not in before:
-                    run(connection, f"ALTER SEQUENCE {name} RESTART")
-                elif state != before[name]:
-                    connection.execute("SELECT setval(%s, %s, %s)", [name, *before[name]])
+        with closing(self._link) as link, self._unlocked():
+            if not self.has_triggers:
+                return
+            link.run("SET session_replication_role = replica; SELECT sagaproof.undo()")
+            if self.enclosed is not None:  # its rows stay until the test rolls back
+                return
+            for name, state in _sequences(link).items():
+                if name not in self._sequences:
+                    link.run(f"ALTER SEQUENCE {name} RESTART")
+                elif state != self._sequences[name]:
+                    _set_sequence(link, name, *self._sequences[name])
+
+    def rewind_ids(self, earlier: Any) -> Any:
+        """Set back each sequence whose later ids are in no row."""
+        with suppress(*self._link.errors), closing(self._connect()) as link:  # a fixture may have dropped it
+            now = _sequences(link)
+            for name, (last, is_called) in (earlier or {}).items():
+                if now.get(name) not in (None, [last, is_called]):
+                    query = link.value(_COLUMN_OF_SEQUENCE.format(_literal(name)))
+                    if query is None:
+                        is_unused = self.enclosed is not None
+                    else:
+                        is_unused = int(link.value(query) or last - 1) < last + is_called
+                    if is_unused:
+                        _set_sequence(link, name, last, is_called)
+            return {**now, **(earlier or {})}
+        return earlier
 
     def uninstall(self) -> None:
         """Drop the schema `sagaproof`, and with it the triggers."""
-        try:
-            connection = self._connect()
-        except psycopg.OperationalError:  # a fixture has dropped the database
-            return
-        with connection, suppress(errors.LockNotAvailable):
-            run(connection, "SET client_min_messages = warning; DROP SCHEMA IF EXISTS sagaproof CASCADE")
+        # A fixture may have dropped the database, or may still hold its locks.
+        with suppress(*self._link.errors), closing(self._connect()) as link:
+            link.run("DROP SCHEMA IF EXISTS sagaproof CASCADE")
+
+
+def _install(link: Link) -> None:
+    if link.value("SELECT to_regclass('sagaproof.log')::text") is None:
+        link.run(_definitions())
+    link.run("SELECT sagaproof.watch()")
+
+
+def _sequences(link: Link) -> dict[str, list[Any]]:
+    """Return the last value of each sequence, and whether it has been handed out."""
+    found: dict[str, list[Any]] = json.loads(link.value(_SEQUENCES) or "{}")
+    return found
+
+
+def _set_sequence(link: Link, name: str, last: int, is_called: bool) -> None:  # noqa: FBT001
+    link.run(f"SELECT setval({_literal(name)}, {last:d}, {is_called})")

@@ -2,29 +2,43 @@
 
 from __future__ import annotations
 
+import sqlite3
 from collections.abc import Callable, Hashable, Iterator
 from contextlib import ExitStack, contextmanager
 from importlib import import_module
 from threading import current_thread
 from types import ModuleType
-from typing import Any, Final, Self
+from typing import Any, Final, NoReturn, Self
 
 from sagaproof._inject.gate import Gate
 from sagaproof._intercept.databases.aiosqlite import ask_about
-from sagaproof._intercept.databases.backend import Backend, never_committed
+from sagaproof._intercept.databases.backend import Backend, never_committed, statement
+from sagaproof._intercept.databases.bookkeeping import is_bookkeeping
+from sagaproof._intercept.databases.django_atomic import DjangoBlocks, close_thread_connections
+from sagaproof._intercept.databases.postgresql_link import DRIVERS, driver_of
+from sagaproof._intercept.databases.sqlalchemy_sessions import JoinedSessions
 from sagaproof._intercept.databases.system import Database
-from sagaproof._intercept.databases.targets import backend_of, close_thread_connections, forget_commit_hooks
+from sagaproof._intercept.databases.targets import backend_behind, backend_of
 from sagaproof._intercept.databases.transactions import Watched
 from sagaproof._intercept.forwarding import is_forwarding
 from sagaproof._model.event import Applied
+from sagaproof._sandbox.interrupts import SagaStopped
 from sagaproof._sandbox.patching import ImportWatcher
 from sagaproof._wire.normalize import Normalizer
 from sagaproof._world.world import World
+from sagaproof.errors import SagaproofError
 
 __all__ = ["Databases"]
 
-_DRIVERS: Final = {"sqlite3": "sqlite", "aiosqlite": "aiosqlite", "psycopg": "postgresql"}
+_DRIVERS: Final = {
+    "sqlite3": "sqlite",
+    "aiosqlite": "aiosqlite",
+    **{driver: f"{driver}_driver" for driver in DRIVERS},
+}
 """For each driver, the module whose `install(library, connections, stack)` intercepts it."""
+
+_DJANGO: Final = ("django.db.transaction", "django.test.testcases")
+_SQLALCHEMY: Final = "sqlalchemy.orm.session"
 
 
 class Databases:
@@ -42,21 +56,36 @@ class Databases:
         self._gate = gate
         self._stack = ExitStack()
         self._is_watching = False
+        self._django = DjangoBlocks(self)
+        self._sessions = JoinedSessions(self)
+        self._automatic = next((database for database in self.all if database.spec.is_automatic), None)
+        self._test: ExitStack | None = None
+        """Closes the backends when the body of the current test ends."""
         self._seen: dict[int, tuple[Any, Watched | None]] = {}
-        self._last: dict[str, Hashable] = {}
+        self._places: dict[int, tuple[Any, tuple[Database, Backend] | None]] = {}
+        self._joined: dict[int, Any] = {}
+        self._previous: list[Backend] = []
         self._used: dict[Hashable, Backend] = {}
+        self._ids: dict[Hashable, Any] = {}
         for database in self.all:
             database.normalizer = normalizer
         if self.all:
             world.uncommitted = self._uncommitted
+            self.all[0].before_run = self._rewind_ids
 
     def __enter__(self) -> Self:
-        def install(library: ModuleType) -> None:
-            import_module(f"{__package__}.{_DRIVERS[library.__name__]}").install(library, self, self._stack)
-
         if self.all:
-            self._stack.enter_context(ImportWatcher(list(_DRIVERS), install))
+            self._stack.enter_context(ImportWatcher([*_DRIVERS, *_DJANGO, _SQLALCHEMY], self._install))
         return self
+
+    def _install(self, library: ModuleType) -> None:
+        name = library.__name__
+        if name in _DJANGO:
+            self._django.install(library, self._stack)
+        elif name == _SQLALCHEMY:
+            self._sessions.install(library, self._stack)
+        else:
+            import_module(f"{__package__}.{_DRIVERS[name]}").install(library, self, self._stack)
 
     def __exit__(self, *exc_info: object) -> None:
         self._stack.close()
@@ -66,30 +95,63 @@ class Databases:
     @contextmanager
     def in_test(self, world: object, fixture: Callable[[str], Any] | None) -> Iterator[None]:
         """Enclose the body of a test. Afterwards, each database has the rows that it had before."""
+        if not self.all:
+            yield
+            return
+        self._django.begin_test()
+        self._sessions.begin_test()
+        self._places, self._joined, self._previous = {}, {}, []
         with ExitStack() as stack:
             for database in self.all:
-                backend = database.backend = backend_of(database.spec, world, fixture)
-                stack.callback(setattr, database, "backend", None)
-                stack.callback(backend.close)
-                self.is_shared |= backend.identity is not None and backend.identity == self._last.get(
-                    database.name
-                )
-                self._last[database.name] = backend.identity
-                self._used[backend.identity] = backend
-            yield
+                database.backends = []
+                stack.callback(setattr, database, "backends", None)
+                if not database.spec.is_automatic:
+                    self._add(database, backend_of(database.spec, world, fixture), stack)
+            self._test = stack
+            try:
+                yield
+            except (SagaproofError, SagaStopped, KeyboardInterrupt, GeneratorExit):
+                raise
+            except BaseException:  # pytest's outcomes are no Exception
+                # The test has passed as it is. Its assertions do not expect the hooks to have run by now.
+                if fixture is None or not self._django.has_run_hooks:
+                    raise
+            finally:
+                self._test = None
+
+    def _add(self, database: Database, backend: Backend, stack: ExitStack) -> None:
+        assert database.backends is not None
+        stack.callback(backend.close)
+        database.backends.append(backend)
+        self.is_shared |= backend.identity is not None and backend.identity in self._used
+        self._used[backend.identity] = backend
+        self._previous.append(backend)
+
+    def _rewind_ids(self) -> None:
+        """Before the fixtures of a run are set up, take back the ids that those of the last run drew."""
+        backends, self._previous = self._previous, []
+        for position, backend in enumerate(backends):
+            key = (position, backend.identity)
+            self._ids[key] = backend.rewind_ids(self._ids.get(key))
 
     @contextmanager
     def watching(self) -> Iterator[None]:
         """Enclose all processes of a saga. After a fault-free run, the declarations are checked."""
         self._is_watching = bool(self.all)
+        self._django.leave_hooks_to_test()
         try:
             yield
         finally:
             self._is_watching = False
         gate = self._gate()
         for database in self.all if not gate.plan else ():
-            assert database.backend is not None
-            database.spec.validate({name: table.columns for name, table in database.backend.schema().items()})
+            tables = {
+                name: table.columns
+                for backend in database.backends or ()
+                for name, table in backend.schema().items()
+            }
+            if database.backends:
+                database.spec.validate(tables)
             if not any(
                 isinstance(one, Applied) and one.effect.system == database.name for one in gate.world.log
             ):
@@ -103,7 +165,7 @@ class Databases:
         """Roll back what a process has left open, as the database does when a connection is lost."""
         self._release(lambda _: True)
         if self.all:
-            forget_commit_hooks()
+            self._django.end_process()
 
     def end_thread(self) -> None:
         """Do the same for a thread that is about to end. No other thread may use its SQLite connections."""
@@ -128,32 +190,107 @@ class Databases:
         """Whether the calling code is part of a saga."""
         return self._is_watching and not is_forwarding()
 
-    def watched(self, connection: Any, make: Callable[[Any, Database, Any, Gate], Watched]) -> Any:
-        """Return the `Watched` of a connection, or None if it is to be left alone."""
+    def is_active(self) -> bool:
+        """Whether statements are of interest: in a saga, or while databases are still to be found."""
+        is_looking = self._automatic is not None and self._test is not None
+        return (self._is_watching or is_looking) and not is_forwarding()
+
+    def is_in_test(self) -> bool:
+        """Whether the body of a test is running."""
+        return self._test is not None
+
+    def is_fault_free(self) -> bool:
+        """Whether the current run has no faults."""
+        return not self._gate().plan
+
+    def refuse_shared_transaction(self) -> NoReturn:
+        """Raise because the transaction of the test has outlived the previous run, and with it its rows."""
+        error = self.all[0].spec.error(
+            "the transaction of the test is not rolled back between runs",
+            "Begin it, or a savepoint in it, in a function-scoped fixture, and roll it back there.",
+        )
+        self._gate().world.error = self._gate().world.error or error
+        raise error
+
+    def require_alive(self) -> None:
+        """Raise if the calling code belongs to a process that has crashed."""
+        if self.is_watching():
+            self._gate().actor.process.raise_if_dead()
+
+    def watched(
+        self, connection: Any, make: Callable[[Any, Database, Any, Gate], Watched], sql: str = ""
+    ) -> Any:
+        """Return the `Watched` of a connection that is about to execute `sql`, or None to leave it alone."""
+        if self._automatic is not None and sql and self.is_active():
+            self._adopt(self._automatic, connection, sql)
         if not self.is_watching():
             return None
         if id(connection) not in self._seen:
-            database = self._database_of(connection)
-            made = None if database is None else make(connection, database, database.backend, self._gate())
-            self._seen[id(connection)] = (connection, made)
+            place = self._place_of(connection)
+            self._seen[id(connection)] = (connection, place and make(connection, *place, self._gate()))
         if (found := self._seen[id(connection)][1]) is not None:
             found.thread = current_thread()
+            if found.outer is None:
+                found.outer_autocommit = self._autocommit_of(connection)
         return found
 
-    def is_declared(self, connection: object) -> bool:
-        """Whether a connection is known to lead to a declared database."""
-        if self.all and type(connection).__module__.startswith("aiosqlite."):
-            return ask_about(connection, self.is_declared)
-        is_ours = any(one.backend is not None and one.backend.is_own(connection) for one in self.all)
-        if is_ours or not self.all:
-            return is_ours
-        seen = self._seen.get(id(connection))
-        return self._database_of(connection) is not None if seen is None else seen[1] is not None
+    def _adopt(self, database: Database, connection: Any, sql: str) -> None:
+        """Take a database over before the first write to it. Between concurrent sagas, reads matter too."""
+        if self._test is None or not (statement(sql).writes or self._gate().scheduler.is_active):
+            return
+        if self._place_of(connection) is not None or self._is_own(connection) or is_bookkeeping():
+            return
+        is_enclosed = self._autocommit_of(connection) is not None
+        try:
+            self._add(
+                database, backend_behind(database.spec, connection, is_enclosed=is_enclosed), self._test
+            )
+        except SagaproofError as error:  # the saga might catch it
+            self._gate().world.error = self._gate().world.error or error
+            raise
+        self._places = {key: entry for key, entry in self._places.items() if entry[1] is not None}
+        self._seen = {key: entry for key, entry in self._seen.items() if entry[1] is not None}
 
-    def _database_of(self, connection: Any) -> Database | None:
-        return next(
-            (one for one in self.all if one.backend is not None and one.backend.owns(connection)), None
-        )
+    def _autocommit_of(self, connection: object) -> Callable[[], bool] | None:
+        """Inside the transaction of a test, return what says whether production would commit at once."""
+        return (lambda: False) if id(connection) in self._joined else self._django.autocommit_of(connection)
+
+    def known(self, connection: object) -> Watched | None:
+        """Return the `Watched` of a connection, if the saga has used it."""
+        return self._seen.get(id(connection), (None, None))[1]
+
+    def enclose(self, connection: object) -> bool:
+        """Note that a connection is inside the transaction of the test. Return whether it is declared."""
+        if not self.is_declared(connection):
+            return False
+        self._joined[id(connection)] = connection
+        if (place := self._place_of(connection)) is not None:
+            place[1].enclose(connection)
+        return True
+
+    def is_declared(self, connection: object) -> bool:
+        """Whether a connection leads to a declared database, or to one that its first write would declare."""
+        if not self.all:
+            return False
+        is_async_sqlite = type(connection).__module__.startswith("aiosqlite.")
+        is_supported = is_async_sqlite or isinstance(connection, sqlite3.Connection) or driver_of(connection)
+        if self._automatic is not None and is_supported:
+            return True
+        if is_async_sqlite:
+            return ask_about(connection, self.is_declared)
+        return self._is_own(connection) or self._place_of(connection) is not None
+
+    def _backends(self) -> Iterator[tuple[Database, Backend]]:
+        return ((database, backend) for database in self.all for backend in database.backends or ())
+
+    def _is_own(self, connection: object) -> bool:
+        return any(backend.is_own(connection) for _, backend in self._backends())
+
+    def _place_of(self, connection: Any) -> tuple[Database, Backend] | None:
+        if id(connection) not in self._places:
+            place = next((place for place in self._backends() if place[1].owns(connection)), None)
+            self._places[id(connection)] = (connection, place)
+        return self._places[id(connection)][1]
 
     def _uncommitted(self, saga: int | None) -> tuple[str, ...]:
         return tuple(

@@ -62,9 +62,9 @@ class _Methods:
     def __init__(self, connections: Connections) -> None:
         self._connections = connections
 
-    def _watched(self, connection: sqlite3.Connection) -> _Connection | None:
+    def _watched(self, connection: sqlite3.Connection, sql: str = "") -> _Connection | None:
         try:
-            found: _Connection | None = self._connections.watched(connection, _Connection)
+            found: _Connection | None = self._connections.watched(connection, _Connection, sql)
         except sqlite3.Error:  # it is closed or belongs to another thread, which the original will report
             return None
         return found
@@ -78,7 +78,12 @@ class _Methods:
             )
 
     def statement(self, original: Any, cursor: sqlite3.Cursor, /, *args: Any, **kwargs: Any) -> Any:
-        found = self._watched(cursor.connection) if args and isinstance(args[0], str) and not kwargs else None
+        if not self._connections.is_active() or not args or not isinstance(args[0], str) or kwargs:
+            return original(cursor, *args, **kwargs)
+        # Any statement of a script may write.
+        found = self._watched(
+            cursor.connection, "INSERT" if original.__name__ == "executescript" else args[0]
+        )
         try:
             if found is None:
                 return original(cursor, *args, **kwargs)
@@ -90,7 +95,7 @@ class _Methods:
     def through_cursor(
         self, original: Any, connection: sqlite3.Connection, /, *args: Any, **kwargs: Any
     ) -> Any:
-        if not self._connections.is_watching():
+        if not self._connections.is_active():
             return original(connection, *args, **kwargs)
         try:
             return getattr(sqlite3.Connection.cursor(connection), original.__name__)(*args, **kwargs)
@@ -127,6 +132,7 @@ class _Connection(Watched):
     ) -> None:
         super().__init__(connection, database, backend, gate)
         self._in_own_thread = getattr(caller.get(), "in_thread", lambda function: function())
+        self.waits_for_locks = caller.get() is not None
         self._touched: dict[tuple[str, tuple[Any, ...]], dict[str, Any] | None] = {}
         self._values: list[Any] = []
         self._triggers: dict[str, list[str]] = {}
@@ -144,10 +150,21 @@ class _Connection(Watched):
         except sqlite3.ProgrammingError:
             return False
 
+    def run(self, sql: str) -> None:
+        run(self.connection, sql)
+        if sql.startswith("ROLLBACK"):
+            self._installed.clear()
+
+    def prepare_outer(self) -> None:
+        if not self.in_transaction:  # sqlite3 begins one only before a write
+            self.run("BEGIN")
+        self._first_savepoint = None
+
     # Statements
 
     def execute(self, original: Callable[..., T], cursor: sqlite3.Cursor, sql: str, /, *parameters: Any) -> T:
         parsed, send = statement(sql), partial(original, cursor, sql, *parameters)
+        self.find_outer()
         if not self.in_transaction:
             self._forget()
             self._first_savepoint = parsed.words[-1] if parsed.verb == "savepoint" else None
@@ -158,13 +175,35 @@ class _Connection(Watched):
             return self.end(send)
         if parsed.verb == "rollback":
             self._installed.clear()
-            return send()
+            return self.in_outer(parsed, send)
         takes_lock = parsed.verb == "begin" and not {"immediate", "exclusive"}.isdisjoint(parsed.words)
         is_step = self.before(parsed, takes_lock=takes_lock)
+        if self.outer is not None:
+            return self._execute_inner(parsed, sql, cursor, send)
         if parsed.writes and self._commits_by_itself(parsed):
             return self._autocommit(parsed, sql, cursor, send)
         result = self._send(parsed, sql, send)
         self._has_read |= is_step
+        return result
+
+    def _execute_inner(self, parsed: Statement, sql: str, cursor: sqlite3.Cursor, send: Callable[[], T]) -> T:
+        """Execute a statement inside the transaction of a test."""
+
+        def discard() -> None:
+            cursor.fetchall()  # unread rows of RETURNING would keep the statement running
+            self.roll_back()
+
+        assert self.outer is not None
+        if parsed.verb == "select":
+            return send()
+        if parsed.savepoint is not None or not self.outer.is_autocommit():
+            return self.in_outer(parsed, partial(self._send, parsed, sql, send))
+        try:
+            result = self.in_outer(parsed, partial(self._send, parsed, sql, send))
+        except BaseException:
+            self.roll_back()
+            raise
+        self.commit_inner(discard)
         return result
 
     def executemany(self, original: Callable[..., T], cursor: sqlite3.Cursor, sql: str, rows: Any, /) -> T:
@@ -241,6 +280,7 @@ class _Connection(Watched):
 
     def end(self, send: Callable[[], T]) -> T:
         """Commit."""
+        self.outer = None
         if not self.in_transaction:
             return send()
         result = self.commit(partial(self._when_unlocked, send, may_wait=True), self.roll_back)
@@ -336,11 +376,16 @@ class _Connection(Watched):
         return error
 
     def roll_back(self) -> None:
-        if self.in_transaction:
+        if self.in_transaction and self.outer is not None:
+            self.outer.roll_back()
+        elif self.in_transaction:
             run(self.connection, "ROLLBACK")
             self._installed.clear()
             if getattr(self.connection, "autocommit", None) is False:  # it is always in a transaction
                 run(self.connection, "BEGIN")
+        self._forget()
+
+    def forget_changes(self) -> None:
         self._forget()
 
     def forget_transaction(self) -> None:

@@ -30,14 +30,17 @@ class Database(System):
         self.name = spec.name  # type: ignore[misc]  # each instance is a system of its own
         super().__init__()
         self.spec = spec
-        self.backend: Backend | None = None
+        self.backends: list[Backend] | None = None
+        """None outside the body of a test. Without a target, there is one for each database written to."""
+        self.before_run: Callable[[], None] = lambda: None
         self.normalizer = Normalizer()
         commit = database_commit(spec.name)
         self._declared = {COMMIT: Declared(commit, dict, "", 200, {}, frozenset(), takes_if_match=False)}
 
     def rows(self, table: str, /, **where: object) -> list[dict[str, Any]]:
         """Return the committed rows of a table, as dicts, whose columns have the given values."""
-        backend = self._open()
+        backends = self._open()
+        backend = next((backend for backend in backends if table in backend.schema()), backends[0])
         schema = backend.schema()
         if table not in schema:
             raise self.spec.error(f"there is no table {table!r}", suggest(table, schema))
@@ -49,20 +52,26 @@ class Database(System):
 
     def execute(self, sql: str, parameters: Sequence[Any] | Mapping[str, Any] = ()) -> list[dict[str, Any]]:
         """Execute and commit one statement on a connection of its own, and return its rows as dicts."""
-        return self._open().execute(sql, parameters)
+        return self._open()[0].execute(sql, parameters)
 
-    def _open(self) -> Backend:
-        if self.backend is None:
+    def _open(self) -> list[Backend]:
+        if self.backends is None:
             raise self.spec.error(
                 f"world.{self.name} is not available outside the body of an explored test",
                 "In a fixture, use your own connection.",
             )
-        return self.backend
+        if not self.backends:
+            raise self.spec.error(
+                f"world.{self.name} is used before the test has written to any database",
+                "Pass a target, as in database(engine).",
+            )
+        return self.backends
 
     def reset(self) -> None:
         """Forget the ids of the previous run. Its rows were restored when it ended."""
         super().reset()
         self.normalizer.reset()
+        self.before_run()
 
     def handle(self, delivery: Delivery) -> Handled:
         """Record a commit that has been made. `delivery.request` has its changes, or None if it failed."""

@@ -6,19 +6,22 @@ import os
 import sqlite3
 import sys
 from collections.abc import Callable, Mapping
-from importlib.util import find_spec
+from contextlib import closing
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import unquote
 
 from sagaproof._intercept.databases.backend import Backend, never_committed
 from sagaproof._intercept.databases.declaration import DatabaseSpec
+from sagaproof._intercept.databases.django_atomic import django_connections
+from sagaproof._intercept.databases.postgresql_backend import PostgresqlBackend
+from sagaproof._intercept.databases.postgresql_link import DRIVERS, link_of, local_parameters
 from sagaproof._intercept.databases.sqlite_backend import SqliteBackend
 from sagaproof.errors import SagaproofError
 
-__all__ = ["backend_of", "close_thread_connections", "forget_commit_hooks"]
+__all__ = ["backend_behind", "backend_of"]
 
-_SUPPORTED: Final = "Use SQLite (sqlite3 or aiosqlite) or PostgreSQL with psycopg 3."
+_SUPPORTED: Final = "Use SQLite (sqlite3 or aiosqlite) or PostgreSQL (psycopg, psycopg2 or asyncpg)."
 _USE_A_FILE: Final = "Put it in a file, for example below tmp_path."
 _IN_TRANSACTION: Final = "the test begins inside a transaction"
 
@@ -44,28 +47,22 @@ def backend_of(spec: DatabaseSpec, world: object, fixture: Callable[[str], Any] 
         ) from error
 
 
-def close_thread_connections() -> None:
-    """Close the connections that Django has opened for the calling thread."""
-    for connection in _django_connections():
-        connection.close()
+def backend_behind(spec: DatabaseSpec, connection: Any, *, is_enclosed: bool) -> Backend:
+    """Connect to the database that a driver's connection leads to."""
+    link = link_of(connection)
+    if link is not None:
+        return _postgresql(spec, "", link.parameters(), connection if is_enclosed else None)
+    aliases = [wrapper.alias for wrapper in django_connections() if wrapper.connection is connection]
 
+    def shares_memory(other: object) -> bool:
+        return any(sys.modules["django.db"].connections[alias].connection is other for alias in aliases)
 
-def forget_commit_hooks() -> None:
-    """Drop the `on_commit` callbacks that Django keeps if a crash interrupts a commit."""
-    for connection in _django_connections():
-        if not connection.in_atomic_block:
-            connection.run_on_commit = []
-
-
-def _django_connections() -> list[Any]:
-    if "django.db" not in sys.modules or not sys.modules["django.conf"].settings.configured:
-        return []
-    return list(sys.modules["django.db"].connections.all(initialized_only=True))
+    return SqliteBackend.of(spec, connection, shares_memory, is_enclosed=is_enclosed)
 
 
 def _package(value: object) -> str:
     packages = (base.__module__.partition(".")[0] for base in type(value).__mro__)
-    return next((one for one in packages if one in {"django", "sqlalchemy", "psycopg"}), "")
+    return next((one for one in packages if one in {"django", "sqlalchemy", *DRIVERS}), "")
 
 
 def _is_function(target: object) -> bool:
@@ -79,13 +76,12 @@ def _backend(spec: DatabaseSpec, target: Any) -> Backend:
         if target.in_transaction:
             raise never_committed(spec, _IN_TRANSACTION)
         return SqliteBackend.of(spec, target)
-    of_package = {"django": _of_django, "sqlalchemy": _of_sqlalchemy, "psycopg": _of_psycopg}.get(
-        _package(target)
-    )
+    openers = {"django": _of_django, "sqlalchemy": _of_sqlalchemy, **dict.fromkeys(DRIVERS, _of_driver)}
+    of_package = openers.get(_package(target))
     if of_package is None:
         raise spec.error(
             f"a {type(target).__name__} is not a database",
-            "Pass a SQLAlchemy engine or session, django.db.connection, a sqlite3 or psycopg connection, "
+            "Pass a SQLAlchemy engine or session, django.db.connection, a connection of a driver, "
             "a path or a URL.",
         )
     return of_package(spec, target)
@@ -102,7 +98,7 @@ def _of_text(spec: DatabaseSpec, text: str) -> Backend:
         return _of_path_or_dsn(spec, text)
     if engine == "sqlite" and driver in {"", "pysqlite", "aiosqlite"}:
         return _of_file(spec, unquote(rest[1:].partition("?")[0]))
-    if engine in {"postgresql", "postgres"} and driver in {"", "psycopg", "psycopg_async"}:
+    if engine in {"postgresql", "postgres"} and driver in {"", "psycopg_async", *DRIVERS}:
         return _postgresql(spec, f"postgresql://{rest}")
     raise spec.error(f"{scheme} is not supported", _SUPPORTED)
 
@@ -118,41 +114,28 @@ def _of_file(spec: DatabaseSpec, name: str) -> Backend:
     return SqliteBackend(spec, Path(name))
 
 
-def _postgresql(spec: DatabaseSpec, conninfo: str = "", parameters: Mapping[str, Any] = {}) -> Backend:
-    if find_spec("psycopg") is None:
-        raise spec.error(
-            "PostgreSQL needs psycopg 3, which is not installed", "Install it: pip install psycopg"
-        )
-    from sagaproof._intercept.databases.postgresql_backend import PostgresqlBackend  # noqa: PLC0415  # optional
-
-    return PostgresqlBackend(spec, conninfo, parameters)
+def _postgresql(
+    spec: DatabaseSpec, conninfo: str = "", parameters: Mapping[str, Any] = {}, enclosed: Any = None
+) -> Backend:
+    return PostgresqlBackend(spec, conninfo, parameters, enclosed)
 
 
-def _of_psycopg(spec: DatabaseSpec, connection: Any) -> Backend:
-    if not hasattr(connection, "pgconn"):
+def _of_driver(spec: DatabaseSpec, connection: Any) -> Backend:
+    if link_of(connection) is None:
         raise spec.error(f"a {type(connection).__name__} is not a database", "Pass a connection or a URL.")
-    info = connection.info
-    return _postgresql(spec, info.dsn, {"password": info.password} if info.password else {})
+    return backend_behind(spec, connection, is_enclosed=False)
 
 
 def _of_django(spec: DatabaseSpec, target: Any) -> Backend:
-    connections = sys.modules["django.db"].connections
-    alias = getattr(target, "alias", "default")
-    wrapper = connections[alias]
-    if wrapper.in_atomic_block:
-        raise never_committed(spec, _IN_TRANSACTION)
+    wrapper = sys.modules["django.db"].connections[getattr(target, "alias", "default")]
     driver = wrapper.Database.__name__.partition(".")[0]
-    if driver not in {"sqlite3", "psycopg"}:
+    if driver != "sqlite3" and driver not in DRIVERS:
         raise spec.error(f"the driver {driver} is not supported", _SUPPORTED)
-    if driver == "psycopg":
-        from sagaproof._intercept.databases.postgresql_backend import require_local  # noqa: PLC0415  # optional
-
-        require_local(spec, "", wrapper.get_connection_params())
+    if driver in DRIVERS:
+        local_parameters(spec, "", wrapper.get_connection_params())
     # pytest-django refuses this unless the test has asked for its test database.
     wrapper.ensure_connection()
-    if driver == "psycopg":
-        return _of_psycopg(spec, wrapper.connection)
-    return SqliteBackend.of(spec, wrapper.connection, lambda other: connections[alias].connection is other)
+    return backend_behind(spec, wrapper.connection, is_enclosed=wrapper.in_atomic_block)
 
 
 def _of_sqlalchemy(spec: DatabaseSpec, target: Any) -> Backend:
@@ -160,23 +143,20 @@ def _of_sqlalchemy(spec: DatabaseSpec, target: Any) -> Backend:
     bind = target.kw.get("bind") if hasattr(target, "kw") else getattr(target, "bind", target)
     if bind is None or not hasattr(bind, "engine"):
         raise spec.error(f"the {type(target).__name__} is not bound to an engine", "Pass the engine.")
-    if hasattr(bind, "in_transaction") and bind.in_transaction():
-        raise never_committed(spec, _IN_TRANSACTION)
     engine = getattr(bind.engine, "sync_engine", bind.engine)
     url, dialect = engine.url, engine.dialect
-    if dialect.driver not in {"pysqlite", "aiosqlite", "psycopg"}:
+    if dialect.driver not in {"pysqlite", "aiosqlite", *DRIVERS}:
         raise spec.error(f"the driver {dialect.driver} is not supported", _SUPPORTED)
-    if dialect.driver == "psycopg":
-        from sagaproof._intercept.databases.postgresql_backend import require_local  # noqa: PLC0415  # optional
-
-        parameters = dialect.create_connect_args(url)[1]
-        require_local(spec, "", parameters)
+    if dialect.driver in DRIVERS:
+        parameters = local_parameters(spec, "", dialect.create_connect_args(url)[1])
         if dialect.is_async:
             return _postgresql(spec, "", parameters)
     elif dialect.is_async or (url.database not in {None, "", ":memory:"} and "uri" not in url.query):
         return _of_file(spec, url.database or "")
-    pooled = engine.raw_connection()  # it also reflects connect_args= and creator=
-    try:
-        return _backend(spec, pooled.driver_connection)
-    finally:
-        pooled.close()
+    # Returning the only connection of a pool would roll back the transaction of the test.
+    if hasattr(bind, "in_transaction"):
+        return backend_behind(spec, bind.connection.driver_connection, is_enclosed=False)
+    if isinstance(engine.pool, sys.modules["sqlalchemy.pool"].StaticPool):
+        return backend_behind(spec, engine.pool.connection.driver_connection, is_enclosed=False)
+    with closing(engine.raw_connection()) as pooled:  # it also reflects connect_args= and creator=
+        return backend_behind(spec, pooled.driver_connection, is_enclosed=False)

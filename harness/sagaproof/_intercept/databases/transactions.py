@@ -9,6 +9,7 @@ from typing import Any, Final, Protocol, TypeVar
 
 from sagaproof._inject.gate import Gate
 from sagaproof._intercept.databases.backend import Backend, RowChange, Statement, in_caller
+from sagaproof._intercept.databases.outer_transaction import OuterTransaction
 from sagaproof._intercept.databases.system import Database
 from sagaproof._intercept.interceptors import tagged
 from sagaproof._model.fault import Application
@@ -32,6 +33,9 @@ class Watched(ABC):
     is_of_one_thread = False
     """Whether no other thread can use the connection."""
 
+    waits_for_locks = False
+    """Whether the harness waits for locks in its place even without concurrent sagas."""
+
     def __init__(self, connection: Any, database: Database, backend: Backend, gate: Gate) -> None:
         self.connection = connection
         self.database = database
@@ -39,6 +43,9 @@ class Watched(ABC):
         self.gate = gate
         self.written: dict[str, None] = {}
         self.saga = 0
+        self.outer: OuterTransaction | None = None
+        self.outer_autocommit: Callable[[], bool] | None = None
+        """Is set for a connection inside the transaction of a test. See `OuterTransaction`."""
         self.thread = threading.current_thread()
 
     @property
@@ -62,12 +69,63 @@ class Watched(ABC):
     def error(self, *, is_committed: bool) -> Exception:
         """Return what the driver raises for a commit that failed, or whose outcome it does not know."""
 
+    @abstractmethod
+    def run(self, sql: str) -> None:
+        """Execute a statement of the harness."""
+
+    @abstractmethod
+    def prepare_outer(self) -> None:
+        """Prepare to capture changes in the transaction of a test, which the driver may not have begun."""
+
+    @abstractmethod
+    def forget_changes(self) -> None:
+        """Note that the changes so far count as committed, although the transaction goes on."""
+
+    def find_outer(self) -> None:
+        """Before a statement, recognize the transaction of a test. `roll_back` then leaves it open."""
+        if not self.in_transaction:
+            self.outer = None
+        if self.outer is None and self.outer_autocommit is not None:
+            self.backend.enclose(self.connection)
+            self.prepare_outer()
+            self.outer = OuterTransaction(self.run, self.outer_autocommit)
+
+    def in_outer(self, parsed: Statement, send: Callable[[], T]) -> T:
+        """Send a statement, and keep track of the savepoints inside the transaction of a test."""
+        if self.outer is None:
+            return send()
+        self.outer.before(parsed)
+        result = send()
+        self.outer.after(parsed)
+        return result
+
+    def commit_inner(self, discard: Callable[[], object] | None = None) -> None:
+        """Inside the transaction of a test, make what would be a commit in production."""
+
+        def apply() -> None:
+            assert self.outer is not None
+            self.forget_changes()
+            self.outer.commit()
+
+        if self.outer is not None and self.in_transaction:
+            self.commit(apply, discard or self.roll_back, is_step=False)
+
     def before(self, parsed: Statement, *, takes_lock: bool = False) -> bool:
         """Let another saga run before a statement that others can notice. Return whether it is one."""
         gate = self.gate
         gate.actor.process.raise_if_dead()
         if gate.closed:
             raise SagaStopped(gate.closed)
+        if not gate.scheduler.is_active and not self.waits_for_locks:
+            return True
+        if self.backend.enclosed is not None and gate.scheduler.is_active:
+            error = self.database.spec.error(
+                "concurrent sagas and early events need a test that really commits",
+                "They cannot share the transaction of the test. With Django, use transactional_db or "
+                "TransactionTestCase. With SQLAlchemy, bind the session to the engine.",
+            )
+            gate.world.error = gate.world.error or error
+            raise error
         tables = self.backend.schema(self.connection)
         if not takes_lock and not parsed.named(tables):
             return False  # such as what a driver sends once per connection
@@ -122,8 +180,34 @@ class Watched(ABC):
 class Connections(Protocol):
     """Finds out which connections lead to a declared database."""
 
-    def watched(self, connection: Any, make: Callable[[Any, Database, Any, Gate], Watched]) -> Any:
-        """Return the `Watched` of a connection, or None if it is to be left alone."""
+    def watched(
+        self, connection: Any, make: Callable[[Any, Database, Any, Gate], Watched], sql: str = ""
+    ) -> Any:
+        """Return the `Watched` of a connection that is about to execute `sql`, or None to leave it alone."""
+
+    def known(self, connection: object) -> Watched | None:
+        """Return the `Watched` of a connection, if the saga has used it."""
+
+    def enclose(self, connection: object) -> bool:
+        """Note that a connection is inside the transaction of the test. Return whether it is declared."""
+
+    def is_declared(self, connection: object) -> bool:
+        """Whether a connection leads to a declared database."""
+
+    def refuse_shared_transaction(self) -> None:
+        """Raise because the transaction of the test has outlived the previous run."""
+
+    def require_alive(self) -> None:
+        """Raise if the calling code belongs to a process that has crashed."""
+
+    def is_in_test(self) -> bool:
+        """Whether the body of a test is running."""
+
+    def is_fault_free(self) -> bool:
+        """Whether the current run has no faults."""
+
+    def is_active(self) -> bool:
+        """Whether statements are of interest: in a saga, or while databases are still to be found."""
 
     def is_watching(self) -> bool:
         """Whether the calling code is part of a saga."""
