@@ -92,6 +92,15 @@ def test_block__pivot_before_commit(db):
     mail_inside()
 
 
+@explored(mail_inside, MAIL)
+def test_tagged_statements__pivot_before_commit(db):
+    def tag(execute, sql, *rest):
+        return execute(sql.replace(" ", " /* a tag */ ", 1) + " -- another", *rest)
+
+    with connection.execute_wrapper(tag):
+        mail_inside()
+
+
 def mail_follows_the_row(world):
     return len(world.mail.effects) <= len(world.db.rows("auth_group")) <= 1
 

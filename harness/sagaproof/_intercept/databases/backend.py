@@ -27,11 +27,14 @@ __all__ = [
 T = TypeVar("T")
 
 _COMMENTS: Final = re.compile(r"\A(?:\s|--[^\n]*|/\*.*?\*/|\()*", re.DOTALL)
+_ANY_COMMENT: Final = re.compile(r"--[^\n]*|/\*.*?\*/", re.DOTALL)
+"""Libraries that tag queries put a comment anywhere, even after the first word."""
+
 _WORD: Final = re.compile(r"[\w$]+")
 _TEXT: Final = re.compile(r"'(?:[^']|'')*'")
 _WRITES: Final = frozenset({"insert", "update", "delete", "replace", "merge", "truncate"})
 _SAVEPOINT: Final = re.compile(
-    r"(?:savepoint|(?:release|rollback(?:\s+\w+)?\s+to)(?:\s+savepoint)?)\s+(\"[^\"]+\"|\w+)[\s;]*(?:/\*.*)?",
+    r"(?:savepoint|(?:release|rollback(?:\s+\w+)?\s+to)(?:\s+savepoint)?)\s+(\"[^\"]+\"|\w+)[\s;]*",
     re.IGNORECASE | re.DOTALL,
 )
 _LOCKING_READ: Final = re.compile(r"\bfor\s+(no\s+key\s+)?update\b")
@@ -86,7 +89,7 @@ def statement(sql: str) -> Statement:
     text = _TEXT.sub("''", _COMMENTS.sub("", sql)).lower()
     words = tuple(_WORD.findall(text))
     verbs = _WORD.findall(_LOCKING_READ.sub("", text)) if words[:1] == ("with",) else words[:1]
-    savepoint = _SAVEPOINT.fullmatch(_COMMENTS.sub("", sql))
+    savepoint = _SAVEPOINT.fullmatch(_ANY_COMMENT.sub(" ", sql).strip())
     return Statement(words, not _WRITES.isdisjoint(verbs), savepoint[1] if savepoint else None)
 
 
