@@ -29,6 +29,8 @@ _SETTINGS_BYTES_MAX = 16 * 1024 * 1024
 _MACHINES = "sagaproof._api.machine_results"
 """The module that collects the results of machines. It is loaded with `AgentMachine`."""
 
+_AUDIT = "sagaproof-audit"
+
 _SYSMON_SINCE = (3, 14)
 """From this version on, the default core of coverage.py cannot tell under which plan a line ran."""
 
@@ -77,6 +79,10 @@ def pytest_configure(config: pytest.Config) -> None:
         from sagaproof._plugin.scan import Scan
 
         config.pluginmanager.register(Scan(config), "sagaproof-scan")
+    if config.getoption("saga_audit") or config.getoption("saga_plan") is not None:
+        from sagaproof._audit.plugin import Audit
+
+        config.pluginmanager.register(Audit(config), _AUDIT)
     if _has_options(config) or _is_xdist_controller(config):
         _session(config)
 
@@ -95,7 +101,11 @@ def pytest_pycollect_makeitem(collector: pytest.Collector, obj: object) -> None:
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Read the options and, for a replay, deselect the tests that the plan does not fit."""
-    if _has_options(config) or any(map(_needs_session, items)) or _has_machines(items):
+    is_ordinary = len(items) == 1 and not _needs_session(items[0]) and not _has_machines(items)
+    audit = config.pluginmanager.get_plugin(_AUDIT)
+    if audit is not None and is_ordinary and config.getoption("saga_plan") is not None:
+        audit.replay_in(items[0])  # the plan is one of the audit
+    elif _has_options(config) or any(map(_needs_session, items)) or _has_machines(items):
         _session(config).select(items)
 
 

@@ -318,6 +318,7 @@ SESSION_OPTIONS: Final = (
     Option("write_baseline", Path, "FILE", "Write the problems to FILE as a baseline.", (PYTEST, RUN)),
     # Other modes of the plugin.
     Option("keep", Path, "FILE", "Append a test to FILE for each finding of an AgentMachine.", (PYTEST,)),
+    Option("audit", bool, "", "Run the tests, then inject faults into their external writes.", (PYTEST,)),
     Option("scan", bool, "", "List the tests that make several external writes.", (PYTEST,)),
 )
 """The options that apply to a whole invocation and do not reach `Settings`."""

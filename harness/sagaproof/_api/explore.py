@@ -31,7 +31,7 @@ def explore(body: Callable[P, object], /) -> Callable[P, None]: ...
 def explore(
     *,
     saga: Callable[..., Any] | str | None = None,
-    claim: Callable[[Any], object] | None = None,
+    claim: Callable[..., object] | None = None,
     invariants: Iterable[Callable[[WorldHandle], object]] = (),
     independent: Iterable[str | tuple[str, str]] = (),
     attempts: Mapping[str, int] | None = None,
@@ -55,7 +55,7 @@ def explore(
     /,
     *,
     saga: Callable[..., Any] | str | None = None,
-    claim: Callable[[Any], object] | None = None,
+    claim: Callable[..., object] | None = None,
     invariants: Iterable[Callable[[WorldHandle], object]] = (),
     independent: Iterable[str | tuple[str, str]] = (),
     attempts: Mapping[str, int] | None = None,
@@ -91,7 +91,8 @@ def explore(
             failure. For a web handler, or a route such as "POST /checkout", the saga is the request of the
             test client and its status decides. For a Celery task, it is one message with its retries.
         claim: Translates the result of the saga into a reported outcome, or into True for success and False
-            for failure.
+            for failure. If all its parameters are keyword-only, it gets those arguments of `saga` instead,
+            also after an exception: `lambda *, order: order.status == "paid"`.
         invariants: Functions of the world that must hold at the end of each run. Each returns a bool or a
             message, or asserts.
         independent: Steps whose compensations may run in any order: an operation glob, or a pair of globs

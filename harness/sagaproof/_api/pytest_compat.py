@@ -12,8 +12,9 @@ import unittest
 import warnings
 from collections.abc import Callable, Collection, Generator, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
-from functools import partial
+from functools import partial, wraps
 from importlib import import_module
+from types import MethodType
 from typing import Any, Final
 
 import pytest
@@ -24,13 +25,14 @@ from sagaproof.errors import UsageError
 
 __all__ = [
     "ItemRuns",
+    "PlainRuns",
     "capture_disabled",
     "current_call",
     "fixture_caller_name",
     "is_copy",
+    "keeping_session",
     "per_test_fixtures",
     "plain_failure",
-    "run_copy",
     "uses_our_world",
 ]
 
@@ -69,13 +71,6 @@ def capture_disabled(config: pytest.Config) -> AbstractContextManager[None]:
 def fixture_caller_name() -> str:
     """Return the name of the function that is on the stack while pytest sets up a fixture."""
     return str(_private("fixtures", "call_fixture_func").__name__)
-
-
-def run_copy(item: pytest.Function) -> list[pytest.TestReport]:
-    """Set up, call and tear down a copy of an item without logging, and return the reports."""
-    protocol = _private("runner", "runtestprotocol", "log", "nextitem")
-    # A collector as the next item keeps the wider scopes set up.
-    return list(protocol(_copy_of(item), log=False, nextitem=item.parent))
 
 
 def current_call(body: object) -> TestCall | None:
@@ -233,12 +228,15 @@ class ItemRuns:
         item: Any = self._item
         copy = _copy_of(item)
         copy.stash[_COPY] = True
-        _active_fixtures(copy).update(_active_fixtures(item))
+        self._prepare(copy)
         if not issubclass(item.cls or object, unittest.TestCase):
             # Async plugins would warn that the function is not async; it runs its body itself.
             names = require(require(item, "_fixtureinfo"), "argnames")
             copy.runtest = lambda: copy.obj(**{name: copy.funcargs[name] for name in names})
         return copy
+
+    def _prepare(self, copy: Any) -> None:
+        _active_fixtures(copy).update(_active_fixtures(self._item))
 
     def _phase(self, when: Any, errors: list[BaseException], **arguments: Any) -> None:
         """Run one phase. Plugins get a report of it, without the error, which would be slow to format."""
@@ -257,7 +255,7 @@ class ItemRuns:
     def _release(self) -> None:
         """Drop what a run leaves behind, so that memory and disk use stay flat."""
         copy, self._copy = self._copy, None
-        if "tmp_path" in copy.funcargs and "tmp_path" not in self._item.funcargs:
+        if "tmp_path" in copy.funcargs and "tmp_path" not in (self._item.funcargs or ()):
             shutil.rmtree(copy.funcargs["tmp_path"], ignore_errors=True)
         for definition in _active_fixtures(copy).values():
             finalizers = require(definition, "_finalizers")
@@ -293,6 +291,47 @@ class ItemRuns:
         with warnings.catch_warnings():
             warnings.simplefilter("ignore", DeprecationWarning)
             return asyncio.get_event_loop()
+
+
+class PlainRuns(ItemRuns):
+    """Runs copies of an ordinary test, as if it were decorated with `@explore`. The item is not set up."""
+
+    def __init__(self, item: pytest.Function) -> None:
+        # A plugin may have replaced the function of an item that has run.
+        self.body = _copy_of(item).function
+        super().__init__(item, self.body, ())
+
+    def run(self, call: TestCall) -> None:
+        """Leave the module and the class of the previous test, and run a copy."""
+        __tracebackhide__ = True
+        _set_up_state(self._item.session).teardown_exact(self._item.parent)
+        super().run(call)
+
+    def _prepare(self, copy: Any) -> None:
+        @wraps(self.body)
+        def call(*args: Any, **kwargs: Any) -> None:
+            __tracebackhide__ = True
+            _calls[self.body](args, kwargs)
+
+        copy.obj = MethodType(call, copy.obj.__self__) if inspect.ismethod(copy.obj) else call
+
+
+@contextmanager
+def keeping_session(session: pytest.Session) -> Iterator[None]:
+    """Keep the session-scoped fixtures after the last test. pytest tears them down when the session ends."""
+    state = _set_up_state(session)
+    tear_down = state.teardown_exact
+    state.teardown_exact = lambda nextitem: tear_down(nextitem or session)
+    try:
+        yield
+    finally:
+        del state.teardown_exact
+
+
+def _set_up_state(session: pytest.Session) -> Any:
+    state = require(session, "_setupstate")
+    require(state, "teardown_exact", "nextitem")
+    return state
 
 
 def _belongs_to(finalizer: object, item: object) -> bool:

@@ -17,7 +17,7 @@ from types import FunctionType
 from typing import Any, Protocol
 
 from sagaproof._drivers.callable import CallableDriver
-from sagaproof._drivers.reported_outcome import NO_CLAIM
+from sagaproof._drivers.reported_outcome import NO_CLAIM, is_result
 from sagaproof._drivers.saga_call import EntryPoint
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.claim import Claim
@@ -25,8 +25,6 @@ from sagaproof._sandbox.call_sites import is_foreign
 from sagaproof._sandbox.greenlet_bridge import bridged
 from sagaproof._wire.declarations import Route
 from sagaproof.errors import SagaproofError, UsageError
-
-__all__ = ["DirectCall", "HostedBody", "HostedSaga", "HostedTest", "TestCall", "TestRuns"]
 
 TestCall = Callable[[tuple[Any, ...], dict[str, Any]], None]
 """Is called in place of the test function, with its arguments."""
@@ -103,14 +101,14 @@ class HostedTest:
     def run(self, saga: Callable[[], None], *, fault_free: bool) -> None:
         """Run the test, calling `saga` where it reaches the saga. Under faults its own outcome is ignored."""
         self._saga, self._error, self._fault_free = saga, None, fault_free
-        failure = _failure_of(lambda: self._run_test(self._call_test))
+        failure = failure_of(lambda: self._run_test(self._call_test))
         reached, self._saga, self._call = self._saga is None, None, lambda: None
         if self._error is not None:
             raise self._error
         if failure is not None and (not reached or self._fault_free):
             if not self._has_passed or isinstance(failure, SagaproofError):
                 raise failure
-            raise _not_repeatable(f"failed with {_described(failure)}") from failure
+            raise _not_repeatable(f"failed with {described(failure)}") from failure
         if not reached:
             raise _not_repeatable("did not call the saga")
         self._has_passed = True
@@ -157,7 +155,7 @@ class HostedBody(HostedTest):
         if loop is None:
             run()
         else:
-            _complete(bridged(run), loop)
+            complete(bridged(run), loop)
 
 
 class HostedSaga(HostedTest):
@@ -181,6 +179,7 @@ class HostedSaga(HostedTest):
         self.adopt_thread: Callable[[], None] = lambda: None
         self._entry = EntryPoint(saga)
         self._claim = claim
+        self._claimed_arguments = _keyword_only_parameters(claim)
         self._is_constant = isinstance(saga, FunctionType) and _returns_one_constant(saga)
         self._outcome: Callable[[], Any] | None = None
         self._usual_status: object = None
@@ -203,6 +202,11 @@ class HostedSaga(HostedTest):
                 f"the test never calls the saga {entry.name}{seen}",
                 advice="Name a function that the test body calls, or a route that its test client requests.",
             )
+        if self._claimed_arguments and entry.is_request:
+            raise UsageError(
+                f"claim= takes the argument {self._claimed_arguments[0]!r}, but the saga is a request",
+                advice="Let it take the response.",
+            )
         if entry.calls > 1:
             self.notes.setdefault(
                 f"the test calls {entry.name} {entry.calls} times and only the first call was explored; "
@@ -211,6 +215,11 @@ class HostedSaga(HostedTest):
 
     def claim(self, result: Any) -> object:
         """Return the outcome that a result reports."""
+        if self._claimed_arguments and self._outcome is not None:
+            return self._claim_of_arguments()
+        return self._claim_of_result(result)
+
+    def _claim_of_result(self, result: Any) -> object:
         if isinstance(result, Claim) and (self._claim is None or self._entry.is_request):
             return result
         is_own_result = self._outcome is not None  # and not that of `recover`
@@ -232,6 +241,18 @@ class HostedSaga(HostedTest):
             )
             return NO_CLAIM
         return NO_CLAIM if result is None or (is_own_result and self._is_constant) else Claim.COMPLETED
+
+    def _claim_of_arguments(self) -> object:
+        """Return the outcome that the saga has left in its arguments."""
+        arguments = self._entry.arguments
+        for name in self._claimed_arguments:
+            if name not in arguments:
+                raise UsageError(
+                    f"claim= takes {name!r}, which is no parameter of {self._entry.name}",
+                    advice=f"Its parameters are: {', '.join(arguments) or 'none'}.",
+                )
+        claim: Any = self._claim
+        return claim(**{name: arguments[name] for name in self._claimed_arguments})
 
     def enter(self, call: Callable[[], Any]) -> Any:
         """Run a synchronous saga."""
@@ -259,9 +280,9 @@ class HostedSaga(HostedTest):
     def _call_sync(self) -> Any:
         try:
             result = self._call()
-        except Exception as error:
-            if self._failed_after_success(error):
-                return Claim.COMPLETED
+        except (Exception, SystemExit) as error:
+            if (result := self._result_despite(error)) is not None:
+                return result
             raise
         self._outcome = lambda: result
         return result
@@ -269,18 +290,23 @@ class HostedSaga(HostedTest):
     async def _call_async(self) -> Any:
         try:
             result = await self._call()
-        except Exception as error:
-            if self._failed_after_success(error):
-                return Claim.COMPLETED
+        except (Exception, SystemExit) as error:
+            if (result := self._result_despite(error)) is not None:
+                return result
             raise
         self._outcome = lambda: result
         return result
 
-    def _failed_after_success(self, error: Exception) -> bool:
-        """Keep the error for the test, and return whether the client had been sent a success before it."""
+    def _result_despite(self, error: BaseException) -> object:
+        """Keep an exception for the test. Return the result of the saga, or None if it has failed."""
         self._outcome = _raiser(error)
-        status = self._entry.status
-        return status is not None and status < 400 and not isinstance(error, SagaproofError)
+        if isinstance(error, SagaproofError):
+            return None
+        if self._entry.status is not None and self._entry.status < 400:
+            return Claim.COMPLETED  # the client had been sent a success before
+        if is_result(error) or (self._claimed_arguments and self._claim_of_arguments() is True):
+            return error
+        return None
 
     def _call_test(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
         self._call_body(self._entry.entering(self), args, kwargs)
@@ -292,10 +318,10 @@ class HostedSaga(HostedTest):
         with hook:
             result = self._body(*args, **kwargs)
             if inspect.isawaitable(result):
-                _complete(result, self.runs.loop())
+                complete(result, self.runs.loop())
 
 
-def _complete(test: Awaitable[Any], loop: asyncio.AbstractEventLoop | None) -> None:
+def complete(test: Awaitable[Any], loop: asyncio.AbstractEventLoop | None) -> None:
     """Run an async test on the loop of its fixtures, or on a new one."""
     __tracebackhide__ = True
 
@@ -316,7 +342,8 @@ def _complete(test: Awaitable[Any], loop: asyncio.AbstractEventLoop | None) -> N
             loop.run_until_complete(asyncio.gather(task, return_exceptions=True))
 
 
-def _failure_of(test: Callable[[], None]) -> BaseException | None:
+def failure_of(test: Callable[[], None]) -> BaseException | None:
+    """Run a test and return the exception that it ends with, if any."""
     try:
         test()
     except (KeyboardInterrupt, GeneratorExit):
@@ -326,11 +353,18 @@ def _failure_of(test: Callable[[], None]) -> BaseException | None:
     return None
 
 
-def _raiser(error: Exception) -> Callable[[], Any]:
+def _raiser(error: BaseException) -> Callable[[], Any]:
     def raise_again() -> None:
         raise error
 
     return raise_again
+
+
+def _keyword_only_parameters(claim: Callable[..., object] | None) -> list[str]:
+    """Return the names of the saga's arguments that a claim takes in place of its result."""
+    parameters = inspect.signature(claim).parameters.values() if inspect.isfunction(claim) else ()
+    names = [parameter.name for parameter in parameters if parameter.kind is parameter.KEYWORD_ONLY]
+    return names if len(names) == len(parameters) else []
 
 
 def _returns_one_constant(function: FunctionType) -> bool:
@@ -377,7 +411,8 @@ def _status_of(result: object) -> object:
     return result if result is None or isinstance(result, str | bool) else "a result"
 
 
-def _described(error: BaseException) -> str:
+def described(error: BaseException) -> str:
+    """Return the first line of an exception, and the place in the user's code that raised it."""
     frames = [one for one in traceback.extract_tb(error.__traceback__) if not is_foreign(one.filename)]
     place = f" at {frames[-1].filename}:{frames[-1].lineno}" if frames else ""
     return f"{type(error).__name__}: {next(iter(str(error).splitlines()), '')}{place}"

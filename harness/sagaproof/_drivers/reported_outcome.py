@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator
 from dis import opmap
 from types import TracebackType
@@ -11,7 +12,7 @@ from sagaproof._model.claim import CALL_HEADER, Claim, Ending, ErrorLink
 from sagaproof._sandbox.call_sites import is_foreign
 from sagaproof.errors import SagaproofError, UsageError
 
-__all__ = ["NO_CLAIM", "error_links", "is_claim", "read_claim", "read_ending"]
+__all__ = ["NO_CLAIM", "error_links", "is_claim", "is_result", "read_claim", "read_ending"]
 
 _WORDS: Final = f"one of {', '.join(Claim)}"
 _RAISE_FROM: Final = bytes((opmap["RAISE_VARARGS"], 2))
@@ -53,6 +54,17 @@ def _claim_in(said: object, value: object, *, is_translated: bool) -> Claim:
         f"the saga returned {value!r}, which is not an outcome",
         advice=f"Return None or {_WORDS}, or translate it with claim=.",
     )
+
+
+def is_result(error: BaseException) -> bool:
+    """Return whether an exception is a way to end without a failure: a redirect, or the exit code 0."""
+    if isinstance(error, SystemExit):
+        return error.code in {None, 0}
+    status = vars(error).get("status_code", getattr(type(error), "status_code", None))
+    if isinstance(status, int):
+        return 300 <= status < 400
+    name = type(error).__name__
+    return "Redirect" in name and not re.search("Error|Many|Loop|Cycle|Invalid", name)
 
 
 def is_claim(value: object) -> bool:

@@ -7,19 +7,21 @@ import inspect
 import io
 import sys
 from collections.abc import Awaitable, Callable, Iterator
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
 from functools import partial
 from types import FrameType, FunctionType
 from typing import Any, Final, Protocol
 from unittest import mock
 
-from sagaproof._sandbox.call_sites import is_foreign
+from sagaproof._drivers.with_block import WithBlock, method_of
+from sagaproof._sandbox.call_sites import frames_of, is_foreign
 from sagaproof._sandbox.interrupts import SagaStopped
 from sagaproof._sandbox.patching import Patches, hooked, require
 from sagaproof._wire.declarations import Route
 from sagaproof.errors import UsageError
 
 __all__ = [
+    "WRAPPED_AS",
     "EntryPoint",
     "address_of",
     "called_by_framework",
@@ -37,6 +39,9 @@ _TEST_CLIENTS: Final = (
     ("django.test.client", "Client", "request"),
     ("django.test.client", "AsyncClient", "request"),
 )
+WRAPPED_AS: Final = ("__func__", "__wrapped__", "func", "callback")
+"""The attributes in which a method, a decorator, a partial or a click command keeps its function."""
+
 _DJANGO_BODIES: Final = ("wsgi.input", "_body_file")
 _FRAMEWORKS: Final = frozenset(
     {"anyio", "asgiref", "django", "fastapi", "flask", "rest_framework", "starlette"}
@@ -64,7 +69,7 @@ def saga_of(saga: object) -> FunctionType | Route:
         return Route.parse(saga)
     found: Any = saga
     while not isinstance(found, FunctionType) or _hides_coroutine(found):
-        inner = (getattr(found, name, None) for name in ("__func__", "__wrapped__", "func"))
+        inner = (getattr(found, name, None) for name in WRAPPED_AS)
         call = None if inspect.isclass(found) else getattr(type(found), "__call__", None)  # noqa: B004
         found = next(filter(callable, inner), call if isinstance(call, FunctionType) else None)
         if found is None:
@@ -89,6 +94,8 @@ class EntryPoint:
 
     A handler's outcome is the response, and its work may go on after it returns. For a handler, the saga is
     therefore the whole request of the test client. `discovering` finds out which request that is.
+
+    For an `__enter__`, or a function whose result the test uses in `with`, the saga is the whole block.
     """
 
     def __init__(self, saga: FunctionType | Route, *, may_be_handler: bool = True) -> None:
@@ -97,10 +104,13 @@ class EntryPoint:
         self.calls = 0
         self.address: tuple[str, int] | None = None
         self.status: int | None = None
+        self.arguments: dict[str, Any] = {}
+        """The arguments of the current call of a function, by name."""
         self.seen_requests: list[str] = []
         self._saga = saga
         self._may_be_handler = may_be_handler
         self._request: int | None = None
+        self._is_block = False
 
     @property
     def is_request(self) -> bool:
@@ -129,8 +139,14 @@ class EntryPoint:
 
         def on_call(original: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
             assert isinstance(saga, FunctionType)
-            found(as_request=requests.is_open and called_by_framework(sys._getframe(1), saga))  # noqa: SLF001
-            return original(*args, **kwargs)
+            caller = sys._getframe(1)  # noqa: SLF001  # documented
+            if any(frame.f_code is original.__code__ for frame in frames_of(caller)):
+                return original(*args, **kwargs)  # a recursive call is part of the first
+            found(as_request=requests.is_open and called_by_framework(caller, saga))
+            result = original(*args, **kwargs)
+            if self.calls == 1 and not self.is_request:
+                self._watch_for_block(stack, self._manager_of(args, result))
+            return result
 
         requests.on_response = on_response
         with ExitStack() as stack:
@@ -138,6 +154,18 @@ class EntryPoint:
             if isinstance(saga, FunctionType):
                 stack.enter_context(hooked(saga, on_call))
             yield
+
+    def _manager_of(self, args: tuple[Any, ...], result: object) -> object:
+        """Return what may be the context manager of a block that begins with a call of the saga."""
+        return args[0] if self.name.endswith(".__enter__") and args else result
+
+    def _watch_for_block(self, stack: ExitStack, manager: object) -> None:
+        def on_exit(original: Callable[..., Any], left: object, *exc_info: object) -> Any:
+            self._is_block |= left is manager
+            return original(left, *exc_info)
+
+        if (method := method_of(manager, "__exit__")) is not None and method is not self._saga:
+            stack.enter_context(hooked(method, on_exit))
 
     @contextmanager
     def entering(self, runs: _Runs) -> Iterator[None]:
@@ -149,7 +177,14 @@ class EntryPoint:
                 runs.adopt_thread()
             elif is_pending:
                 is_pending.clear()
-                return (runs.enter_async if self.is_async else runs.enter)(partial(original, *args, **kwargs))
+                call = partial(original, *args, **kwargs)
+                with suppress(TypeError, ValueError):  # the call itself reports wrong arguments
+                    bound = inspect.signature(original).bind(*args, **kwargs)
+                    bound.apply_defaults()
+                    self.arguments = bound.arguments
+                if self._is_block:
+                    return WithBlock(stack, partial(self._manager_of, args)).begin(runs.enter, call)
+                return (runs.enter_async if self.is_async else runs.enter)(call)
             return original(*args, **kwargs)
 
         def on_request(index: int, client: Any, send: partial[Any]) -> Any:

@@ -5,12 +5,14 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
+from dataclasses import replace
 from fnmatch import fnmatchcase
 from functools import partial
 from typing import Final, NamedTuple, Self
 
 from sagaproof._inject.gate import Gate
 from sagaproof._inject.reply import Reply
+from sagaproof._intercept.failures import Client
 from sagaproof._intercept.forwarding import forward, send_to_app
 from sagaproof._intercept.interceptors import RUN_STATE, Result, intercepting
 from sagaproof._intercept.methods import intercepting_methods
@@ -22,11 +24,11 @@ from sagaproof._sandbox.greenlet_bridge import bridged, wait
 from sagaproof._wire.arguments import Misfit
 from sagaproof._wire.dialect import json_response, outcome_of
 from sagaproof._wire.hosts import Found, Hosts
-from sagaproof._wire.messages import MAIL_SEND, SMTP, Request, Response, Target
+from sagaproof._wire.messages import MAIL_SEND, SMTP, Effect, Request, Response, Target
 from sagaproof._wire.normalize import Normalizer
 from sagaproof._wire.observed import BackendFailed, NotMocked, ObservedSystem
 from sagaproof._wire.redirect import result_page, see_other
-from sagaproof._wire.suggestions import advice_for_service, advice_for_write
+from sagaproof._wire.suggestions import advice_for_service, advice_for_write, quoted
 from sagaproof._world.delivery import Delivery
 from sagaproof._world.system import System
 from sagaproof.errors import UsageError
@@ -34,6 +36,7 @@ from sagaproof.errors import UsageError
 __all__ = ["Dispatcher"]
 
 _NOTES_MAX: Final = 100
+_MOCK_GAP: Final = "calls to mocks"
 
 
 class _Call(NamedTuple):
@@ -69,6 +72,7 @@ class Dispatcher:
         self.passed: dict[str, str] = {}
         self.on_passed_write: Callable[[str, str], None] = lambda _host, _site: None
         self.on_passed_mail: Callable[[str], None] = lambda _site: None
+        self.note: Callable[[str, str], None] = lambda _text, _gap: None
         self.adopt_thread: Callable[[], None] | None = None
         self.observed = [system for system in systems.values() if isinstance(system, ObservedSystem)]
         self.normalizer = Normalizer()
@@ -135,10 +139,39 @@ class Dispatcher:
         """Report a write that no declaration covers when the run ends."""
         self._undeclared.setdefault(advice, what)
 
+    def note_unknown_call(self, system: ObservedSystem, name: str) -> None:
+        """Name a call to a mock of an observed service that may write, and that no declaration covers."""
+        self.note(
+            f"the saga calls {system.name}.{name} at {caller_site().partition(' < ')[0]}, which is not "
+            f"declared and gets no faults. Add write({quoted(name)}) or reads=[{quoted(name)}]",
+            _MOCK_GAP,
+        )
+
+    def failing(self, target: Target, client: Client) -> Client:
+        """Return the client with the errors that its service declares."""
+        found = self._find(target)
+        if isinstance(found, Found) and isinstance(found.system, ObservedSystem):
+            return self.client_for(found.system, client)
+        return client
+
+    def client_for(self, system: ObservedSystem, client: Client) -> Client:
+        """Return a client with the errors that a service declares, and note those that are assumed."""
+        client = client.with_errors(system.spec.errors)
+        if assumed := replace(client, name=system.name).assumed:
+            system.assumptions.setdefault(assumed)
+        return client
+
     # Routing --------------------------------------------------------------------------------------------
 
-    def wants(self, target: Target, endpoint: str = "", *, is_own_app: bool = False) -> bool:
+    def wants(
+        self, target: Target, endpoint: str = "", *, is_own_app: bool = False, is_mock: bool = False
+    ) -> bool:
         """Whether a request goes to a system, or is a write that should have been declared."""
+        if is_mock:
+            return self._wants_call_to_mock(target)
+        return self._wants_request(target, endpoint, is_own_app=is_own_app)
+
+    def _wants_request(self, target: Target, endpoint: str, *, is_own_app: bool) -> bool:
         if (target.host, target.port) == self._entry or (endpoint and endpoint in self.faked):
             return False
         if result_page(target) is not None:
@@ -159,12 +192,39 @@ class Dispatcher:
             self.on_passed_write(endpoint or target.host, site)
         return False
 
+    def _wants_call_to_mock(self, target: Target) -> bool:
+        """Only an observed service takes a call to a mock. A fake would replace what the test has set up."""
+        if not self._is_observing:
+            return False
+        found = self._find_observed(target)
+        if found is None:
+            if self._is_strict and (not target.is_read or target.scheme == Effect.UNKNOWN):
+                self._note_unobserved_mock(target)
+            return False
+        assert isinstance(found.system, ObservedSystem)
+        if found.system.declares(target.method, found.path):
+            return True
+        if target.scheme == Effect.UNKNOWN:
+            self.note_unknown_call(found.system, target.path)
+        return target.scheme not in {Effect.UNKNOWN, Effect.LOCAL}
+
+    def _note_unobserved_mock(self, target: Target) -> None:
+        advice = advice_for_service(target, is_loopback=is_loopback(target.host))
+        self.note(
+            f"the saga calls a mock of {target} at {caller_site().partition(' < ')[0]}, which gets no "
+            f"faults. If it writes to another system, {advice}",
+            _MOCK_GAP,
+        )
+
     def webhook_hook(self) -> Callable[[], None] | None:
         """Return `adopt_thread` while an event is being delivered."""
         return self.adopt_thread if self._gate().actor.events.is_handling else None
 
     def _find(self, target: Target) -> Found | Misfit | None:
-        """Find the system of a request. Services that share an address are told apart by their routes."""
+        return self._find_observed(target) or (None if target.is_mail else self._hosts.find(target))
+
+    def _find_observed(self, target: Target) -> Found | None:
+        """Find the service of a request. Services that share an address are told apart by their routes."""
         candidates = [
             (system, path)
             for system in self.observed
@@ -175,7 +235,7 @@ class Dispatcher:
             and (path := address.relative(target.host, target.port, target.path)) is not None
         ]
         if not candidates:
-            return None if target.is_mail else self._hosts.find(target)
+            return None
         place = (target.host, target.port)
         system, path = max(
             candidates,
@@ -277,7 +337,7 @@ class Dispatcher:
         return await self._reply_async(system, _method_call(system, request), None)
 
     def _result(self, call: _Call, reply: Reply) -> Result:
-        if reply.learnt is Observed.TIMEOUT and call.timeout_s is None:
+        if reply.learnt is Observed.TIMEOUT and call.timeout_s is None and not call.target.is_mock:
             _note(self.would_hang, caller_site())
         if reply.learnt in REDIRECTS:
             return Result(see_other(call.target, reply), reply.call)

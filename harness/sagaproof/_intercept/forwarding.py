@@ -33,7 +33,9 @@ __all__ = [
 
 Send: TypeAlias = Callable[[Request], Response | Failure]
 
-_UNMOCKED_TYPES: Final = frozenset({"AllMockedAssertionError", "NoMockAddress", "StopIteration"})
+_UNMOCKED_TYPES: Final = frozenset(
+    {"AllMockedAssertionError", "NoMockAddress", "StopIteration", "StopAsyncIteration"}
+)
 _UNMOCKED_TEXTS: Final = ("Connection refused by Responses", "No response can be found")
 _NOT_FORWARDED: Final = frozenset(
     {"accept-encoding", "content-length", "transfer-encoding", "connection", "expect"}

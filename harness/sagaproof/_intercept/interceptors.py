@@ -6,12 +6,15 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from importlib import import_module
 from types import ModuleType
-from typing import Any, Final, NamedTuple, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol, TypeVar
 
 from sagaproof._intercept.forwarding import is_forwarding
 from sagaproof._sandbox.patching import ImportWatcher, Patches
 from sagaproof._wire.messages import SMTP, Outcome, Request, Target
 from sagaproof.errors import UsageError
+
+if TYPE_CHECKING:
+    from sagaproof._intercept.failures import Client
 
 __all__ = [
     "PATCHES",
@@ -60,11 +63,17 @@ class Result(NamedTuple):
 class Handler(Protocol):
     """Decides what happens to intercepted requests."""
 
-    def wants(self, target: Target, endpoint: str = "", *, is_own_app: bool = False) -> bool:
+    def wants(
+        self, target: Target, endpoint: str = "", *, is_own_app: bool = False, is_mock: bool = False
+    ) -> bool:
         """Whether to handle a request. `endpoint` is the host that an AWS operation is sent to.
 
         `is_own_app` says that a test client sends it to the application under test, in this process.
+        `is_mock` says that it is a call to a mock that replaces the client.
         """
+
+    def failing(self, target: Target, client: Client) -> Client:
+        """Return the client whose errors a mock raises for a fault, given the one that it stands for."""
 
     def webhook_hook(self) -> Callable[[], None] | None:
         """While an event is being delivered, return what gives the calling thread the time of the run."""
@@ -105,6 +114,7 @@ def intercepting(
         stack.callback(PATCHES.restore)
         stack.enter_context(ImportWatcher(list(_INTERCEPTORS), install))
         stack.callback(RUN_STATE.clear)
+        stack.enter_context(import_module(f"{__package__}.mocks.calls").intercepting_mocks())
         _active.append(handler)
         stack.callback(_active.clear)
         _smtp_servers.extend([handler] if smtp else [])
@@ -124,10 +134,16 @@ def is_only_watching() -> bool:
     return bool(_on_conflict)
 
 
-def handler_for(target: Target, endpoint: str = "", *, is_own_app: bool = False) -> Handler | None:
+def handler_for(
+    target: Target, endpoint: str = "", *, is_own_app: bool = False, is_mock: bool = False
+) -> Handler | None:
     """Return the handler of a request, or None if the client is to send it as usual."""
     handlers = _smtp_servers if target.scheme == SMTP else _active
-    if handlers and not is_forwarding() and handlers[0].wants(target, endpoint, is_own_app=is_own_app):
+    if (
+        handlers
+        and not is_forwarding()
+        and handlers[0].wants(target, endpoint, is_own_app=is_own_app, is_mock=is_mock)
+    ):
         return handlers[0]
     return None
 

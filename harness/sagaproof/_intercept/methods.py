@@ -12,13 +12,19 @@ from typing import Any, Final, Protocol
 from unittest import mock
 
 from sagaproof._inject.reply import Reply
-from sagaproof._intercept.direct import result_or_raise
+from sagaproof._intercept.failures import Client
 from sagaproof._intercept.forwarding import is_forwarding
+from sagaproof._intercept.function_calls import FunctionCall, calling_frame, is_awaitable
+from sagaproof._intercept.mocks.calls import observers
+from sagaproof._intercept.mocks.effects import is_accessor
+from sagaproof._intercept.mocks.origins import Origin, ancestry
+from sagaproof._intercept.mocks.patches import real_behind
 from sagaproof._model.field_paths import read_path
 from sagaproof._sandbox.call_sites import caller_site, is_foreign
-from sagaproof._sandbox.greenlet_bridge import wait
-from sagaproof._sandbox.patching import hooked
-from sagaproof._wire.messages import Request, Response, Target
+from sagaproof._sandbox.patching import Around, hooked
+from sagaproof._wire.dialect import outcome_of
+from sagaproof._wire.messages import Request, Response, Returned, Target
+from sagaproof._wire.normalize import is_mock
 from sagaproof._wire.observed import ObservedSystem
 from sagaproof._wire.suggestions import quoted
 from sagaproof.errors import UsageError, suggest
@@ -35,6 +41,10 @@ class _Dispatcher(Protocol):
 
     def undeclared(self, what: str, advice: str) -> None: ...
 
+    def note_unknown_call(self, system: ObservedSystem, name: str) -> None: ...
+
+    def client_for(self, system: ObservedSystem, client: Client) -> Client: ...
+
 
 @contextmanager
 def intercepting_methods(system: ObservedSystem, dispatcher: _Dispatcher) -> Iterator[None]:
@@ -45,10 +55,12 @@ def intercepting_methods(system: ObservedSystem, dispatcher: _Dispatcher) -> Ite
     declared = [route.path for route in spec.routes]
     with ExitStack() as stack:
         for name in declared:
-            service.hook(stack, name, service.call, service.call_async)
+            service.hook(stack, name, service.call)
         for name in _own_methods(owner):
             if name not in declared:
-                service.hook(stack, name, service.watch, service.watch_async)
+                service.hook(stack, name, service.watch)
+        observers.append(service)
+        stack.callback(observers.remove, service)
         yield
 
 
@@ -60,85 +72,110 @@ class _Service:
         self._owner = owner
         self._dispatcher = dispatcher
         self._declared_calls = 0
+        self._routes = {route.path for route in system.spec.routes}
+        self._places: dict[str, tuple[object, str]] = {}
+        """For each declared method, the object that holds it and its name there."""
 
-    def hook(
-        self, stack: ExitStack, name: str, on_call: Callable[..., Any], on_await: Callable[..., Any]
-    ) -> None:
-        """Route the calls of a method to `on_call`, or to `on_await` if it is async."""
+    def hook(self, stack: ExitStack, name: str, on_call: Callable[[str, object, FunctionCall], Any]) -> None:
+        """Route the calls of a method to `on_call`, with its name and the instance that it is called on."""
         path, _, attribute = name.rpartition(".")
         holder = read_path(self._owner, path) if path else self._owner
         member: Any = getattr(holder, attribute, None)
         if not callable(member):
-            raise UsageError(
-                f"the observed service {self._system.name!r} has no method {name!r}",
-                advice=suggest(attribute, [one for one in dir(holder) if not one.startswith("_")]),
+            self._require_undo(name, holder)
+            return
+        if name in self._routes:
+            self._places[name] = (holder, attribute)
+        if is_mock(member):
+            return  # `handler_of` gets its calls
+
+        def handle(instance: object, method: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+            __tracebackhide__ = True
+            if is_forwarding():
+                return method(*args, **kwargs)
+            is_async = inspect.iscoroutinefunction(member)
+            real = _real_client(function, holder)
+            return on_call(
+                name, instance, FunctionCall(method, args, kwargs, calling_frame(), real, is_async, method)
             )
-        handle = partial(on_await if _is_async(member) else on_call, name)
+
         function = getattr(member, "__func__", member)
         if not isinstance(function, FunctionType):
             stack.enter_context(mock.patch.object(holder, attribute, partial(handle, holder, member)))
             return
-        is_unbound = inspect.isclass(holder) and inspect.getattr_static(holder, attribute) is function
+        stack.enter_context(hooked(function, _for_calls_on(holder, attribute, handle)))
 
-        def around(original: FunctionType, /, *args: Any, **kwargs: Any) -> Any:
-            if member is function and not is_unbound:
-                return handle(holder, original, *args, **kwargs)
-            # The function is shared with other instances and with subclasses.
-            if args and (isinstance(args[0], holder) if is_unbound else args[0] is member.__self__):
-                return handle(args[0], partial(original, args[0]), *args[1:], **kwargs)
-            # A test may have put a plain function in place of a class method. It gets no instance.
-            if is_unbound and attribute in vars(holder):
-                return handle(holder, original, *args, **kwargs)
-            return original(*args, **kwargs)
+    def _require_undo(self, name: str, holder: object) -> None:
+        """Accept a missing method if it is only an undo. A fake has none if the code never calls it."""
+        spec, attribute = self._system.spec, name.rpartition(".")[2]
+        advice = suggest(attribute, [other for other in dir(holder) if not other.startswith("_")])
+        if name in {route.path for route in (*spec.reads, *(write.route for write in spec.writes))}:
+            raise UsageError(f"the observed service {spec.name!r} has no method {name!r}", advice=advice)
+        self._system.notes.setdefault(f"the undo {name!r} is no method of {spec.name}. {advice}".strip())
 
-        stack.enter_context(hooked(function, around))
+    def handler_of(self, called: object) -> Callable[[FunctionCall], Any] | None:
+        """Return what handles a call of a Mock that is a method of the object, or else None."""
+        for name, (holder, attribute) in self._places.items():
+            # The test may patch the method while the saga runs, so it is looked up now.
+            find = getattr if is_mock(holder) else inspect.getattr_static
+            if find(holder, attribute, None) is called:
+                return partial(self._call_mock, name, holder)
+        for parent, steps in ancestry(called):
+            has_its_spec = inspect.isclass(self._owner) and isinstance(parent, self._owner)
+            if parent is self._owner or has_its_spec:
+                origin = Origin(self._system.name, steps)
+                if origin.path in self._routes:
+                    return partial(self._call_mock, origin.path, self._owner)
+                if not is_accessor(origin):
+                    self._dispatcher.note_unknown_call(self._system, origin.path)
+                return FunctionCall.make
+        return None
 
-    def call(self, name: str, _: object, method: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+    def _call_mock(self, name: str, holder: object, call: FunctionCall) -> Any:
+        __tracebackhide__ = True
+        if call.real is None and not is_mock(holder):
+            call = call._replace(real=holder)
+        return self.call(name, holder, call)
+
+    def call(self, name: str, _instance: object, call: FunctionCall) -> Any:
         """Make a declared call."""
-        if is_forwarding():
-            return method(*args, **kwargs)
-        return self._result(self._dispatcher.call(self._system, self._request(name, method, args, kwargs)))
-
-    async def call_async(
-        self, name: str, _: object, method: Callable[..., Any], /, *args: Any, **kwargs: Any
-    ) -> Any:
-        """Make a declared call of an async method."""
-        if is_forwarding():
-            return await method(*args, **kwargs)
-        request = self._request(name, method, args, kwargs)
-        return self._result(await self._dispatcher.call_async(self._system, request))
-
-    def _request(self, name: str, method: Callable[..., Any], args: Any, kwargs: dict[str, Any]) -> Request:
-        def send(_: Request) -> Response:
-            result = method(*args, **kwargs)
-            return Response(200, value=wait(result) if inspect.isawaitable(result) else result)
-
+        __tracebackhide__ = True
         self._declared_calls += 1
-        return Request(Target.call(self._system.name, name), send, params=_named(method, args, kwargs))
+        request = Request(Target.call(self._system.name, name), call.send, params=call.named_arguments())
+        if call.is_awaited or name in self._system.awaited_methods:
+            return self._call_async(request, call)
 
-    def _result(self, reply: Reply) -> Any:
-        return reply.wire.value if reply.ok else result_or_raise(reply, self._system.spec.errors)
+        def send(_: Request) -> Response:
+            result = call.make()
+            if is_awaitable(result):  # as for `gather`; from now on the call is made when it is awaited
+                self._system.awaited_methods.add(name)
+                return Response(200, returned=Returned(result))
+            return call.describe(result)
 
-    def watch(
-        self, name: str, instance: object, method: Callable[..., Any], /, *args: Any, **kwargs: Any
-    ) -> Any:
+        return self._result(self._dispatcher.call(self._system, request._replace(send=send)), request, call)
+
+    async def _call_async(self, request: Request, call: FunctionCall) -> Any:
+        return self._result(await self._dispatcher.call_async(self._system, request), request, call)
+
+    def _result(self, reply: Reply, request: Request, call: FunctionCall) -> Any:
+        __tracebackhide__ = True
+        adjust = partial(self._dispatcher.client_for, self._system)
+        return call.result(outcome_of(reply, self._system), request.target, reply.call, adjust)
+
+    def watch(self, name: str, instance: object, call: FunctionCall) -> Any:
         """Make an undeclared call."""
+        if call.is_async:
+            return self._watch_async(name, instance, call)
         with self._unchanged(name, instance):
-            return method(*args, **kwargs)
+            return call.make()
 
-    async def watch_async(
-        self, name: str, instance: object, method: Callable[..., Any], /, *args: Any, **kwargs: Any
-    ) -> Any:
-        """Make an undeclared call of an async method."""
+    async def _watch_async(self, name: str, instance: object, call: FunctionCall) -> Any:
         with self._unchanged(name, instance):
-            return await method(*args, **kwargs)
+            return await call.make()
 
     @contextmanager
     def _unchanged(self, name: str, instance: object) -> Iterator[None]:
         """Report a method that changes the object by itself, and not by calling a declared one."""
-        if is_forwarding():
-            yield
-            return
         calls, before = self._declared_calls, _state(getattr(instance, "__dict__", {}))
         yield
         if calls == self._declared_calls and before != _state(getattr(instance, "__dict__", {})):
@@ -147,6 +184,42 @@ class _Service:
                 f"add write({quoted(name)}) to the writes of {self._system.name!r}, "
                 f"or reads=[{quoted(name)}] if the change does not matter",
             )
+
+
+def _for_calls_on(holder: Any, attribute: str, handle: Callable[..., Any]) -> Around:
+    """Return a hook for a method that passes only the calls on `holder` to `handle`."""
+    member = getattr(holder, attribute)
+    function = getattr(member, "__func__", member)
+    is_unbound = inspect.isclass(holder) and inspect.getattr_static(holder, attribute) is function
+
+    def around(original: FunctionType, /, *args: Any, **kwargs: Any) -> Any:
+        if member is function and not is_unbound:
+            return handle(holder, original, *args, **kwargs)
+        # The function is shared with other instances and with subclasses.
+        if args and (isinstance(args[0], holder) if is_unbound else args[0] is member.__self__):
+            return handle(args[0], partial(original, args[0]), *args[1:], **kwargs)
+        # A test may have put a plain function in place of a class method. It gets no instance.
+        if is_unbound and attribute in vars(holder):
+            return handle(holder, original, *args, **kwargs)
+        return original(*args, **kwargs)
+
+    return around
+
+
+def _real_client(function: object, holder: object) -> object:
+    """Return the object that says which errors a method raises in production, if any does."""
+    real = real_behind(function)
+    if real is not None:
+        return real
+    # What the module of a fake imports says nothing about the client that the fake stands for.
+    kinds = (
+        [holder]
+        if inspect.ismodule(holder)
+        else inspect.getmro(holder if inspect.isclass(holder) else type(holder))
+    )
+    modules = (inspect.getmodule(kind) for kind in kinds if kind is not object)
+    is_installed = any(is_foreign(getattr(module, "__file__", None) or "") for module in modules)
+    return holder if is_installed else None
 
 
 def _own_methods(owner: object) -> Iterator[str]:
@@ -162,23 +235,6 @@ def _own_methods(owner: object) -> Iterator[str]:
         is_generator = inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function)
         if not (is_imported or is_generator or is_foreign(function.__code__.co_filename)):
             yield name
-
-
-def _is_async(member: object) -> bool:
-    return inspect.iscoroutinefunction(member) or isinstance(member, mock.AsyncMock)
-
-
-def _named(method: Callable[..., Any], args: Any, kwargs: dict[str, Any]) -> dict[str, Any]:
-    """Return the arguments of a call by parameter name; unnamed ones are `args.0`, `args.1` and so on."""
-    try:
-        bound = inspect.signature(method).bind(*args, **kwargs)
-    except (TypeError, ValueError):
-        return {"args": args, **kwargs}
-    named: dict[str, Any] = {}
-    for name, value in bound.arguments.items():
-        is_keywords = bound.signature.parameters[name].kind is inspect.Parameter.VAR_KEYWORD
-        named |= value if is_keywords else {name: value}
-    return named
 
 
 def _state(value: Any, depth: int = _STATE_DEPTH) -> object:

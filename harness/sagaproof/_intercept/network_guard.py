@@ -43,8 +43,8 @@ class LeakGuard:
     code is at work (`Dispatcher.passed` is such a mapping). `faked` are the hosts for which a system answers:
     a connection to one of them comes from a client that is not intercepted.
 
-    `leaks` keeps each attempt, so that one whose error was swallowed is not lost. One guard at a time:
-    entering a second one raises `UsageError`.
+    `leaks` keeps each attempt, so that one whose error was swallowed is not lost. Entering a second guard
+    raises `UsageError`, unless the first one `is_outer`: that one leaves the judging to the second.
     """
 
     def __init__(
@@ -53,6 +53,7 @@ class LeakGuard:
         allow_hosts: Iterable[str] = (),
         sites: Mapping[str, str] = _NOWHERE,
         faked: Collection[str] = (),
+        is_outer: bool = False,
     ) -> None:
         if isinstance(allow_hosts, str):
             raise UsageError(
@@ -60,6 +61,7 @@ class LeakGuard:
                 advice=f"Write [{allow_hosts!r}].",
             )
         self.leaks: list[Leak] = []
+        self.is_outer = is_outer
         self._allowed = tuple(normal(host) for host in allow_hosts)
         self._reached: set[str] = set()
         self._sites = sites
@@ -69,7 +71,7 @@ class LeakGuard:
         self._patch = mock.patch.object(socket, "getaddrinfo", self._resolve_and_remember)
 
     def __enter__(self) -> Self:
-        if _active:
+        if not all(guard.is_outer for guard in _active):
             raise UsageError(
                 "a second leak guard was entered while one is active",
                 advice="A process can have only one active world. Exit the first, or use separate processes.",
@@ -84,7 +86,7 @@ class LeakGuard:
         return self
 
     def __exit__(self, *exc: object) -> None:
-        _active.clear()
+        _active[:] = [guard for guard in _active if guard is not self]
         if self._allowed:
             self._patch.stop()
 
@@ -150,4 +152,4 @@ def _error(leak: Leak, advice: str) -> LeakError:
 
 def _watch(event: str, args: tuple[Any, ...]) -> None:
     if _active:
-        _active[0].watch(event, args)
+        _active[-1].watch(event, args)

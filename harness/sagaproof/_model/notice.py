@@ -27,6 +27,7 @@ class Notice(NamedTuple):
     The `subject` depends on the kind:
 
     - "unchecked": the short name of what happened without being checked, such as "database writes";
+    - "note": the service whose exceptions are a guess, if that is what it says;
     - "skipped": the reason why plans did not run;
     - "error": the slug of the exception, if it was one of ours;
     - a gap: what was not reached, such as the slug of a check. "uncompensated" and "uncalled" list several

@@ -5,29 +5,58 @@ from __future__ import annotations
 import os
 import shlex
 from collections import Counter
-from collections.abc import Generator, Iterator
+from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import ExitStack
+from itertools import groupby
 from pathlib import Path
 from typing import Any, Final
 
 import pytest
 
+from sagaproof._api.pytest_compat import is_copy
+from sagaproof._inference.write_watcher import WriteWatcher
 from sagaproof._intercept.interceptors import is_active
-from sagaproof._intercept.socket_addresses import is_loopback
-from sagaproof._plugin.write_watcher import WriteWatcher, safe_route
+from sagaproof._intercept.mocks.patches import watching_patches
 from sagaproof._printable import printable
-from sagaproof._wire.messages import Target
-from sagaproof._wire.suggestions import address_for
 from sagaproof.errors import InternalError
-
-__all__ = ["Scan", "relative_nodeid"]
 
 _RESULT: Final = pytest.StashKey[dict[str, Any]]()
 _MAX_LISTED: Final = 10
-_NOTHING_FOUND: Final = (
-    "Writes are POST, PUT, PATCH and DELETE requests and AWS operations that your code makes with httpx,",
-    "requests, urllib3, urllib, aiohttp or botocore. Calls to a client that a Mock replaces are not seen.",
+NOTHING_FOUND: Final = (
+    "Writes are POST, PUT, PATCH and DELETE requests, AWS operations, mail, and calls to mocks of clients.",
+    "They count if code outside the tests and site-packages makes them, so install your project as editable.",
 )
+
+
+def watched_call(
+    item: pytest.Item, on_end: Callable[[WriteWatcher], None], on_error: Callable[[str], None]
+) -> Generator[None, object, object]:
+    """Watch the call of an ordinary test. This is the body of a wrapper of `pytest_runtest_call`."""
+    __tracebackhide__ = True
+    if not isinstance(item, pytest.Function) or is_copy(item) or is_active():
+        return (yield)
+    if hasattr(item.obj, "sagaproof_exploration"):
+        return (yield)
+    watcher = WriteWatcher(item)
+    with ExitStack() as stack:
+        try:
+            stack.enter_context(watcher.watching())
+        except InternalError as error:  # an unsupported version of a client must not fail the test
+            on_error(error.what)
+            return (yield)
+        try:
+            return (yield)
+        finally:
+            on_end(watcher)
+
+
+def unknown_lines(calls: Sequence[str], *, verbose: bool) -> Iterator[str]:
+    """Name the calls to mocks that may stand for a write, and that do not count as one."""
+    if not calls:
+        return
+    shown = calls if verbose else calls[:_MAX_LISTED]
+    more = f", and {len(calls) - len(shown)} more with -v" if len(shown) < len(calls) else ""
+    yield f"These calls to mocks were not understood, and do not count as writes: {', '.join(shown)}{more}"
 
 
 class Scan:
@@ -37,23 +66,27 @@ class Scan:
         self._config = config
         self._scanned: dict[str, tuple[list[str], bool]] = {}
         self._errors: Counter[str] = Counter()
+        self._unknown: set[str] = set()
+        stack = ExitStack()
+        stack.enter_context(watching_patches())
+        config.add_cleanup(stack.close)
 
     @pytest.hookimpl(wrapper=True, trylast=True)
     def pytest_runtest_call(self, item: pytest.Item) -> Generator[None, object, object]:
         __tracebackhide__ = True
-        if not isinstance(item, pytest.Function) or hasattr(item.obj, "sagaproof_exploration") or is_active():
-            return (yield)
-        watcher = WriteWatcher(item)
-        with ExitStack() as stack:
-            try:
-                stack.enter_context(watcher.watching())
-            except InternalError as error:  # an unsupported version of a client must not fail the test
-                item.stash[_RESULT] = {"error": error.what}
-                return (yield)
-            try:
-                return (yield)
-            finally:
-                item.stash[_RESULT] = {"writes": [_describe(write.target) for write in watcher.writes]}
+
+        def on_end(watcher: WriteWatcher) -> None:
+            # A retry repeats a write with the same arguments from the same lines.
+            attempts = groupby(
+                watcher.writes, lambda write: (write.target, write.places, write.test_line, write.arguments)
+            )
+            writes = [next(same).description for _, same in attempts]
+            item.stash[_RESULT] = {"writes": writes, "unknown": list(watcher.unknown_calls)}
+
+        def on_error(text: str) -> None:
+            item.stash[_RESULT] = {"error": text}
+
+        return (yield from watched_call(item, on_end, on_error))
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_makereport(
@@ -68,8 +101,13 @@ class Scan:
         result = getattr(report, "sagaproof_scan", {})
         if "writes" in result:
             self._scanned[report.nodeid] = (result["writes"], report.passed)
+            self._unknown.update(result["unknown"])
         elif "error" in result:
             self._errors[result["error"]] += 1
+
+    def pytest_collectreport(self, report: pytest.CollectReport) -> None:
+        if report.failed:
+            self._errors["a file of tests could not be collected"] += 1
 
     def pytest_terminal_summary(self, terminalreporter: Any) -> None:
         if not hasattr(self._config, "workerinput"):
@@ -90,13 +128,19 @@ class Scan:
             yield ""
         for error, count in self._errors.items():
             yield f"{count} not scanned: {error}"
+        yield from unknown_lines(sorted(self._unknown), verbose=self._config.option.verbose > 0)
         scanned = f"{len(self._scanned)} scanned"
         if found:
             tests = "1 test makes" if len(found) == 1 else f"{len(found)} tests make"
             yield f"{tests} several external writes ({scanned}). Start with a test of the happy path."
+        elif not self._scanned:
+            yield "No test was scanned."
+        elif any(writes for writes, _ in self._scanned.values()):
+            yield f"No test makes several external writes ({scanned})."
+            yield "Some make one. Explore those with: pytest --saga-audit"
         else:
             yield f"No test makes several external writes ({scanned})."
-            yield from _NOTHING_FOUND
+            yield from NOTHING_FOUND
 
 
 def relative_nodeid(config: pytest.Config, nodeid: str) -> str:
@@ -104,10 +148,3 @@ def relative_nodeid(config: pytest.Config, nodeid: str) -> str:
     file, separator, rest = nodeid.partition("::")
     path = Path(os.path.relpath(config.rootpath / file, config.invocation_params.dir))
     return f"{path.as_posix()}{separator}{rest}"
-
-
-def _describe(target: Target) -> str:
-    if not target.method:
-        return target.path
-    address, prefix = address_for(target, is_loopback=is_loopback(target.host))
-    return safe_route(target.method, target.path.removeprefix(prefix)).replace(" ", f" {address}", 1)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
-from contextlib import contextmanager, nullcontext
+from contextlib import ExitStack, contextmanager, nullcontext
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -30,6 +30,7 @@ from sagaproof._api.report_outputs import Publisher
 from sagaproof._api.subjects import subject_of_test, systems_of_test
 from sagaproof._inject.gate import Gate
 from sagaproof._intercept.dispatcher import Dispatcher
+from sagaproof._intercept.mocks.patches import watching_patches
 from sagaproof._intercept.network_guard import LeakGuard
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.plan import EMPTY
@@ -104,6 +105,11 @@ class PytestSession:
         self._summaries: dict[str, CampaignSummary] = {}
         self._machines: dict[str, MachineSummary] = {}
         self._replayed_in = 0
+        self._has_audited = False
+        # What a Mock stands for is known only when it is patched in, which a fixture may do early.
+        stack = ExitStack()
+        stack.enter_context(watching_patches())
+        config.add_cleanup(stack.close)
         self.listeners: list[Callable[[Report], object]] = []
         """Called with the report of each campaign that this process runs."""
         self._final_lines: list[str] = []
@@ -132,7 +138,8 @@ class PytestSession:
         self._error = error
 
     @property
-    def _valid_options(self) -> PytestOptions:
+    def options(self) -> PytestOptions:
+        """The options of the session. Raises the error of a worker whose options are invalid."""
         if self._options is None or self._error is not None:
             assert self._error is not None
             raise self._error
@@ -173,7 +180,7 @@ class PytestSession:
             yield self._explored_world(exploration)
             return
         try:
-            project = self._valid_options.project
+            project = self.options.project
             systems = systems_of_test(None, project)
             plain = FaultFreeWorld(systems, merge_hosts(systems, project.hosts), project.allow_hosts)
         except SagaproofError as error:
@@ -184,7 +191,7 @@ class PytestSession:
 
     def _explored_world(self, exploration: Exploration) -> WorldHandle | None:
         try:
-            return WorldHandle(systems_of_test(exploration, self._valid_options.project))
+            return WorldHandle(systems_of_test(exploration, self.options.project))
         except SagaproofError:
             return None
 
@@ -249,7 +256,7 @@ class PytestSession:
     def _campaign(self, item: pytest.Function, exploration: Exploration, runs: ItemRuns | None) -> Campaign:
         settings = Settings()
         try:
-            options = self._valid_options
+            options = self.options
             settings = options.settings_for(exploration)
             require_fixtures(exploration, item.fixturenames)
             if runs is not None and settings.executor:
@@ -288,7 +295,7 @@ class PytestSession:
 
     def _conclude(self, item: pytest.Function, campaign: Campaign) -> None:
         """Record the result of a campaign, and fail the test unless it is clean."""
-        report = self._report_of(campaign)
+        report = self.report_of(campaign)
         part, plan = report.scenarios[0], self._plan
         if plan is None:
             remember_failures(item, part)
@@ -303,7 +310,13 @@ class PytestSession:
         if part.exit_code:
             raise CampaignFailed(self._failure_text(part), campaign)
 
-    def _report_of(self, campaign: Campaign) -> Report:
+    def record_audited(self, name: str, whole: str) -> None:
+        """Record a test that the audit has explored. `whole` is its report as JSON, if that is needed."""
+        self._has_audited = True
+        self.session_report.record(name, whole)
+
+    def report_of(self, campaign: Campaign) -> Report:
+        """Return the report of a campaign, with the problems of the baseline marked as known."""
         report = build([Outcome(campaign)], stable=self._options is not None and self._options.stable)
         return self.session_report.publisher.mark_known(report)
 
@@ -356,7 +369,7 @@ class PytestSession:
             campaign = result.campaign(item.nodeid if number == 1 else f"{item.nodeid} ({number})")
             if error is not None and number == len(results):
                 record_failure(campaign, error)
-            whole = self._report_of(campaign)
+            whole = self.report_of(campaign)
             part = whole.scenarios[0]
             summaries.append(
                 {"name": part.name, "result": result.as_json(), "campaign": self._summary_of(whole)}
@@ -395,7 +408,8 @@ class PytestSession:
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
         if self._is_worker or self._config.getoption("collectonly"):
             return
-        if self._plan is not None and not self._summaries and session.exitstatus in _COMPLETED:
+        was_replayed = bool(self._summaries) or self._has_audited
+        if self._plan is not None and not was_replayed and session.exitstatus in _COMPLETED:
             self._add_final_line(session, f"harness error: {self._plan!r} was replayed in no test")
         try:
             for line, fails in self.session_report.finish(verbose=self._config.option.verbose > 0):

@@ -436,7 +436,8 @@ class ProblemPart(Part):
 
     `id` names the kind of mistake, so it does not change when code moves. `findings` has the keys of the
     findings that it causes, as `check [where] claim`. `example` is its shortest run, whose plan is `plan`.
-    `known` is the reason given by the baseline, if that accepts the problem.
+    `known` is the reason given by the baseline, if that accepts the problem. A problem of the audit has the
+    `guesses` on which it rests, and the command that would `keep` it as a test.
     """
 
     id: str
@@ -448,6 +449,8 @@ class ProblemPart(Part):
     findings: tuple[str, ...]
     example: FindingPart
     known: str | None = None
+    guesses: tuple[str, ...] = ()
+    keep: str = ""
 
 
 class OccurrencePart(Part):

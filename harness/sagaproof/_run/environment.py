@@ -124,6 +124,7 @@ class Environment:
         self._random_state_at_crash: object = None
         self._is_setting_up = False
         dispatcher.adopt_thread = self.adopt_thread
+        dispatcher.note = self.note
         dispatcher.on_passed_write = self._note_passed_write
         dispatcher.on_passed_mail = self._note_passed_mail
         world.provide("journal", self.journals)
@@ -239,6 +240,8 @@ class Environment:
         for system in self.dispatcher.observed:
             for text in system.notes:
                 self.note(text)
+            for text in system.assumptions:
+                self._notes.setdefault(text, Notice("note", system.name, text))
 
     def stored(self) -> Hashable:
         """Describe the journal's leases and the files in `world.path`."""

@@ -6,15 +6,15 @@ import builtins
 import inspect
 import keyword
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from fnmatch import fnmatch
 from pathlib import Path
 from typing import Any, Final
 
 import pytest
 
-from sagaproof._scaffold.guesses import ServiceGuess
-from sagaproof._scaffold.saga_choice import Saga
+from sagaproof._inference.guesses import ServiceGuess
+from sagaproof._inference.inference import Inference
 from sagaproof._scaffold.templates import unique_name
 from sagaproof._wire.declarations import name_for
 from sagaproof._wire.suggestions import quoted
@@ -49,10 +49,8 @@ def path_for(item: pytest.Function) -> Path:
 class ExploredFile:
     """Renders a module that applies `explore` to the original test and shares its fixtures and marks."""
 
-    def __init__(
-        self, item: pytest.Function, saga: Saga, services: Mapping[str, ServiceGuess], claim: str | None
-    ) -> None:
-        self._item, self._saga, self._services, self._claim = item, saga, services, claim
+    def __init__(self, item: pytest.Function, inference: Inference) -> None:
+        self._item, self._inference, self._saga = item, inference, inference.saga
         self._shared = [
             n for n, value in vars(item.module).items() if n in _MODULE_HOOKS or _is_fixture(value)
         ]
@@ -77,9 +75,8 @@ class ExploredFile:
             shared = (f"{name} = {original}.{name}" for name in self._shared)
             blocks.append(["# The fixtures and marks of the original module.", *shared])
         systems: list[str] = []
-        system_names: set[str] = set()
-        for address, service in self._services.items():
-            name = unique_name(name_for(address), system_names)
+        for address, service in self._inference.services.items():
+            name = self._inference.names[address]
             systems.append(unique_name(name.upper(), self._taken))
             blocks.append(list(self._service(systems[-1], address, name, service)))
         blocks.append(list(self._decorator(saga, systems)))
@@ -128,12 +125,15 @@ class ExploredFile:
             yield "    canned=True,  # guess: undos and alerts that the test does not mock succeed"
         if service.reads:
             yield f"    reads=[{', '.join(map(quoted, service.reads))}],  # guess: these change nothing"
+        if not service.writes:
+            yield ")  # only read, before a write"
+            return
         yield "    writes=["
         for route, write in service.writes.items():
             options = (
                 f", {key}={quoted(v) if isinstance(v, str) else v}" for key, v in write.options.items()
             )
-            yield f"        # {write.comment}"
+            yield f"        # guess: {write.comment}"
             yield f"        {self._names['write']}({quoted(route)}{''.join(options)}),"
         yield "    ],"
         yield ")"
@@ -147,8 +147,17 @@ class ExploredFile:
         yield f"    saga={saga},  # guess: this call {reason}"
         yield f"    systems=[{', '.join(systems)}],"
         yield '    level="basic",  # once it passes, raise this to "standard", then to "strict"'
-        if self._claim:
-            yield f"    claim=lambda result: {self._claim},  # guess: any other result reports a failure"
+        inference = self._inference
+        if inference.claim:
+            yield f"    claim={inference.claim.source},  # guess: anything else reports a failure"
+        if inference.best_effort:
+            yield "    # guess: these may fail, because the code notices it and carries on"
+            yield f"    best_effort=[{', '.join(map(quoted, inference.best_effort))}],"
+        if inference.exclude:
+            yield "    # guess: the code reports these failures by other means than its result"
+            yield "    exclude={"
+            yield from (f"        {quoted(cell)}: {quoted(why)}," for cell, why in inference.exclude.items())
+            yield "    },"
         yield ")"
 
     def _case_filter(self) -> Iterator[str]:
@@ -163,18 +172,21 @@ class ExploredFile:
     def _test(self) -> Iterator[str]:
         owner, indent, name = self._names["original"], "", self._item.originalname
         classes = _classes(self._item)
-        for node, kept in zip(classes, [*(one.name for one in classes[1:]), name], strict=False):
+        for node in classes:
             owner = f"{owner}.{node.name}"
             yield f"{indent}class {node.name}({owner}):"
             indent += "    "
-            others = [other for other in _tests_of(node) if other != kept]
-            if others:
-                yield f"{indent}# These run in the original module."
-                yield from (f"{indent}{other} = None" for other in others)
-                yield ""
         test = f"{self._names['explored']}({owner}.{name})"
         is_static = classes and isinstance(inspect.getattr_static(classes[-1].obj, name), staticmethod)
         yield f"{indent}{name} = {f'staticmethod({test})' if is_static else test}"
+        path = ""
+        for node, kept in zip(classes, [*(inner.name for inner in classes[1:]), name], strict=False):
+            path = f"{path}.{node.name}".lstrip(".")
+            if prefixes := sorted({other[:4] for other in _tests_of(node) if other != kept}):
+                yield from ("", "", "# The other tests of the class run in the original module.")
+                yield f"for _name in dir({path}):"
+                yield f"    if _name.startswith({tuple(prefixes)!r}) and _name != {quoted(kept)}:"
+                yield f"        setattr({path}, _name, None)"
 
 
 def _classes(item: pytest.Function) -> list[pytest.Class]:

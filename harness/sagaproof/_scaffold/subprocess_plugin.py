@@ -12,10 +12,11 @@ from typing import Any
 import pytest
 
 from sagaproof._api.pytest_compat import uses_our_world
+from sagaproof._inference.inference import Inference
+from sagaproof._inference.recorder import Recorder
+from sagaproof._intercept.mocks.patches import watching_patches
 from sagaproof._plugin.scan import relative_nodeid
 from sagaproof._scaffold.explored_file import ExploredFile, path_for
-from sagaproof._scaffold.guesses import guess_claim, guess_services
-from sagaproof._scaffold.recorder import Recorder
 from sagaproof.errors import SagaproofError, UsageError
 
 
@@ -41,7 +42,8 @@ class _Recording:
         if session.testsfailed or not session.items:
             return None
         try:
-            result = _record(_selected(session.items))
+            with watching_patches():
+                result = _record(_selected(session.items))
         except SagaproofError as error:
             result = {"error": {"what": error.what, "where": error.where, "advice": error.advice}}
         _write(session.config, result)
@@ -83,19 +85,18 @@ def _record(item: pytest.Function) -> dict[str, Any]:
     if os.path.lexists(path) and item.config.getoption("sagaproof_init_step") != "record-again":
         return {"path": str(path), "source": None, "found": []}
     recording = Recorder(item, frozenset(sys.modules)).record()
-    saga, services = recording.saga, guess_services(recording)
+    inference = Inference(recording)
+    saga, services = inference.saga, inference.services
     found = [f"saga {saga.module}{'.' if saga.module else ''}{saga.name}"]
     for address, service in services.items():
         for route, write in service.writes.items():
             undo = f", undone by {write.options['undo']}" if "undo" in write.options else ""
             found.append(f"{'alert' if 'alert' in write.options else 'write'} {route} at {address}{undo}")
     found += [
-        f"status {call.response.status} for {call.endpoint[1]} without any fault; "
-        "the guesses hold only if this test is the happy path"
-        for call in recording.fault_free.calls
-        if call.response is not None and call.response.status >= 400 and not call.request.target.is_read
+        f"{failure} without any fault; the guesses hold only if this test is the happy path"
+        for failure in recording.failures_of_test()
     ]
-    source = ExploredFile(item, saga, services, guess_claim(recording)).source()
+    source = ExploredFile(item, inference).source()
     return {"path": str(path), "source": source, "found": found}
 
 

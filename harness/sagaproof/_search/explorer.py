@@ -261,9 +261,14 @@ class Explorer:
             collector.incomplete(problem)
         elif not history.calls:
             caller = "the test" if script.opaque else f"script {script.name!r}"
+            advice = "Point the saga's clients at the hosts of the world, or wrap its tools with world.tool"
+            if self._runner.has_observed_services:
+                advice = (
+                    "A mock or a fake may be responding in place of the client. Declare that with "
+                    "observed(...); `pytest --saga-scan` lists the calls that it can see"
+                )
             collector.incomplete(
-                f"{caller} made no call that was intercepted, so nothing was tested. "
-                "Point the saga's clients at the hosts of the world, or wrap its tools with world.tool"
+                f"{caller} made no call that was intercepted, so nothing was tested. {advice}"
             )
         elif problem := describe_unsuccessful(history):
             collector.note(problem)

@@ -46,11 +46,13 @@ def _what_to_check(spec: ObservedService) -> str:
     if spec.is_object:
         return (
             "Check that the saga calls the declared methods of this very object. If the test replaces it, "
-            "as with mock.patch or monkeypatch, let a fixture return the replacement, and observe that with "
+            'as with mock.patch or monkeypatch, observe the replacement: by its name as "mock:NAME", or with '
             "fixture="
         )
     if spec.is_mail:
         return "Check that the saga uses smtplib, aiosmtplib or Django's mail, and that no mock replaces them"
+    if spec.is_mock:
+        return "Check its name against those that `pytest --saga-scan` lists"
     if spec.is_aws:
         return "Check that the saga uses boto3, and that no mock replaces its client"
     return (

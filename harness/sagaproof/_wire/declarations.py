@@ -11,10 +11,11 @@ from ipaddress import ip_address
 from typing import Any, Final, NamedTuple
 from urllib.parse import unquote, urlsplit
 
-from sagaproof._wire.messages import AWS, MAIL, MAIL_SEND
+from sagaproof._wire.messages import AWS, MAIL, MAIL_SEND, MOCK
+from sagaproof._wire.verbs import words_of
 from sagaproof.errors import UsageError
 
-__all__ = ["Address", "ObservedService", "Route", "Write", "name_for", "observed", "write"]
+__all__ = ["Address", "ObservedService", "Route", "Write", "identifier_for", "name_for", "observed", "write"]
 
 _HTTP_ROUTE: Final = re.compile(r"([A-Z]+) +(/[^\s?#]*)")
 _CALL_ROUTE: Final = re.compile(r"[^\W\d][\w-]*(\.\w+)*")
@@ -143,7 +144,7 @@ class ObservedService:
     def is_http(self) -> bool:
         """Whether the service is reached by HTTP requests."""
         if self.fixture is None:
-            return isinstance(self.target, str) and self.target != AWS and not self.is_mail
+            return isinstance(self.target, str) and not (self.is_aws or self.is_mail or self.is_mock)
         return any(route.method for route in self.routes)
 
     @property
@@ -162,6 +163,11 @@ class ObservedService:
     def is_served(self) -> bool:
         """Whether sagaproof stands in for its server, and so has to respond outside the saga too."""
         return self.app is not None or self.is_mail
+
+    @property
+    def is_mock(self) -> bool:
+        """Whether the service is the mocks that go by one name."""
+        return isinstance(self.target, str) and self.target.startswith(MOCK)
 
     @property
     def is_object(self) -> bool:
@@ -244,8 +250,9 @@ def observed(
     """Declare a service that your test already mocks or serves. Pass it to `@explore(systems=[...])`.
 
     `target` is a base URL, `"$NAME"` for a base URL in an environment variable, `"aws"` for boto3,
-    `"smtp"` for mail, or an object, class or module whose functions are the service. With `fixture`, the URL
-    or the object is the value of that fixture in each run.
+    `"smtp"` for mail, `"mock:NAME"` for the mocks that `pytest --saga-scan` lists under that name, or an
+    object, class or module whose functions are the service. With `fixture`, the URL or the object is the
+    value of that fixture in each run.
 
     `writes` are made with `write`. `reads` are calls that change nothing although they look like writes,
     such as `"POST /search"`. `key` names the header or field in which the real service accepts an
@@ -276,7 +283,9 @@ def name_for(target: object) -> str:
     """Derive the name of a system: `shop` from `https://api.shop.test`, `$SHOP_URL` or `FakeShop`."""
     if not isinstance(target, str):
         owner = target if inspect.isclass(target) or inspect.ismodule(target) else type(target)
-        words = re.findall(r"[A-Z]+(?![a-z])|[A-Z]?[a-z0-9]+", owner.__name__.rpartition(".")[2])
+        words = words_of(owner.__name__.rpartition(".")[2])
+    elif target.startswith(MOCK):
+        words = [target.removeprefix(MOCK)]
     elif found := _VARIABLE.fullmatch(target):
         words = found[1].split("_")
     else:
@@ -286,6 +295,12 @@ def name_for(target: object) -> str:
     kept = [word for word in map(str.lower, words) if word not in _GENERIC_WORDS] or words
     name = re.sub(r"\W", "_", "_".join(kept).lower(), flags=re.ASCII)
     return name if _NAME.fullmatch(name) and name != "tools" else f"service_{name}"
+
+
+def identifier_for(name: str) -> str:
+    """Derive the name of a mocked service from that of a class, a module or a variable: `jira_client`."""
+    words = [word for word in words_of(name) if word not in {"mock", "mocked", "fake"}]
+    return "_".join(words) or "mock"
 
 
 def _is_ip(host: str) -> bool:
@@ -316,7 +331,7 @@ def _check(spec: ObservedService) -> None:
                 advice='Its only route is "send": write("send", irreversible=True).',
             )
         if bool(route.method) != spec.is_http:
-            example = "POST /charges" if spec.is_http else "charge" if spec.is_object else "s3.PutObject"
+            example = "POST /charges" if spec.is_http else "s3.PutObject" if spec.is_aws else "charge"
             raise UsageError(
                 f"the route {str(route)!r} does not fit this kind of service",
                 where=where,

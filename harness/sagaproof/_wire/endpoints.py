@@ -14,7 +14,7 @@ from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._wire.aws import AwsOperation, aws_operation
 from sagaproof._wire.declarations import ObservedService, Route, Write
 from sagaproof._wire.messages import Response, header
-from sagaproof._wire.normalize import leaves, plain, prints_itself
+from sagaproof._wire.normalize import is_mock, leaves, plain, prints_itself
 from sagaproof._world.keys import LIFETIME_S
 
 READ: Final = "read"
@@ -201,7 +201,7 @@ def _aws_ids(write: Write, result: Any, fields: Mapping[str, Any], new: set[str]
 
 def _is_id(value: object) -> bool:
     """Whether a value can name an object: a string, a number, or something that prints as one (a UUID)."""
-    if isinstance(value, str | int):
+    if isinstance(value, str | int) and not is_mock(value):
         return not isinstance(value, bool) and value != ""
     return prints_itself(value) and isinstance(plain(value), str | int)
 

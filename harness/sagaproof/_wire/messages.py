@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from enum import Enum
+from enum import Enum, StrEnum
 from http import HTTPStatus
 from typing import Any, Final, NamedTuple, TypeAlias
 from urllib.parse import parse_qsl
@@ -16,11 +16,13 @@ __all__ = [
     "MAIL_CONNECT",
     "MAIL_SEND",
     "SMTP",
+    "Effect",
     "Failure",
     "Headers",
     "Outcome",
     "Request",
     "Response",
+    "Returned",
     "Target",
     "Truncated",
     "header",
@@ -37,10 +39,24 @@ SMTP: Final = "smtp"
 MAIL: Final = "smtp"
 """The host of every observed message, whichever server or backend it is sent to."""
 
+MOCK: Final = "mock:"
+"""The start of the host of a call to a mock. The name of the service follows."""
+
 _DEFAULT_PORTS: Final = {"http": 80, "https": 443}
 _SAFE_METHODS: Final = frozenset({"GET", "HEAD", "OPTIONS", "TRACE", "QUERY"})
 _AWS_READS: Final = ("Get", "List", "Describe", "Head", "Query", "Scan", "BatchGet", "TransactGet", "Search")
 _FRAMING: Final = frozenset({"content-length", "transfer-encoding", "connection"})
+
+
+class Effect(StrEnum):
+    """What a call to a mock probably does in production. It is the scheme of its target."""
+
+    WRITE = "write"
+    READ = "read"
+    UNKNOWN = "unknown"
+    """It may write to another system."""
+    LOCAL = "local"
+    """It reaches no other system."""
 
 
 class Target(NamedTuple):
@@ -67,6 +83,16 @@ class Target(NamedTuple):
         """Build the target of an AWS operation or a method call."""
         return cls("", "", host, 0, operation)
 
+    @classmethod
+    def mock(cls, service: str, path: str, effect: Effect) -> Target:
+        """Build the target of a call to a mock, such as `Refund.create` of `stripe`."""
+        return cls("", effect, f"{MOCK}{service}", 0, path)
+
+    @property
+    def is_mock(self) -> bool:
+        """Whether this is a call to a mock that does not stand for an HTTP client."""
+        return self.host.startswith(MOCK)
+
     @property
     def origin(self) -> str:
         """Scheme, host and port, as in a URL."""
@@ -78,7 +104,9 @@ class Target(NamedTuple):
 
     @property
     def is_read(self) -> bool:
-        """Whether the HTTP method, or the name of the AWS operation, says that nothing is changed."""
+        """Whether the HTTP method, or the name of the operation, gives no sign that something is changed."""
+        if self.is_mock:
+            return self.scheme != Effect.WRITE
         if self.method:
             return self.method in _SAFE_METHODS
         if self.is_mail:
@@ -91,6 +119,8 @@ class Target(NamedTuple):
         return self.host == MAIL and not self.scheme
 
     def __str__(self) -> str:
+        if self.is_mock:
+            return f"{self.host.removeprefix(MOCK)}.{self.path}"
         return f"{self.method} {self.origin}{self.path}" if self.method else self.path
 
 
@@ -101,6 +131,12 @@ MAIL_CONNECT: Final = Target.call(MAIL, "connect")
 """Never a call: a mail client offers it to learn whether its messages will be handled."""
 
 
+class Returned(NamedTuple):
+    """What a mock or an observed method returned. Its caller gets this very object."""
+
+    value: Any
+
+
 @dataclass(frozen=True, slots=True)
 class Response:
     """A complete response. `value` is the result of an AWS operation or a method call."""
@@ -109,6 +145,7 @@ class Response:
     headers: Headers = ()
     body: bytes = b""
     value: Any = None
+    returned: Returned | None = None
 
     @classmethod
     def of_backend(cls, status: int, headers: Iterable[tuple[str, str]], body: bytes) -> Response:
@@ -173,6 +210,8 @@ class Request(NamedTuple):
     timeout_s: float | None = None
     params: Mapping[str, Any] | None = None
     has_default_retries: bool = False
+    owner: object = None
+    """For a call to a mock, the real class or module that has the method, if it is known."""
 
     @property
     def url(self) -> str:

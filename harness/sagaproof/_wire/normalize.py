@@ -16,7 +16,7 @@ from typing import Any, Final, TypeAlias
 from sagaproof._model.stable_values import steady
 from sagaproof.saga.redaction import REDACTED, is_secret
 
-__all__ = ["Normalizer", "is_masked", "leaves", "masked_times", "plain", "prints_itself"]
+__all__ = ["Normalizer", "is_masked", "is_mock", "leaves", "masked_times", "plain", "prints_itself"]
 
 Path: TypeAlias = tuple[str, ...]
 
@@ -122,6 +122,8 @@ def _differences(one: Any, other: Any, path: Path) -> Iterator[Path]:
 
 def plain(value: Any, depth: int = _DEPTH_MAX) -> Any:  # noqa: PLR0911  # one for each kind of value
     """Convert any value to JSON values, without memory addresses."""
+    if is_mock(value):  # it would record whatever is done with it
+        return "<Mock object>"
     if isinstance(value, Enum):
         return plain(value.value, depth)
     if value is None or isinstance(value, str | int):
@@ -132,10 +134,7 @@ def plain(value: Any, depth: int = _DEPTH_MAX) -> Any:  # noqa: PLR0911  # one f
         return _bytes_as_text(bytes(value))
     if not depth:
         return "..."
-    if dataclasses.is_dataclass(value) and not isinstance(value, type):
-        value = {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
-    elif callable(getattr(type(value), "model_dump", None)):
-        value = value.model_dump()
+    value = _fields_of(value)
     if isinstance(value, Mapping):
         return {str(name): plain(inner, depth - 1) for name, inner in value.items()}
     if isinstance(value, list | tuple | set | frozenset):
@@ -144,15 +143,27 @@ def plain(value: Any, depth: int = _DEPTH_MAX) -> Any:  # noqa: PLR0911  # one f
     return str(value) if prints_itself(value) else repr(steady(value))
 
 
+def _fields_of(value: Any) -> Any:
+    """Return the fields of a dataclass or a pydantic model, and any other value as it is."""
+    if dataclasses.is_dataclass(value) and not isinstance(value, type):
+        return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
+    return value.model_dump() if callable(getattr(type(value), "model_dump", None)) else value
+
+
 def is_masked(args: Mapping[str, Any]) -> bool:
     """Whether recorded arguments hide a value, so that different requests may look the same."""
     text = repr(args)
     return any(mark in text for mark in (_VARIES, _TIME, REDACTED, " object>"))
 
 
+def is_mock(value: object) -> bool:
+    """Whether a value is a Mock of `unittest.mock` or of its backport."""
+    return hasattr(type(value), "mock_add_spec")
+
+
 def prints_itself(value: object) -> bool:
     """Whether a value has a text of its own, as a UUID or a Decimal has."""
-    return any("__str__" in vars(base) for base in type(value).__mro__[:-1])
+    return not is_mock(value) and any("__str__" in vars(base) for base in type(value).__mro__[:-1])
 
 
 def _bytes_as_text(data: bytes) -> str:

@@ -82,7 +82,11 @@ class ObservedSystem(System):
         self.fixture_value: Callable[[str], Any] = _no_fixtures
         self.errors: list[UsageError] = []
         self.notes: dict[str, None] = {}
+        self.assumptions: dict[str, None] = {}
+        """The notes that say which exceptions its client is assumed to raise."""
         self.called: set[str] = set()
+        self.awaited_methods: set[str] = set()
+        """The plain methods of an object that have returned an awaitable."""
         self.is_fault_free = True
         self._usual_calls: set[str] = set()
         self._endpoints = {endpoint.operation.name: endpoint for endpoint in endpoints_of(spec)}
@@ -118,6 +122,8 @@ class ObservedSystem(System):
     def address(self) -> Address | None:
         """Return where the service is in this run; None for an object, or while its variable is unset."""
         spec = self.spec
+        if spec.is_mock:
+            return Address(str(spec.target), None, "")
         if not spec.is_http:
             return None if spec.is_object else Address(str(spec.target), None, "")
         if spec.fixture is not None:
@@ -394,7 +400,9 @@ class ObservedSystem(System):
             return False
         # A second refund pays twice. Deleting or cancelling an object that the path names does not.
         first, again = self._undo_results.get((operation.name, ref)), self._new_id(ref)
-        is_new_entry = self.spec.is_object and None not in {first, again} and first != again
+        is_new_entry = (
+            not (self.spec.is_http or self.spec.is_aws) and None not in {first, again} and first != again
+        )
         if is_new_entry or is_entry:
             row = {"operation": operation.name, REF: ref, "arguments": delivery.args}
             self.effects.put(self.ids.next(operation.name), row)

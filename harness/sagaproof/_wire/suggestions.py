@@ -18,6 +18,7 @@ from sagaproof.errors import UsageError
 __all__ = ["Undo", "address_for", "advice_for_service", "advice_for_write", "as_undo", "quoted", "route_for"]
 
 _VERSION: Final = re.compile(r"v\d+([a-z]+\d*|\.\d+)?|\d+\.\d+|\d{4}-\d\d(-\d\d)?|oauth2|s3|ec2")
+_DOMAIN: Final = re.compile(r"([a-z-]+\.)+(com|net|org|io|dev|example|test)")
 
 
 class Undo(NamedTuple):
@@ -62,7 +63,7 @@ def route_for(method: str, path: str, ids: Iterable[str] = ()) -> str:
     segments: list[str] = []
     for segment in path.split("/"):
         looks_like_id = re.search(r"[\d@%{}]", segment) and not _VERSION.fullmatch(segment)
-        if segment and (looks_like_id or unquote(segment) in known):
+        if segment and (looks_like_id or _DOMAIN.fullmatch(segment) or unquote(segment) in known):
             previous = segments[-1] if segments else ""
             name = f"{previous.removesuffix('s')}_id" if previous.isidentifier() else "id"
             while f"{{{name}}}" in segments:

@@ -27,7 +27,7 @@ _MEANINGS: Final = {
     "timeout": r"Time[dD]?[oO]ut|Deadline",
     "connection": r"Connection|Network|Transport|Disconnect|Socket",
     "rate limit": r"RateLimit|Throttl|TooMany|Quota",
-    "not found": r"NotFound|DoesNotExist|NoSuch|404",
+    "not found": r"NotFound|NotAccessible|DoesNotExist|NoSuch|404",
     "conflict": r"Conflict|Exists|Duplicate",
     "auth": r"Auth(?!or[A-Z])|Unauth|Forbidden|Permission|Denied|Credential",
     "rejection": r"Invalid|Validation|BadRequest|Unprocessable|Declin|Reject|Insufficient|Card|Permanent",

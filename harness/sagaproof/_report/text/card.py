@@ -54,10 +54,12 @@ def problem_card(problem: ProblemPart, *, width: int = 100) -> list[str]:
         *_lines(excerpt(example), {fault.number: fault.text for fault in example.faults}, width),
         *_wrapped("   result  ", example.says, width),
         *_wrapped("   because ", example.because, width),
+        *(line for guess in problem.guesses for line in _wrapped("   guess   ", guess, width)),
         *_wrapped("   fix     ", problem.fix, width),
         *_wrapped("   checks  ", ", ".join(checks), width),
         *([f"   explain {example.help}"] if example.help else []),
         *_replay(example, [example.replay]),
+        *([f"   keep    {problem.keep}"] if problem.keep else []),
     ]
 
 

@@ -97,11 +97,13 @@ def _block(problem: ProblemPart, scenario: ScenarioPart) -> Iterator[str]:
     yield f"{_code(problem.id)} in {_code(scenario.name)}: {_escaped(problem.example.says)}\n"
     for place, source in {place_of(one): one.source for one in problem.locations}.items():
         yield f"- {_code(place)}{f' {_code(source)}' if source else ''}"
+    for guess in problem.guesses:
+        yield f"\n**Guess:** {_escaped(guess)}"
     if problem.fix:
         yield f"\n**Fix:** {_escaped(problem.fix)}"
     if problem.example.origin != "given":
         yield _code_block("python", problem.example.snippet.rstrip())
-    yield _code_block("sh", problem.example.replay)
+    yield _code_block("sh", f"{problem.example.replay}\n{problem.keep}".rstrip())
 
 
 def _code_block(language: str, text: str) -> str:

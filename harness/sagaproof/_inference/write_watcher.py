@@ -20,20 +20,12 @@ from greenlet import getcurrent
 
 from sagaproof._api.pytest_compat import fixture_caller_name
 from sagaproof._drivers.saga_call import address_of, request_line, watching_test_clients
+from sagaproof._intercept.failures import Client
 from sagaproof._intercept.interceptors import intercepting
+from sagaproof._intercept.socket_addresses import is_loopback
 from sagaproof._sandbox.call_sites import is_foreign, stacks
-from sagaproof._wire.messages import Request, Target
-from sagaproof._wire.suggestions import route_for
-
-__all__ = [
-    "Caller",
-    "ClientRequest",
-    "SeenWrite",
-    "WriteWatcher",
-    "is_secret",
-    "looks_like_read",
-    "safe_route",
-]
+from sagaproof._wire.messages import Effect, Request, Target
+from sagaproof._wire.suggestions import address_for, route_for
 
 _FIXTURE_CALLS: Final = frozenset({fixture_caller_name(), "_callSetUp", "_callTearDown", "_callCleanup"})
 _READ_PATH: Final = re.compile(
@@ -43,6 +35,8 @@ _SECRET_NAME: Final = re.compile(r"secret|token|passw|key|credential|auth", re.I
 _RANDOM_TEXT: Final = re.compile(r"(?=.*[A-Z].*[A-Z].*[A-Z].*[A-Z]).{16,}|[a-z]{24,}")
 _CAMEL_CASE: Final = re.compile(r"([A-Z][a-z]{2,})+")
 _SECRET_MIN: Final = 6
+_TEST_FILE: Final = re.compile(r"(conftest|tests|test_.*|.*_tests?)\.py")
+_LITERAL_DEPTH: Final = 5
 
 
 class Caller(NamedTuple):
@@ -50,6 +44,7 @@ class Caller(NamedTuple):
 
     module: str
     code: CodeType
+    line: int
     call: object
 
 
@@ -62,11 +57,30 @@ class ClientRequest:
 
 
 class SeenWrite(NamedTuple):
-    """A write, the functions that led to it (outermost first), and the request that was being handled."""
+    """A write, the functions that led to it (outermost first), and the request that was being handled.
+
+    `test_line` is the line of the test at the time. `arguments` tells a retry from a different write.
+    """
 
     target: Target
     callers: tuple[Caller, ...]
     request: ClientRequest | None
+    test_line: int = 0
+    arguments: int = 0
+
+    @property
+    def description(self) -> str:
+        """The route with its host, or the name of the operation. It has no ids or credentials."""
+        target = self.target
+        if not target.method:
+            return f"{target.host} {target.path}" if target.is_mock else target.path
+        address, prefix = address_for(target, is_loopback=is_loopback(target.host))
+        return safe_route(target.method, target.path.removeprefix(prefix)).replace(" ", f" {address}", 1)
+
+    @property
+    def places(self) -> tuple[tuple[str, int], ...]:
+        """The files and lines that led to the write, outermost first."""
+        return tuple((caller.code.co_filename, caller.line) for caller in self.callers)
 
 
 def looks_like_read(target: Target) -> bool:
@@ -99,13 +113,15 @@ class WriteWatcher:
         self._thread = threading.get_ident()
         self._request: ClientRequest | None = None
         self._targets: dict[int, Target] = {}
-        self._of_application: list[SeenWrite] = []
+        self.of_application: list[SeenWrite] = []
+        self.unknown_calls: dict[str, None] = {}
+        """The calls of the application to mocks that may or may not stand for a write."""
         self._of_test_module: list[SeenWrite] = []
 
     @property
     def writes(self) -> list[SeenWrite]:
         """The writes of the application, or else those of functions that the test module defines."""
-        return self._of_application or self._of_test_module
+        return self.of_application or self._of_test_module
 
     @contextmanager
     def watching(self) -> Iterator[None]:
@@ -115,10 +131,19 @@ class WriteWatcher:
             stack.enter_context(watching_test_clients(self._send, self._send_async))
             yield
 
-    def wants(self, target: Target, endpoint: str = "", *, is_own_app: bool = False) -> bool:  # noqa: ARG002
+    def wants(
+        self,
+        target: Target,
+        endpoint: str = "",  # noqa: ARG002
+        *,
+        is_own_app: bool = False,  # noqa: ARG002
+        is_mock: bool = False,  # noqa: ARG002
+    ) -> bool:
         """Note a write, and leave the request to its client."""
-        request = self._request
-        if looks_like_read(target) or (request and request.address == (target.host, target.port)):
+        request, is_unknown = self._request, target.scheme == Effect.UNKNOWN
+        if (looks_like_read(target) and not is_unknown) or (
+            request and request.address == (target.host, target.port)
+        ):
             return False
         own = _frames(inspect.currentframe())
         if any(self._has_noted(frame) for frame in own):
@@ -126,19 +151,44 @@ class WriteWatcher:
         frames = self._with_waiting_frames(own)
         if any(frame.f_code.co_name in _FIXTURE_CALLS for frame in frames):
             return False
-        application = [frame for frame in frames if self._is_application(frame)]
-        local = [frame for frame in frames if self._is_in_test_module(frame)]
-        if application or local or request:
-            callers = tuple(
-                Caller(
-                    frame.f_globals.get("__name__", ""), frame.f_code, frame if self._keep_frames else None
-                )
-                for frame in application or local
-            )
-            writes = self._of_application if application or request else self._of_test_module
-            writes.append(SeenWrite(target, callers, request))
-            self._targets[id(target)] = target
+        if not is_unknown:
+            self._note_write(target, frames)
+        elif any(map(self.is_application, frames)):
+            self.unknown_calls[f"{target.host} {target.path}"] = None
         return False
+
+    def _note_write(self, target: Target, frames: list[FrameType]) -> None:
+        request = self._request
+        application = [frame for frame in frames if self.is_application(frame)]
+        local = [frame for frame in frames if self._is_in_test_module(frame)]
+        # A mock that a library calls by itself, such as a receiver of signals, is no write of the handler.
+        if not (application or local or (request and not target.is_mock)):
+            return
+        callers = tuple(
+            Caller(
+                frame.f_globals.get("__name__", ""),
+                frame.f_code,
+                frame.f_lineno,
+                frame if self._keep_frames else None,
+            )
+            for frame in application or local
+        )
+        test_line = next((frame.f_lineno for frame in frames if frame.f_code is self._body), 0)
+        # The frame below the user's innermost one has the arguments that the client was called with.
+        below = frames[frames.index((application or local)[-1]) + 1] if callers else frames[-1]
+        arguments = hash(repr(_literals(dict(below.f_locals))))
+        writes = self.of_application if application or request else self._of_test_module
+        writes.append(SeenWrite(target, callers, request, test_line, arguments))
+        self._targets[id(target)] = target
+
+    def application_callers(self) -> tuple[tuple[str, str], ...]:
+        """Return the module and name of each function of the application on the stack, innermost first."""
+        frames = filter(self.is_application, reversed(_frames(inspect.currentframe())))
+        return tuple((frame.f_globals.get("__name__", ""), frame.f_code.co_qualname) for frame in frames)
+
+    def failing(self, target: Target, client: Client) -> NoReturn:
+        """Never called, because `wants` is always false."""
+        raise NotImplementedError
 
     def webhook_hook(self) -> None:
         """Return None, since a scan has no events."""
@@ -173,12 +223,13 @@ class WriteWatcher:
                     return [*awaiting, *frames]
         return frames
 
-    def _is_application(self, frame: FrameType) -> bool:
+    def is_application(self, frame: FrameType) -> bool:
+        """Whether a frame runs the project's code, as opposed to its tests or a library."""
         code = frame.f_code
         if is_foreign(code.co_filename) or code.co_name == "<module>":
             return False
         path = Path(code.co_filename)
-        if path == self._item.path or path.name == "conftest.py" or path.name.startswith("test_"):
+        if path == self._item.path or _TEST_FILE.fullmatch(path.name):
             return False
         if frame.f_globals.get("__name__") in {"__main__", "_sagaproof_pytest"}:
             return False
@@ -211,7 +262,7 @@ class WriteWatcher:
         transport = getattr(client, "_transport", None)
         is_in_process = transport is None or hasattr(transport, "app")
         frames = self._with_waiting_frames(_frames(inspect.currentframe())) if is_in_process else []
-        if self._request or not is_in_process or any(map(self._is_application, frames)):
+        if self._request or not is_in_process or any(map(self.is_application, frames)):
             yield responses
             return
         request = self._request = ClientRequest(address_of(args))
@@ -232,6 +283,17 @@ def _frames(frame: FrameType | None, *, greenlets: bool = True) -> list[FrameTyp
         if frame is None and parent is not None:
             frame, parent = parent.gr_frame, parent.parent
     return frames[::-1]
+
+
+def _literals(value: object, depth: int = _LITERAL_DEPTH) -> object:
+    """Return the plain data in a value. Looking at any other object could run the user's code."""
+    if type(value) in {str, bytes, int, float, bool}:
+        return value
+    if depth and type(value) is dict:
+        return [(_literals(name, 0), _literals(inner, depth - 1)) for name, inner in value.items()]
+    if depth and (type(value) is list or type(value) is tuple):
+        return [_literals(inner, depth - 1) for inner in value]
+    return None
 
 
 def _awaiting(coroutine: Any) -> Iterator[FrameType]:

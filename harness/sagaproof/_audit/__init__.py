@@ -1,0 +1,1 @@
+"""`pytest --saga-audit`: explore the external writes of a whole test suite, without any declaration."""

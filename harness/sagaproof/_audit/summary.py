@@ -1,0 +1,104 @@
+"""The text of an audit: one ranked list of problems, and what was and was not explored."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from sagaproof._audit.results import Obstacle, Results, TestResult
+from sagaproof._checks.mistakes import harm_order
+from sagaproof._plugin.scan import NOTHING_FOUND, unknown_lines
+from sagaproof._report.formatting import plural, shorten
+from sagaproof._report.schema import ProblemPart
+from sagaproof._report.text.card import place_of, problem_card
+
+_REASON_MAX: Final = 200
+
+
+def ranked_problems(tests: Iterable[TestResult]) -> list[ProblemPart]:
+    """Return the problems of all tests, each once. Those that rest on a guess come last."""
+    problems = [ProblemPart.model_validate_json(text) for test in tests for text in test["problems"]]
+    problems.sort(
+        key=lambda problem: (
+            bool(problem.guesses),
+            harm_order(problem.id, problem.severity),
+            -len(problem.locations),
+            len(problem.example.timeline),
+            problem.keep,
+        )
+    )
+    listed: set[tuple[str, str]] = set()
+    unique = []
+    for problem in problems:
+        places = {(problem.id, place_of(location)) for location in problem.locations} or {
+            (problem.id, problem.keep)
+        }
+        if not places <= listed:
+            unique.append(problem)
+            listed |= places
+    return unique
+
+
+def summary_lines(results: Results, *, width: int, verbose: bool) -> Iterator[str]:
+    """Yield the problems, a line for each test that could not be explored, and the totals."""
+    tests = sorted(results["tests"], key=lambda test: test["nodeid"])
+    problems = ranked_problems(tests)
+    for problem in problems:
+        yield from problem_card(problem, width=width)
+        yield ""
+    for test in tests:
+        yield from _test_lines(test, results, verbose=verbose)
+    if verbose:
+        for site in sorted(results["sites"].values(), key=lambda site: site["text"]):
+            yield f"{site['text']}: {site['obstacle'] or 'explored'}"
+    yield from results["errors"]
+    yield from unknown_lines(results["unknown"], verbose=verbose)
+    if results["blocked"]:
+        yield f"connections to {', '.join(results['blocked'])} were blocked; the audit reaches only loopback"
+    yield from _totals(results, problems)
+
+
+def replay_summary(test: TestResult, plan: str, *, width: int) -> Iterator[str]:
+    """Yield the problems of a replay, or else its trace."""
+    problems = ranked_problems([test])
+    for problem in problems:
+        yield from problem_card(problem, width=width)
+    yield from test["trace"]
+    if problems or test["trace"]:
+        yield f"{plural(len(problems), 'problem')} in the replay of {plan or 'no fault'}"
+    else:
+        yield f"{test['nodeid']} cannot replay {plan!r}: {test['reason']}"
+
+
+def _test_lines(test: TestResult, results: Results, *, verbose: bool) -> Iterator[str]:
+    # If another test has explored its call sites, nothing is lost.
+    has_cost = any(
+        results["sites"][key]["obstacle"] not in {"", Obstacle.ONLY_FAILURES} for key in test["sites"]
+    )
+    if test["reason"] and (verbose or has_cost or test["notes"] or test["problems"]):
+        reason = test["reason"] if verbose else shorten(test["reason"], _REASON_MAX)
+        yield f"{test['nodeid']}: {reason}"
+    elif verbose:
+        yield f"{test['nodeid']}: {plural(test['runs'], 'run')}, {plural(len(test['problems']), 'problem')}"
+    if verbose:
+        yield from (f"  note: {note}" for note in test["notes"])
+
+
+def _totals(results: Results, problems: list[ProblemPart]) -> Iterator[str]:
+    sites = results["sites"].values()
+    if not sites:
+        yield f"No test makes an external write from your code ({results['watched']} watched)."
+        yield from NOTHING_FOUND
+        return
+    found = plural(len(problems), "problem")
+    if guessed := sum(bool(problem.guesses) for problem in problems):
+        found += f", of which {guessed} {'rests' if guessed == 1 else 'rest'} on a guess"
+    if known := sum(test["known"] for test in results["tests"]):
+        found += f"; {known} more in the baseline"
+    yield found
+    obstacles = Counter(site["obstacle"] for site in sites)
+    explored, runs = obstacles.pop("", 0), sum(test["runs"] for test in results["tests"])
+    done = f"{plural(explored, 'call site')} explored in {plural(runs, 'run')}"
+    yield f"{done}, {obstacles.total()} not explored"
+    yield from (f"  {count} {obstacle}" for obstacle, count in obstacles.most_common())

@@ -1,0 +1,46 @@
+"""Guessed declarations. They can be written as source code, or be used as they are."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Any
+
+from sagaproof._inference.recorder import Call
+from sagaproof._wire.declarations import ObservedService, Route, observed, write
+
+
+@dataclass
+class WriteGuess:
+    """The options of one `write(...)`, and their reason. `is_undo_unseen` if no failure led to its undo."""
+
+    options: dict[str, Any] = field(default_factory=dict)
+    comment: str = ""
+    is_undo_unseen: bool = False
+
+
+@dataclass
+class ServiceGuess:
+    """The arguments of one `observed(...)`, with writes by route."""
+
+    writes: dict[str, WriteGuess] = field(default_factory=dict)
+    reads: list[str] = field(default_factory=list)
+    key: str | None = None
+    canned: bool = False
+
+    def route_of(self, call: Call) -> str | None:
+        """Return the declared write, undo or read that a call matches."""
+        undos = [str(guess.options["undo"]) for guess in self.writes.values() if "undo" in guess.options]
+        method = call.request.target.method
+        for route in sorted([*self.writes, *undos, *self.reads], key=lambda route: route.count("{")):
+            if Route.parse(route).match(method, call.path) is not None:
+                return route
+        return None
+
+    def write_of(self, call: Call) -> WriteGuess | None:
+        """Return the declared write that a call matches."""
+        return self.writes.get(self.route_of(call) or "")
+
+    def declared(self, address: str, name: str) -> ObservedService:
+        """Return the declaration."""
+        writes = [write(route, **guess.options) for route, guess in self.writes.items()]
+        return observed(address, name=name, writes=writes, reads=self.reads, key=self.key, canned=self.canned)

@@ -1,0 +1,180 @@
+"""Guess from recorded runs how a saga reports failure, and which failures it accepts on purpose."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
+from enum import Enum
+from typing import Any, Final, NamedTuple
+
+from sagaproof._inference.recorder import Call, Fault, Recording, Run
+from sagaproof._inference.write_watcher import is_secret
+from sagaproof._model.claim import Claim
+from sagaproof._wire.suggestions import quoted
+
+_STATUS_FIELDS: Final = ("status", "state", "outcome", "ok", "success", "succeeded", "result", "error")
+_STATUS_WORD: Final = re.compile(r"[A-Za-z][A-Za-z_ -]{0,23}")
+_FAULT_NAMES: Final = {
+    Fault.REJECTION: ("422",),
+    Fault.OUTAGE: ("503",),
+    Fault.LOST_RESPONSE: ("timeout", "lost"),
+}
+"""The faults of an exploration that the caller cannot tell from a fault of the recording."""
+
+
+class ClaimGuess(NamedTuple):
+    """An expression that holds after a success only. It reads `result`, or an `argument` of the saga."""
+
+    expression: str
+    argument: str = ""
+
+    @property
+    def source(self) -> str:
+        """The value of `claim=` as Python source."""
+        return f"lambda {f'*, {self.argument}' if self.argument else 'result'}: {self.expression}"
+
+    def function(self) -> Callable[..., object]:
+        """Return the value of `claim=`."""
+        function: Callable[..., object] = eval(self.source, {})  # noqa: S307  # built from names and literals
+        return function
+
+
+class Handled(NamedTuple):
+    """The failures that the saga handles without reporting them to its caller.
+
+    It carries on after those of the `best_effort` operations. After those in `exclude`, given as
+    `operation=fault`, it reports the failure by other means, which only the user can put into words.
+    """
+
+    best_effort: list[str]
+    exclude: dict[str, str]
+
+
+def guess_handled(
+    recording: Recording, claim: ClaimGuess | None, operation_of: Callable[[Call], str]
+) -> Handled:
+    """Sort the runs that met a fault and still look like a success by what the code did about it."""
+    writes = Counter(call.endpoint for call in recording.fault_free.calls if call.is_write)
+    carries_on: dict[str, list[bool]] = {}
+    handled: dict[str, dict[str, str]] = {}
+    for run in recording.faulted:
+        assert run.fault is not None
+        index, fault = run.fault
+        if fault not in _FAULT_NAMES or index >= len(run.calls):
+            continue
+        failed, operation = run.calls[index], operation_of(run.calls[index])
+        is_handled = bool(run.reaction) and _looks_successful(run, claim)
+        has_gone_on = writes <= Counter(call.endpoint for call in run.calls)
+        carries_on.setdefault(operation, []).append(is_handled and has_gone_on and failed.is_write)
+        if not is_handled or (has_gone_on and not failed.is_write):
+            continue
+        # The checks understand a job that logs an error, gives up and returns nothing.
+        if has_gone_on or not run.has_logged_error or run.returned[0] is not None:
+            file, line = min(run.reaction)
+            reason = f"handled at {file.rpartition('/')[2]}:{line}"
+            handled.setdefault(operation, {}).update(dict.fromkeys(_FAULT_NAMES[fault], reason))
+    best_effort = [operation for operation, runs in carries_on.items() if all(runs)]
+    exclude = {
+        f"{operation}={fault}": reason
+        for operation, reasons in handled.items()
+        for fault, reason in reasons.items()
+        if operation not in best_effort
+    }
+    return Handled(best_effort, exclude)
+
+
+def _looks_successful(run: Run, claim: ClaimGuess | None) -> bool:
+    if claim is not None and claim.argument:
+        return bool(run.returned) and claim.expression in run.states
+    if not run.returned:
+        return False
+    code = _evaluate("result.status_code", run.returned[0])
+    if type(code) is int and code >= 400:
+        return False
+    return claim is None or _evaluate(claim.expression, run.returned[0]) is True
+
+
+def guess_claim(recording: Recording) -> ClaimGuess | None:
+    """Return what tells success from failure, unless returning and raising do."""
+    if (state := _stored_outcome(recording)) is not None:
+        return ClaimGuess(state, state.partition(".")[0])
+    expression = _returned_outcome(recording)
+    return None if expression is None else ClaimGuess(expression)
+
+
+def _stored_outcome(recording: Recording) -> str | None:
+    """Return a state of an argument that stands for success, if a run reaches it after a write has failed.
+
+    The exception that such a run may still end with does not take that state back.
+    """
+    runs = [run for run in recording.faulted if run.fault and run.fault[1] in {Fault.REJECTION, Fault.OUTAGE}]
+    for state in sorted(recording.fault_free.states - recording.fault_free.earlier_states):
+        tells_failure = any(state not in run.states for run in recording.faulted)
+        if tells_failure and any(run.raised and state in run.states - run.earlier_states for run in runs):
+            return state
+    return None
+
+
+def _returned_outcome(recording: Recording) -> str | None:
+    """Return an expression in `result` that tells success from the failures that the saga returned."""
+    if not recording.fault_free.returned:
+        return None
+    success = recording.fault_free.returned[0]
+    others = [result for run in recording.faulted for result in run.returned]
+    if recording.is_request:
+        others = [response for response in others if response.status_code < 400]
+        body = "result.json()" if callable(getattr(success, "json", None)) else "result.json"
+        tests = [f"result.status_code == {success.status_code}"]
+        tests += [f"result.status_code < 400 and {test}" for test in _tests(body, _evaluate(body, success))]
+    elif others and all(map(_is_claim, [success, *others])):
+        return None
+    else:
+        tests = list(_tests("result", success))
+    failures = {}
+    for test in tests:
+        verdicts = [_evaluate(test, result) for result in others]
+        if _evaluate(test, success) is True and None not in verdicts and False in verdicts:
+            failures[test] = verdicts.count(False)
+    return max(failures, key=failures.__getitem__, default=None)
+
+
+def _is_claim(result: Any) -> bool:
+    status = result.get("status") if isinstance(result, Mapping) else getattr(result, "status", result)
+    status = getattr(status, "value", status)
+    return isinstance(status, str) and status in set(Claim)
+
+
+def _tests(name: str, success: Any) -> Iterator[str]:
+    """Yield expressions that may hold for a successful result only, the most readable first."""
+    parts = [(name, success)]
+    if isinstance(success, Mapping):
+        parts += [(f"{name}.get({quoted(key)})", success.get(key)) for key in _STATUS_FIELDS]
+    elif isinstance(success, tuple) and not hasattr(success, "_fields"):
+        parts += [(f"{name}[{index}]", value) for index, value in enumerate(success[:2])]
+    else:
+        parts += [(f"{name}.{key}", _evaluate(f"result.{key}", success)) for key in _STATUS_FIELDS]
+        if type(code := _evaluate("result.status_code", success)) is int:  # a view that is called directly
+            yield f"getattr({name}, 'status_code', None) == {code}"
+    for guard in ("", f"bool({name}) and "):
+        for text, value in parts:
+            if isinstance(value, Enum):
+                yield f"{guard}{text}.name == {quoted(value.name)}"
+            elif value is None or isinstance(value, bool):
+                yield f"{guard}{text} is {value}"
+            elif isinstance(value, str) and _STATUS_WORD.fullmatch(value) and not is_secret(value):
+                yield f"{guard}{text} == {quoted(value)}"
+    yield f"{name} is not None"
+    yield f"bool({name})"
+    if isinstance(success, Mapping):  # the body of an error response may be passed on in place of a result
+        names = [key for key in success if isinstance(key, str) and _STATUS_WORD.fullmatch(key)]
+        yield from (f"bool({name}) and {quoted(key)} in {name}" for key in names[:1])
+    yield f"type({name}).__name__ == {quoted(type(success).__name__)}"
+
+
+def _evaluate(expression: str, result: object) -> Any:
+    """Evaluate an expression that this module built; return None if it raises."""
+    with suppress(Exception):
+        return eval(expression, {"result": result})  # noqa: S307
+    return None

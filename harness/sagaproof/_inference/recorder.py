@@ -1,0 +1,364 @@
+"""Run copies of a test and record the calls of its saga, without faults and with one call failing."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager
+from dataclasses import dataclass, field
+from enum import Enum, auto
+from functools import partial
+from typing import Any, Final, NamedTuple
+
+import pytest
+
+from sagaproof._api.pytest_compat import PlainRuns
+from sagaproof._drivers.existing_test import complete, described, failure_of
+from sagaproof._drivers.reported_outcome import is_result
+from sagaproof._drivers.saga_call import EntryPoint
+from sagaproof._inference.reactions import Place, Reactions, states_of
+from sagaproof._inference.saga_choice import Saga, choose_saga
+from sagaproof._inference.write_watcher import WriteWatcher, looks_like_read, safe_route
+from sagaproof._intercept.failures import Client
+from sagaproof._intercept.forwarding import forward
+from sagaproof._intercept.interceptors import Result, intercepting
+from sagaproof._intercept.network_guard import LeakGuard
+from sagaproof._intercept.socket_addresses import is_loopback
+from sagaproof._sandbox import real_time
+from sagaproof._sandbox.greenlet_bridge import bridged
+from sagaproof._sandbox.virtual_time import VirtualTime
+from sagaproof._wire.dialect import json_response
+from sagaproof._wire.messages import Effect, Failure, Request, Response, Target
+from sagaproof._wire.observed import CANNED, NotMocked
+from sagaproof._wire.suggestions import address_for
+from sagaproof._world.clock import Clock
+from sagaproof.errors import SagaproofError, UsageError
+
+_MAX_FAILURES: Final = 25
+"""A fault ends after this many requests, so that code which retries forever still returns."""
+
+_MAX_CALLS: Final = 500
+
+
+class Call(NamedTuple):
+    """A request of the saga. `address` is the target for `observed`, and `path` is relative to it.
+
+    `response` is that of the backend; None if the request did not reach it, or if that raised an `error`.
+    `callers` are the modules and qualified names of the application's functions that made it.
+    """
+
+    address: str
+    path: str
+    request: Request
+    callers: tuple[tuple[str, str], ...] = ()
+    response: Response | None = None
+    is_mocked: bool = True
+    error: str = ""
+
+    @property
+    def endpoint(self) -> tuple[str, str]:
+        """The address and the route."""
+        return self.address, safe_route(self.request.target.method, self.path)
+
+    @property
+    def is_write(self) -> bool:
+        """Whether the call probably changes something."""
+        return not looks_like_read(self.request.target)
+
+    @property
+    def failure(self) -> str:
+        """How the backend failed the call, if it did."""
+        if self.response is not None and self.response.status >= 400:
+            return f"status {self.response.status}"
+        return self.error
+
+
+class Fault(Enum):
+    """A way in which a call is made to fail, with all its retries."""
+
+    REJECTION = auto()
+    OUTAGE = auto()
+    LOST_RESPONSE = auto()
+    FAILING_COMPENSATIONS = auto()
+
+
+@dataclass
+class Run:
+    """The calls of one run, and the return value of the saga unless it raised.
+
+    `fault` applies from the call with that index. `reaction` has the lines of the application that ran
+    after its last failure, and that do something about it. `states` are expressions such as
+    `order.status == "paid"` that hold for the arguments of the saga when it ends. `earlier_states` held at
+    its last failure, or else at its start.
+    """
+
+    fault: tuple[int, Fault] | None = None
+    calls: list[Call] = field(default_factory=list)
+    returned: list[Any] = field(default_factory=list)
+    raised: str = ""
+    reaction: frozenset[Place] = frozenset()
+    has_logged_error: bool = False
+    states: frozenset[str] = frozenset()
+    earlier_states: frozenset[str] = frozenset()
+
+
+class Recording(NamedTuple):
+    """What was learned about a test. `is_request` says that the saga returns a test client's response."""
+
+    saga: Saga
+    is_request: bool
+    fault_free: Run
+    faulted: list[Run]
+
+    def failures_of_test(self) -> list[str]:
+        """Describe what goes wrong without any fault. The happy path has nothing to list."""
+        run = self.fault_free
+        failures = [
+            f"{call.failure} for {call.endpoint[1]}" for call in run.calls if call.failure and call.is_write
+        ]
+        if run.raised:
+            failures.append(f"{run.raised} from {self.saga.name}")
+        elif self.is_request and run.returned[0].status_code >= 400:
+            failures.append(f"status {run.returned[0].status_code} from {self.saga.name}")
+        return failures
+
+
+class OutOfTime(UsageError):
+    """The recording did not finish before its deadline."""
+
+
+class _SagaFinished(Exception):
+    """Skips the rest of a test whose saga met a fault."""
+
+
+class _TooManyCalls(BaseException):
+    """Stops a saga that keeps polling a mock which always gives the same response."""
+
+
+class Recorder:
+    """Runs copies of one test under the leak guard, until `deadline` on the monotonic clock."""
+
+    def __init__(
+        self, item: pytest.Function, loaded_modules: frozenset[str], deadline: float = float("inf")
+    ) -> None:
+        self._item = item
+        self._runs = PlainRuns(item)
+        self._loaded_modules = loaded_modules
+        self._deadline = deadline
+        self._guard = LeakGuard()
+        self._time = VirtualTime()
+
+    def record(self, *, happy_path_only: bool = False) -> Recording:
+        """Find the saga, record it, and fail each of its calls in turn. Raises `UsageError`.
+
+        With `happy_path_only`, a test of a failure gets no faults.
+        """
+        with self._guard:
+            watcher = WriteWatcher(self._item, keep_frames=True)
+            self._require_pass(watcher.watching())
+            if not watcher.writes:
+                raise UsageError(
+                    "the code under test makes no external writes in this test",
+                    advice="List the tests that do with `pytest --saga-scan`. If the test replaces a client "
+                    "with a fake object, declare that object with observed() by hand.",
+                )
+            saga = choose_saga(watcher.writes, self._loaded_modules)
+            entry = EntryPoint(saga.entry)
+            self._require_pass(entry.discovering(), is_repeat=True)
+            with self._time:
+                fault_free = _SagaRun(entry, self._time, watcher)
+                self._require_pass(fault_free.recording(), is_repeat=True)
+                if not any(call.is_write for call in fault_free.run.calls):
+                    raise UsageError(
+                        f"the first call of {entry.name} in the test makes no writes, and only that one is "
+                        "explored",
+                        advice="Choose a test that calls it once, or move the earlier calls into a fixture.",
+                    )
+                recording = Recording(saga, entry.is_request, fault_free.run, [])
+                if not (happy_path_only and recording.failures_of_test()):
+                    for fault in _faults_for(fault_free.run.calls):
+                        faulted = _SagaRun(entry, self._time, watcher, fault, fault_free.reactions.seen)
+                        self._run(faulted.recording())
+                        recording.faulted.append(faulted.run)
+                return recording
+
+    def _run(self, around_body: AbstractContextManager[None]) -> BaseException | None:
+        """Run the test once, and return why it failed, if it did."""
+        if real_time.monotonic() > self._deadline:
+            raise OutOfTime("its time ran out", advice="Raise --saga-seconds, or choose a faster test.")
+
+        def call(args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
+            __tracebackhide__ = True
+            with around_body:
+                result = self._runs.body(*args, **kwargs)
+                if inspect.isawaitable(result):
+                    complete(result, self._runs.loop())
+
+        return failure_of(partial(self._runs.run, call))
+
+    def _require_pass(self, around_body: AbstractContextManager[None], *, is_repeat: bool = False) -> None:
+        failure = self._run(around_body)
+        for leak in self._guard.leaks:
+            raise UsageError(
+                f"the test tried to connect to {leak.host}, which was blocked",
+                where=leak.site,
+                advice="Mock that service, or serve it on loopback.",
+            )
+        if failure is None:
+            return
+        if isinstance(failure, SagaproofError):
+            raise failure
+        if isinstance(failure, pytest.skip.Exception):
+            raise UsageError(f"the test is skipped ({failure})", advice="Choose a test that passes.")
+        if is_repeat:
+            raise UsageError(
+                f"the test passed at first, but failed when it was run again, with {described(failure)}",
+                advice="Only function-scoped fixtures are rebuilt for each run. Reset other state in one "
+                "of them.",
+            )
+        raise UsageError(
+            f"the test fails with {described(failure)}", advice="Fix it, or choose a test that passes."
+        )
+
+
+def _faults_for(calls: list[Call]) -> Iterator[tuple[int, Fault]]:
+    """Yield the faults of each call to a service that is written to, or is read before a write."""
+    last_write = max(index for index, call in enumerate(calls) if call.is_write)
+    services = {call.address for call in calls[: last_write + 1]}
+    endpoints = [call.endpoint for call in calls]
+    for index, call in enumerate(calls):
+        # Of the repeated calls of a loop, the first two and the last are enough.
+        same = [other for other, endpoint in enumerate(endpoints) if endpoint == endpoints[index]]
+        if call.address not in services or index not in {*same[:2], same[-1]}:
+            continue
+        for fault in Fault:
+            # Before the first write there is nothing to compensate.
+            if fault is not Fault.FAILING_COMPENSATIONS or any(other.is_write for other in calls[:index]):
+                yield index, fault
+
+
+class _SagaRun:
+    """Handles the requests that the saga makes in one run. `usual` are the lines of the fault-free run."""
+
+    def __init__(
+        self,
+        entry: EntryPoint,
+        time: VirtualTime,
+        watcher: WriteWatcher,
+        fault: tuple[int, Fault] | None = None,
+        usual: frozenset[Place] | set[Place] = frozenset(),
+    ) -> None:
+        self.run = Run(fault)
+        self.reactions = Reactions(watcher.is_application, usual)
+        self._entry = entry
+        self._time = time
+        self._watcher = watcher
+        self._failures = 0
+        self._in_saga = False
+
+    @contextmanager
+    def recording(self) -> Iterator[None]:
+        with intercepting(self), self._entry.entering(self):
+            yield
+
+    def enter(self, call: Callable[[], Any]) -> Any:
+        with self._saga():
+            self.run.returned.append(call())
+        return self.run.returned[0]
+
+    async def enter_async(self, call: Callable[[], Awaitable[Any]]) -> Any:
+        with self._saga():
+            self.run.returned.append(await call())
+        return self.run.returned[0]
+
+    def adopt_thread(self) -> None:
+        self._time.adopt()
+        self.reactions.adopt_thread()
+
+    @contextmanager
+    def _saga(self) -> Iterator[None]:
+        self._in_saga = True
+        self.run.earlier_states = states_of(self._entry.arguments)
+        self._time.begin(Clock(), lambda _: None)
+        try:
+            with self.reactions.watching():
+                yield
+        except BaseException as error:
+            if is_result(error):
+                self.run.returned.append(error)
+            else:
+                self.run.raised = type(error).__name__
+            raise
+        finally:
+            self._time.pause()
+            self._in_saga = False
+            self.run.states = states_of(self._entry.arguments)
+            self.run.reaction, self.run.has_logged_error = (
+                self.reactions.found,
+                self.reactions.has_logged_error,
+            )
+        if self.run.fault is not None:
+            raise _SagaFinished
+
+    def wants(
+        self,
+        target: Target,
+        endpoint: str = "",  # noqa: ARG002
+        *,
+        is_own_app: bool = False,  # noqa: ARG002
+        is_mock: bool = False,  # noqa: ARG002
+    ) -> bool:
+        is_understood = target.scheme not in {Effect.LOCAL, Effect.UNKNOWN}
+        return self._in_saga and is_understood and (target.host, target.port) != self._entry.address
+
+    def failing(self, _target: Target, client: Client) -> Client:
+        return client
+
+    async def handle_async(self, request: Request) -> Result:
+        return await bridged(partial(self.handle, request))
+
+    def webhook_hook(self) -> None:
+        """Return None, since a recording has no events."""
+
+    def handle(self, request: Request) -> Result:
+        target, calls = request.target, self.run.calls
+        if len(calls) >= _MAX_CALLS:
+            raise _TooManyCalls
+        address, prefix = address_for(target, is_loopback=is_loopback(target.host))
+        call = Call(address, target.path.removeprefix(prefix), request, self._watcher.application_callers())
+        index = len(calls)
+        calls.append(call)
+        failure = self._failure(index)
+        if failure is not None:
+            self.reactions.forget()
+            self.run.earlier_states = states_of(self._entry.arguments)
+            if failure is not Failure.TIMEOUT or self._failures > 1:
+                return Result(failure)
+        try:
+            outcome = forward(request.send, request)
+        except NotMocked:
+            calls[index] = call._replace(is_mocked=False)
+            # Some mocks respond only once.
+            earlier = (other.response for other in calls if other.request.target == target and other.response)
+            outcome = next(earlier, CANNED)
+        except Exception as error:
+            calls[index] = call._replace(error=type(error).__name__)
+            raise
+        else:
+            calls[index] = call._replace(response=outcome if isinstance(outcome, Response) else None)
+        return Result(failure or outcome)
+
+    def _failure(self, index: int) -> Response | Failure | None:
+        if self.run.fault is None or index < self.run.fault[0] or self._failures >= _MAX_FAILURES:
+            return None
+        first, fault = self.run.fault
+        is_retry = self.run.calls[index].endpoint == self.run.calls[first].endpoint
+        if not is_retry and fault is not Fault.FAILING_COMPENSATIONS:
+            return None
+        self._failures += 1
+        if fault is Fault.LOST_RESPONSE:
+            return Failure.TIMEOUT
+        error = {"code": "injected", "message": "injected by sagaproof"}
+        return json_response(
+            503 if fault is Fault.OUTAGE else 422, {"error": error, "message": error["message"]}
+        )

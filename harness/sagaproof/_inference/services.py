@@ -1,0 +1,136 @@
+"""Guess the declarations of services from recorded runs."""
+
+from __future__ import annotations
+
+import getpass
+import re
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from typing import Final
+
+from sagaproof._inference.guesses import ServiceGuess, WriteGuess
+from sagaproof._inference.recorder import Call, Recording, Run
+from sagaproof._inference.undos import NAMED_AS_UNDO, guess_missing_undo, guess_seen_undo, returned_values
+from sagaproof._inference.write_watcher import safe_route
+from sagaproof._wire.messages import AWS
+from sagaproof._wire.normalize import leaves, plain
+from sagaproof._wire.verbs import is_message, is_repeatable
+
+_MESSAGE: Final = re.compile(
+    r"mail|sms|messages?\b|notif|repl(y|ies)|\bsend|\bses\b|publish|twilio", re.IGNORECASE
+)
+_ALERT: Final = re.compile(r"alert|slack|pager|opsgenie|incident|escalat|\bhooks?\b|webhook", re.IGNORECASE)
+_KEY_NAME: Final = re.compile(
+    r"idempoten|paypal-request-id|client(request)?token|deduplicationid", re.IGNORECASE
+)
+_ID_NAME: Final = re.compile(r"(?i:(^|[._])(id|uuid|key|slug|sid|name|ref|reference))$|[a-z]Id$")
+_AWS_UPSERT: Final = re.compile(r"s3\.(Put|Copy)\w+|dynamodb\.PutItem|[\w-]+\.Delete\w+")
+
+
+def guess_services(recording: Recording) -> dict[str, ServiceGuess]:
+    """Return the declarations by address: of each service that is written to, or is read before a write."""
+    calls = recording.fault_free.calls
+    last_index = max(index for index, call in enumerate(calls) if call.is_write)
+    services = {call.address: ServiceGuess() for call in calls[: last_index + 1]}
+    for index, call in _not_plain_reads(recording.fault_free):
+        service = services.setdefault(call.address, ServiceGuess())
+        route = service.route_of(call) or _route(call, calls[:index])
+        if call.is_write:
+            _guess_repeats(call, service, service.writes.setdefault(route, WriteGuess()))
+        elif route not in service.reads:
+            service.reads.append(route)
+    _guess_from_faults(recording, services)
+    last = services[calls[last_index].address].write_of(calls[last_index])
+    for index, call in enumerate(calls):
+        if call.is_write:
+            guess_missing_undo(calls, index, services[call.address])
+    for call in calls:
+        write = services[call.address].write_of(call) if call.is_write else None
+        if write is not None and not write.comment:
+            _guess_pivot(call, write, is_last=write is last)
+    return services
+
+
+def _guess_from_faults(recording: Recording, services: dict[str, ServiceGuess]) -> None:
+    """Declare the calls that were made only after a failure."""
+    faulted = [
+        (call, run.calls[:index]) for run in recording.faulted for index, call in _not_plain_reads(run)
+    ]
+    # Undos first: a call that one run cannot explain may have a clear meaning in another.
+    for call, earlier in faulted:
+        route = call.endpoint[1]
+        service = services.setdefault(call.address, ServiceGuess())
+        if call.is_write and (
+            NAMED_AS_UNDO.search(route) or not (_ALERT.search(route) or _MESSAGE.search(route))
+        ):
+            guess_seen_undo(call, earlier, service)
+    for call, earlier in faulted:
+        service = services[call.address]
+        if service.route_of(call) is None:
+            _guess_other(call, earlier, service)
+        known = service.write_of(call)
+        # An alert may have been seen only while calls were made to fail, so that no mock was asked.
+        is_untried_alert = known is not None and "alert" in known.options and call.response is None
+        service.canned |= is_untried_alert or (known is None and not call.is_mocked)
+
+
+def _not_plain_reads(run: Run) -> Iterator[tuple[int, Call]]:
+    """Yield the calls that need a declaration: writes, and reads that look like writes."""
+    return ((index, call) for index, call in enumerate(run.calls) if not call.request.target.is_read)
+
+
+def _route(call: Call, earlier: Sequence[Call]) -> str:
+    """Return the route of a call, with a parameter for each value that may differ in another test."""
+    values = [value for other in earlier for name, value in returned_values(other) if _ID_NAME.search(name)]
+    for other in earlier:
+        values += [value for name, value in leaves(plain(other.request.fields())) if _ID_NAME.search(name)]
+    with suppress(KeyError, OSError):  # the user has no name
+        values.append(getpass.getuser())
+    return safe_route(call.request.target.method, call.path, tuple(values))
+
+
+def _guess_repeats(call: Call, service: ServiceGuess, write: WriteGuess) -> None:
+    """Guess what makes a write safe to repeat."""
+    target = call.request.target
+    if name := next(filter(_KEY_NAME.search, dict(call.request.headers)), None):
+        service.key = name.title()
+    if key := next(filter(_KEY_NAME.search, call.request.fields()), None):
+        write.options["key"] = key
+    if target.host == AWS:
+        is_upsert = bool(_AWS_UPSERT.fullmatch(call.path))
+    else:
+        is_upsert = _is_update(call) and target.method not in {"PUT", "DELETE"}  # for those it is the default
+    if is_upsert:
+        write.options["upsert"] = True
+
+
+def _is_update(call: Call) -> bool:
+    """Whether a write brings an object into a given state, such as `PATCH /orders/7` or `cancel_order`."""
+    method = call.request.target.method
+    if method in {"PUT", "PATCH", "DELETE"}:
+        return True
+    return is_repeatable(call.path.rstrip("/").rpartition("/")[2] if method else call.path)
+
+
+def _guess_other(call: Call, earlier: Sequence[Call], service: ServiceGuess) -> None:
+    """Declare a call that was made only after a failure and is the undo of no write."""
+    route = _route(call, earlier)
+    if not call.is_write:
+        service.reads.append(route)
+    elif NAMED_AS_UNDO.search(route) and call.is_mocked:
+        service.writes[route] = WriteGuess({}, "if this compensates a write, make it that write's undo=")
+    else:
+        service.writes[route] = WriteGuess({"alert": True}, "called only after a failure, to escalate it")
+
+
+def _guess_pivot(call: Call, write: WriteGuess, *, is_last: bool) -> None:
+    if _is_update(call):
+        write.comment = "an update, and no undo was seen; add undo= or irreversible=True if one applies"
+    elif _MESSAGE.search(" ".join(call.endpoint)) or is_message(call.path):
+        write.options["irreversible"] = True
+        write.comment = "a message cannot be undone"
+    elif is_last:
+        write.options["irreversible"] = True
+        write.comment = "the last write, and no undo was seen"
+    else:
+        write.comment = "no undo was seen; add undo= or irreversible=True if one applies"

@@ -1,0 +1,113 @@
+"""A call of a mock or of an observed method, and its conversion to a request and back."""
+
+from __future__ import annotations
+
+import dis
+import inspect
+import sys
+from collections.abc import Callable, Mapping
+from types import FrameType
+from typing import Any, Final, NamedTuple
+
+from sagaproof._intercept.failures import Client, client_of
+from sagaproof._sandbox.greenlet_bridge import wait
+from sagaproof._wire.messages import Outcome, Request, Response, Returned, Target
+from sagaproof._wire.normalize import is_mock
+
+_PASSING_MODULES: Final = ("sagaproof._", "unittest.mock", "mock.mock")
+_PASSING_FILES: Final = frozenset({"<sagaproof>", "<string>"})
+"""The code of a hook, and of a function that `autospec` has made."""
+
+
+def calling_frame() -> FrameType | None:
+    """Return the frame that called the mock or the method which is being intercepted."""
+    frame: FrameType | None = sys._getframe(1)  # noqa: SLF001  # documented
+    while frame is not None:
+        module = str(frame.f_globals.get("__name__"))
+        if not module.startswith(_PASSING_MODULES) and frame.f_code.co_filename not in _PASSING_FILES:
+            break
+        frame = frame.f_back
+    return frame
+
+
+def _as_value(result: object) -> Response:
+    return Response(200, value=result, returned=Returned(result))
+
+
+class FunctionCall(NamedTuple):
+    """`function` is about to be called from `caller`, in place of `real` if that is known.
+
+    `signature_of` is the function whose parameters name the arguments. `describe` turns a result into a
+    response.
+    """
+
+    function: Callable[..., Any]
+    args: tuple[Any, ...]
+    kwargs: Mapping[str, Any]
+    caller: FrameType | None
+    real: object
+    is_async: bool
+    signature_of: object
+    describe: Callable[[object], Response] = _as_value
+
+    def make(self) -> Any:
+        """Make the call as if nothing had intercepted it."""
+        __tracebackhide__ = True
+        return self.function(*self.args, **self.kwargs)
+
+    @property
+    def is_awaited(self) -> bool:
+        """Whether the caller expects an awaitable. Some plain functions return one, as in redis.asyncio."""
+        if self.is_async or inspect.iscoroutinefunction(self.real):
+            return True
+        if self.caller is None or not self.caller.f_code.co_flags & inspect.CO_COROUTINE:
+            return False
+        following = (
+            step for step in dis.get_instructions(self.caller.f_code) if step.offset > self.caller.f_lasti
+        )
+        return next((step.opname for step in following), "") == "GET_AWAITABLE"
+
+    def send(self, _request: Request) -> Response:
+        """Make the call for a request. Its caller waits for the response, also if it awaits it."""
+        result = self.make()
+        return self.describe(wait(result) if is_awaitable(result) else result)
+
+    def named_arguments(self) -> dict[str, Any]:
+        """Return the arguments by parameter name; unnamed ones are `args.0`, `args.1` and so on."""
+        function: Any = self.signature_of
+        if not callable(function) or is_mock(function):
+            return {"args": self.args, **self.kwargs}
+        try:
+            signature = inspect.signature(function)
+        except (TypeError, ValueError):
+            return {"args": self.args, **self.kwargs}
+        # A mock of a method gets the instance only if it was made with `autospec`.
+        takes_self = next(iter(signature.parameters), "") in {"self", "cls"}
+        for args in ((None, *self.args), self.args) if takes_self else (self.args,):
+            try:
+                bound = signature.bind(*args, **self.kwargs)
+            except TypeError:
+                continue
+            named: dict[str, Any] = {}
+            for name, value in list(bound.arguments.items())[takes_self:]:
+                is_keywords = signature.parameters[name].kind is inspect.Parameter.VAR_KEYWORD
+                named |= value if is_keywords else {name: value}
+            return named
+        return {"args": self.args, **self.kwargs}
+
+    def result(
+        self, outcome: Outcome, target: Target, number: int | None, adjust: Callable[[Client], Client]
+    ) -> Any:
+        """Return what the function returned, or return or raise what its real client does for an outcome."""
+        __tracebackhide__ = True
+        if isinstance(outcome, Response) and outcome.returned is not None:
+            return outcome.returned.value
+        client = client_of(self.real, self.caller)
+        if isinstance(outcome, Response) and outcome.status < 400:
+            return client.succeed(outcome, target)
+        return adjust(client).fail(outcome, target, number, self.kwargs)
+
+
+def is_awaitable(value: object) -> bool:
+    """Whether a value can be awaited. A Mock with a spec claims the class of that, so its own is used."""
+    return hasattr(type(value), "__await__")

@@ -1,0 +1,111 @@
+"""Offer each call of a mock to the handler of intercepted requests."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from functools import partial
+from types import FunctionType
+from typing import Any, Final, Protocol
+
+from sagaproof._intercept.forwarding import is_forwarding
+from sagaproof._intercept.function_calls import FunctionCall, calling_frame
+from sagaproof._intercept.interceptors import PATCHES, Handler, handler_for, is_active
+from sagaproof._intercept.mocks import patches
+from sagaproof._intercept.mocks.effects import effect_of_call
+from sagaproof._intercept.mocks.http import as_http, response_of
+from sagaproof._intercept.mocks.origins import Origin, origin_of
+from sagaproof._sandbox.patching import hooked, require
+from sagaproof._wire.messages import Effect, Request, Target
+
+
+class Observer(Protocol):
+    """An observed object, which takes the calls of the Mocks that are its members."""
+
+    def handler_of(self, mock: object) -> Callable[[FunctionCall], Any] | None:
+        """Return what handles a call of this Mock, or None if it does not belong to the object."""
+
+
+observers: Final[list[Observer]] = []
+
+
+@contextmanager
+def intercepting_mocks() -> Iterator[None]:
+    """Intercept every Mock, and the functions that tests patch in before or during this block."""
+    hooks: dict[FunctionType, ExitStack] = {}
+
+    def update_hooks() -> None:
+        wanted = {known.function for known in patches.replacements if _may_matter(known.origin)}
+        for function in hooks.keys() - wanted:
+            hooks.pop(function).close()
+        for function in wanted - hooks.keys():
+            hooks[function] = ExitStack()
+            hooks[function].enter_context(hooked(function, partial(_call_function, function)))
+
+    for library in patches.mock_libraries():
+        PATCHES.wrap(require(library, "CallableMixin"), "__call__", _call_mock)
+    with patches.watching_patches():
+        patches.on_change.append(update_hooks)
+        try:
+            update_hooks()
+            yield
+        finally:
+            patches.on_change.remove(update_hooks)
+            for hook in hooks.values():
+                hook.close()
+
+
+def _may_matter(origin: Origin) -> bool:
+    """Whether a patched-in function is worth a hook. Most replace a clock, a setting or a helper."""
+    return effect_of_call(origin) is not Effect.LOCAL
+
+
+def _call_mock(original: Callable[..., Any], mock: Any, /, *args: Any, **kwargs: Any) -> Any:
+    __tracebackhide__ = True
+    caller = calling_frame() if is_active() and not is_forwarding() else None
+    if caller is None:
+        return original(mock, *args, **kwargs)
+    is_async = inspect.iscoroutinefunction(require(type(mock), "_execute_mock_call"))
+    origin = origin_of(mock, caller)
+    call = FunctionCall(partial(original, mock), args, kwargs, caller, origin.nearest, is_async, origin.real)
+    for observer in observers:
+        if (handle := observer.handler_of(mock)) is not None:
+            return handle(call)
+    return _offer(origin, call)
+
+
+def _call_function(function: FunctionType, original: FunctionType, /, *args: Any, **kwargs: Any) -> Any:
+    __tracebackhide__ = True
+    caller = calling_frame() if is_active() and not is_forwarding() else None
+    uses = [known for known in patches.replacements if known.function is function and known.is_in_place]
+    if caller is None or not uses:
+        return original(*args, **kwargs)
+    # One function may replace several. The caller names the one that it calls.
+    origin = max(uses, key=lambda known: known.attribute in caller.f_code.co_names).origin
+    is_async = inspect.iscoroutinefunction(original)
+    return _offer(origin, FunctionCall(original, args, kwargs, caller, origin.nearest, is_async, original))
+
+
+def _offer(origin: Origin, call: FunctionCall) -> Any:
+    """Make a call through the handler if that wants it, and else directly."""
+    __tracebackhide__ = True
+    http = as_http(origin, call.args, call.kwargs, call.caller)
+    target = http.target if http else Target.mock(origin.service, origin.path, effect_of_call(origin))
+    handler = handler_for(target, is_mock=True)
+    if handler is None:
+        return call.make()
+    if http is None:
+        request = Request(target, call.send, params=call.named_arguments(), owner=origin.owner)
+    else:
+        call = call._replace(real=http.real, describe=response_of)
+        request = Request(target, call.send, http.query, http.headers, http.body, http.timeout_s)
+    if call.is_awaited:
+        return _handle_async(handler, request, call)
+    outcome, number = handler.handle(request)
+    return call.result(outcome, target, number, partial(handler.failing, target))
+
+
+async def _handle_async(handler: Handler, request: Request, call: FunctionCall) -> Any:
+    outcome, number = await handler.handle_async(request)
+    return call.result(outcome, request.target, number, partial(handler.failing, request.target))
