@@ -7,9 +7,10 @@ from contextlib import suppress
 import pytest
 import requests
 
-from sagaproof import ToolError
+from sagaproof import ToolError, observed
 from sagaproof._intercept.failures import client_of
 from sagaproof._wire.messages import Failure, Response, Target
+from sagaproof.errors import UsageError
 
 TARGET = Target.call("crm", "create")
 OUTAGE, MISSING = Response(503), Response(404)
@@ -131,3 +132,9 @@ def test_declared_errors_replace_the_guess(module):
     assert "ToolError for an error status, TimeoutError for a timeout" in client_of(sdk).assumed
     assert "raise ConnectionRefusedError for a refused" in client_of(sdk).with_errors(errors).assumed
     assert not client_of(sdk).with_errors({**errors, "connection": OSError}).assumed
+
+
+@pytest.mark.parametrize("errors", [{"timeouts": TimeoutError}, {"timeout": TimeoutError()}, "ApiError"])
+def test_invalid_declared_errors_are_a_usage_error(errors):
+    with pytest.raises(UsageError, match=r"errors=.* is not valid"):
+        observed(requests, errors=errors)

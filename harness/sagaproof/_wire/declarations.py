@@ -4,19 +4,33 @@ from __future__ import annotations
 
 import inspect
 import re
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 from ipaddress import ip_address
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, TypeAlias
 from urllib.parse import unquote, urlsplit
 
 from sagaproof._wire.messages import AWS, MAIL, MAIL_SEND, MOCK
 from sagaproof._wire.verbs import words_of
 from sagaproof.errors import UsageError
 
-__all__ = ["Address", "ObservedService", "Route", "Write", "identifier_for", "name_for", "observed", "write"]
+__all__ = [
+    "Address",
+    "Errors",
+    "ObservedService",
+    "Route",
+    "Write",
+    "identifier_for",
+    "name_for",
+    "observed",
+    "write",
+]
 
+Errors: TypeAlias = Callable[[int], Exception] | Mapping[str, Callable[..., Exception]]
+"""The `errors=` of `observed`: a function of the status, or an exception for each kind of failure."""
+
+_FAILURE_KINDS: Final = ("status", "timeout", "connection")
 _HTTP_ROUTE: Final = re.compile(r"([A-Z]+) +(/[^\s?#]*)")
 _CALL_ROUTE: Final = re.compile(r"[^\W\d][\w-]*(\.\w+)*")
 _PARAMETER: Final = re.compile(r"\{([^\W\d]\w*)\}")
@@ -132,7 +146,7 @@ class ObservedService:
     key: str | None
     canned: bool
     app: object
-    errors: Callable[[int], Exception] | None
+    errors: Errors | None
 
     @property
     def routes(self) -> list[Route]:
@@ -244,7 +258,7 @@ def observed(
     canned: bool = False,
     fixture: str | None = None,
     app: object = None,
-    errors: Callable[[int], Exception] | None = None,
+    errors: Errors | None = None,
     name: str | None = None,
 ) -> ObservedService:
     """Declare a service that your test already mocks or serves. Pass it to `@explore(systems=[...])`.
@@ -260,8 +274,9 @@ def observed(
     that has no mock succeeds.
 
     `app` is an ASGI or WSGI application, or the name of a fixture that returns one, that serves the URL for
-    every client. `errors` builds the exception that an object raises for a status such as 503. `name` is the
-    name of the system in plans and reports.
+    every client. `errors` builds the exception that an object raises for a status such as 503, or maps
+    `"status"`, `"timeout"` and `"connection"` to exception classes. `name` is the name of the system in
+    plans and reports.
     """
     if (target is None) == (fixture is None):
         raise UsageError(
@@ -316,8 +331,23 @@ def _check_name(name: object) -> None:
         raise UsageError(f"name={name!r} is not valid", advice="Use letters, digits and underscores.")
 
 
+def _check_errors(errors: object, where: str) -> None:
+    if errors is None:
+        return
+    by_kind = errors if isinstance(errors, Mapping) else {"status": errors}
+    for kind, error in by_kind.items():
+        if kind not in _FAILURE_KINDS or not callable(error):
+            raise UsageError(
+                f"errors={errors!r} is not valid",
+                where=where,
+                advice='Pass a function of the status, or map "status", "timeout" and "connection" to '
+                "exception classes.",
+            )
+
+
 def _check(spec: ObservedService) -> None:
     where = f"observed service {spec.name!r}"
+    _check_errors(spec.errors, where)
     for one in spec.writes:
         if not isinstance(one, Write):
             raise UsageError(f"writes= contains {one!r}", where=where, advice=f"Write write({one!r}).")

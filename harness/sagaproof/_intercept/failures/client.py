@@ -4,19 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
-from typing import Any, TypeAlias
+from typing import Any
 
 from sagaproof._intercept.failures.construction import construct
 from sagaproof._intercept.failures.failed_call import FailedCall
 from sagaproof._intercept.failures.table import Library
 from sagaproof._intercept.interceptors import tagged
 from sagaproof._model.claim import CALL_HEADER
+from sagaproof._wire.declarations import Errors
 from sagaproof._wire.messages import Failure, Outcome, Response, Target, header
 
-__all__ = ["Client", "Errors"]
-
-Errors: TypeAlias = Callable[[int], Exception] | Mapping[str, Callable[..., Exception]]
-"""The `errors=` of `observed`: a function of the status, or an exception for each kind of failure."""
+__all__ = ["Client"]
 
 
 @dataclass(frozen=True, slots=True)
