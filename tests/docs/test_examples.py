@@ -4,6 +4,7 @@ import io
 import json
 import re
 import runpy
+import sys
 from contextlib import redirect_stdout
 from pathlib import Path
 
@@ -38,6 +39,7 @@ def last_version(page, name):
         "guides/agents",
         pytest.param("guides/engines", marks=integration),
         pytest.param("runtime/guide", marks=integration),
+        "reference/audit",
         "reference/errors",
     ],
 )
@@ -55,7 +57,21 @@ def test_transcripts_and_their_run_counts(page, walk, name):
 def test_readme(page, walk):
     walk.write(page("docs/tutorial.md").of("python")[0])
     walk.take(page("README.md"))
-    assert len(walk.transcript) == 1
+    assert walk.transcript[0] == "$ pytest --saga-audit"
+
+
+@integration
+def test_tutorial_keeps_the_problem_as_a_test(page, walk):
+    tutorial = page("docs/tutorial.md")
+    for block in tutorial.of("python")[:2]:
+        walk.write(block)
+    command, _, shown = tutorial.of("text")[0].text.partition("\n")
+    with pytest.MonkeyPatch.context() as patch:
+        # The command starts pytest itself, and the walk turns off the loading of installed plugins.
+        patch.setenv("PYTEST_PLUGINS", "_sagaproof_pytest,respx.plugin")
+        result = walk.pytester.run(sys.executable, "-m", *command.split()[1:])
+    walk.check(shown, str(result.stdout), command)
+    assert "[unknown-outcome]" in walk.pytest("test_checkout_saga_checkout.py")
 
 
 def test_every_python_block_of_a_guide_is_a_file(page):
