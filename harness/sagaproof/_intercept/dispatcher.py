@@ -94,7 +94,8 @@ class Dispatcher:
         self._turns: dict[asyncio.AbstractEventLoop, Turns] = {}
 
     def __enter__(self) -> Self:
-        self._stack.enter_context(intercepting(self, smtp=self._hosts.has_smtp))
+        mocks = tuple(system.spec.target for system in self.observed if system.spec.is_mock)
+        self._stack.enter_context(intercepting(self, smtp=self._hosts.has_smtp, mocks=mocks))
         return self
 
     def __exit__(self, *exc: object) -> None:

@@ -92,12 +92,17 @@ _on_conflict: Final[list[Callable[[], None]]] = []
 
 @contextmanager
 def intercepting(
-    handler: Handler, *, on_conflict: Callable[[], None] | None = None, smtp: bool = False
+    handler: Handler,
+    *,
+    on_conflict: Callable[[], None] | None = None,
+    smtp: bool = False,
+    mocks: tuple[object, ...] = (),
 ) -> Iterator[None]:
     """Offer the requests of all supported clients to `handler`, including clients that already exist.
 
     `on_conflict` is called when another handler is about to start, and may end this block to make room.
     Each mail message is offered as a whole; with `smtp`, the stages of an SMTP session are offered first.
+    `mocks` are the targets of the observed mocks, such as `mock:stripe`.
     """
     if _on_conflict:
         _on_conflict[0]()
@@ -114,7 +119,7 @@ def intercepting(
         stack.callback(PATCHES.restore)
         stack.enter_context(ImportWatcher(list(_INTERCEPTORS), install))
         stack.callback(RUN_STATE.clear)
-        stack.enter_context(import_module(f"{__package__}.mocks.calls").intercepting_mocks())
+        stack.enter_context(import_module(f"{__package__}.mocks.calls").intercepting_mocks(mocks))
         _active.append(handler)
         stack.callback(_active.clear)
         _smtp_servers.extend([handler] if smtp else [])

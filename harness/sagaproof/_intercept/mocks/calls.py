@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from types import FunctionType
@@ -17,7 +17,7 @@ from sagaproof._intercept.mocks.effects import effect_of_call
 from sagaproof._intercept.mocks.http import as_http, response_of
 from sagaproof._intercept.mocks.origins import Origin, origin_of
 from sagaproof._sandbox.patching import hooked, require
-from sagaproof._wire.messages import Effect, Request, Target
+from sagaproof._wire.messages import MOCK, Effect, Request, Target
 
 
 class Observer(Protocol):
@@ -31,12 +31,15 @@ observers: Final[list[Observer]] = []
 
 
 @contextmanager
-def intercepting_mocks() -> Iterator[None]:
-    """Intercept every Mock, and the functions that tests patch in before or during this block."""
+def intercepting_mocks(declared: Collection[object] = ()) -> Iterator[None]:
+    """Intercept every Mock, and the functions that tests patch in before or during this block.
+
+    `declared` are the targets of the observed mocks, such as `mock:stripe`.
+    """
     hooks: dict[FunctionType, ExitStack] = {}
 
     def update_hooks() -> None:
-        wanted = {known.function for known in patches.replacements if _may_matter(known.origin)}
+        wanted = {known.function for known in patches.replacements if _may_matter(known.origin, declared)}
         for function in hooks.keys() - wanted:
             hooks.pop(function).close()
         for function in wanted - hooks.keys():
@@ -56,9 +59,10 @@ def intercepting_mocks() -> Iterator[None]:
                 hook.close()
 
 
-def _may_matter(origin: Origin) -> bool:
+def _may_matter(origin: Origin, declared: Collection[object]) -> bool:
     """Whether a patched-in function is worth a hook. Most replace a clock, a setting or a helper."""
-    return effect_of_call(origin) is not Effect.LOCAL
+    # A declared write need not be named like one.
+    return f"{MOCK}{origin.service}" in declared or effect_of_call(origin) is not Effect.LOCAL
 
 
 def _call_mock(original: Callable[..., Any], mock: Any, /, *args: Any, **kwargs: Any) -> Any:
