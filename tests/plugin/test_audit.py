@@ -1,0 +1,375 @@
+"""`pytest --saga-audit` on suites that declare nothing, and what `--saga-scan` makes of their mocks."""
+
+import json
+import re
+import shlex
+import textwrap
+
+import pytest
+
+AUDIT = ("--saga-audit", "-q")
+
+IGNORES_STATUS = """
+    import requests
+
+    def subscribe(address):
+        requests.post("https://news.test/members", json={"address": address}, timeout=5)
+        return "subscribed"
+"""
+CHECKS_STATUS = IGNORES_STATUS.replace("timeout=5)", "timeout=5).raise_for_status()")
+TEST_NEWS = """
+    from unittest.mock import patch
+    import news
+
+    def test_subscribe():
+        with patch("requests.post") as post:
+            post.return_value.status_code = 201
+            assert news.subscribe("ada@news.test") == "subscribed"
+        post.assert_called_once()
+"""
+
+CLOUD = """
+    class CloudClient:
+        def create_disk(self, size):
+            raise NotImplementedError
+
+        def delete_disk(self, disk):
+            raise NotImplementedError
+
+        def attach_disk(self, disk):
+            raise NotImplementedError
+"""
+LEAKS_DISK = """
+    from cloud import CloudClient
+
+    def provision():
+        client = CloudClient()
+        disk = client.create_disk(10)
+        client.attach_disk(disk["id"])
+"""
+DELETES_DISK = """
+    from cloud import CloudClient
+
+    def provision():
+        client = CloudClient()
+        disk = client.create_disk(10)
+        try:
+            client.attach_disk(disk["id"])
+        except Exception:
+            client.delete_disk(disk["id"])
+            raise
+"""
+TEST_DISKS = """
+    from unittest.mock import patch
+    import disks
+
+    def test_provision():
+        with patch("disks.CloudClient") as client:
+            client.return_value.create_disk.return_value = {"id": "disk_1"}
+            disks.provision()
+"""
+
+NEWS = {"news": IGNORES_STATUS, "test_news": TEST_NEWS}
+DISKS = {"cloud": CLOUD, "disks": LEAKS_DISK, "test_disks": TEST_DISKS}
+
+
+def files_of(project):
+    paths = (path for path in project.path.rglob("*") if path.is_file() and "__pycache__" not in path.parts)
+    return {path: path.read_bytes() for path in paths}
+
+
+def printed_command(ran, program):
+    """Return the arguments of the first command of a program that a run has printed."""
+    found = re.search(rf"^.*?\b{program} (.*(?:--saga-plan|--from-test).*)$", ran.output, re.MULTILINE)
+    assert found, ran.output
+    return shlex.split(found[1])
+
+
+# Problems -----------------------------------------------------------------------------------------------
+
+
+def test_an_ignored_status_is_found_without_any_edit(example):
+    project = example(NEWS)
+    before = files_of(project)
+    ran = project.run(*AUDIT).came_to(1, passed=1)
+    ran.says("news.py:4").shows(r"(?m)^1 problem$", r"1 call site explored in \d+ runs, 0 not explored")
+    assert files_of(project) == before
+
+
+def test_code_that_checks_the_status_passes(example):
+    ran = example({**NEWS, "news": CHECKS_STATUS}).run(*AUDIT).came_to(0, passed=1)
+    ran.shows(r"(?m)^0 problems$", r"1 call site explored in \d+ runs, 0 not explored")
+
+
+def test_an_unseen_undo_is_a_stated_guess_and_ranks_last(example):
+    ran = example({**NEWS, **DISKS}).run(*AUDIT).came_to(1, passed=2)
+    ran.says("delete_disk should undo create_disk", "2 problems, of which 1 rests on a guess")
+    assert ran.output.index("news.py:4") < ran.output.index(" disks.py:5")
+
+
+def test_an_undo_that_is_called_is_no_problem(example):
+    ran = example({**DISKS, "disks": DELETES_DISK}).run(*AUDIT).came_to(0, passed=1)
+    ran.says("0 problems", "2 call sites explored")
+
+
+@pytest.mark.parametrize(
+    ("reaction", "status"), [('logging.getLogger("news").warning("not subscribed")', 0), ("pass", 1)]
+)
+def test_a_failure_that_is_survived_is_a_problem_unless_it_is_logged(example, reaction, status):
+    news = f"""
+        import logging
+        import requests
+
+        def subscribe(address):
+            try:
+                requests.post("https://news.test/members", json=[address], timeout=5).raise_for_status()
+            except requests.RequestException:
+                {reaction}
+            return "subscribed"
+    """
+    example({**NEWS, "news": news}).run(*AUDIT).came_to(status, passed=1).says("1 call site explored")
+
+
+@pytest.mark.parametrize(("on_failure", "status"), [('return "Please try again"', 0), ("pass", 1)])
+def test_an_error_page_in_place_of_a_redirect_reports_the_failure(example, on_failure, status):
+    web = f"""
+        import flask
+        import requests
+
+        app = flask.Flask(__name__)
+
+        @app.post("/join")
+        def join():
+            if not requests.post("https://news.test/members", timeout=5).ok:
+                {on_failure}
+            return flask.redirect("/done")
+    """
+    test = """
+        from unittest.mock import patch
+        import web
+
+        def test_join():
+            with patch("requests.post"):
+                assert web.app.test_client().post("/join").status_code == 302
+    """
+    example({"web": web, "test_web": test}).run(*AUDIT).came_to(status, passed=1).says("1 call site explored")
+
+
+@pytest.mark.parametrize(("check", "status"), [("pass", 1), ("response.raise_for_status()", 0)])
+def test_a_success_that_is_stored_before_an_exception_is_a_claim(example, check, status):
+    orders = f"""
+        import requests
+
+        def pay(order):
+            response = requests.post("https://pay.test/charges", json=[order.total], timeout=5)
+            {check}
+            order.status = "paid"
+            order.charge = response.json()["id"]
+    """
+    test = """
+        from types import SimpleNamespace
+        from unittest.mock import patch
+        import orders
+
+        def test_pay():
+            order = SimpleNamespace(status="open", total=300)
+            with patch("requests.post") as post:
+                post.return_value.json.return_value = {"id": "ch_1"}
+                orders.pay(order)
+            assert (order.status, order.charge) == ("paid", "ch_1")
+    """
+    ran = example({"orders": orders, "test_orders": test}).run(*AUDIT).came_to(status, passed=1)
+    ran.says("1 call site explored")
+    assert ('order.status == "paid" records a success' in ran.output) == bool(status), ran.output
+
+
+# The commands on a card ---------------------------------------------------------------------------------
+
+
+def test_the_printed_replay_reproduces_the_problem_until_it_is_fixed(example):
+    replay = printed_command(example(NEWS).run(*AUDIT), "pytest")
+    example(NEWS).run(*replay).came_to(1, passed=1).says("news.py:4", "1 problem in the replay of")
+    fixed = example({**NEWS, "news": CHECKS_STATUS})
+    fixed.run(*replay).came_to(0, passed=1).says("0 problems in the replay of")
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize(
+    ("files", "fix", "place"),
+    [(NEWS, {"news": CHECKS_STATUS}, "news.py:4"), (DISKS, {"disks": DELETES_DISK}, " disks.py:5")],
+    ids=["status", "undo"],
+)
+def test_the_printed_init_command_keeps_the_problem_as_a_test(example, files, fix, place):
+    project = example(files)
+    before = files_of(project)
+    command = printed_command(project.run(*AUDIT), "sagaproof")
+    created = project.command(*command)
+    written = [path for path in files_of(project).keys() - before.keys() if path.name.startswith("test_")]
+    assert len(written) == 1, created.output + created.errors
+    project.run(str(written[0]), apart=True).came_to(1, failed=1).says(place)
+    example(fix).run(str(written[0]), apart=True).came_to(0, passed=1)
+
+
+# Choosing tests -----------------------------------------------------------------------------------------
+
+TEN_TESTS = TEST_NEWS.replace("import news", "import news, pytest").replace(
+    "def test_subscribe():", '@pytest.mark.parametrize("number", range(10))\n    def test_subscribe(number):'
+)
+
+
+def test_ten_tests_of_one_call_site_are_explored_once(example):
+    totals = re.search(r"1 call site explored in \d+ runs", example(NEWS).run(*AUDIT).output)[0]
+    ran = example({**NEWS, "test_news": TEN_TESTS}).run("--saga-audit", "-v").came_to(1, passed=10)
+    ran.says(totals).shows(r"(?m)^1 problem$")
+    assert len(re.findall(r"test_subscribe\[\d\]: \d+ runs", ran.output)) == 1
+
+
+def test_a_test_that_passes_only_once_costs_one_line(example):
+    once = textwrap.dedent(TEST_DISKS) + "    runs.append(1)\n    assert len(runs) == 1\n\nruns = []\n"
+    ran = example({**NEWS, **DISKS, "test_disks": once}).run(*AUDIT).came_to(1, passed=2)
+    ran.says("news.py:4", "2 not explored", "2 in tests that could not be explored").does_not_say("Traceback")
+    assert len(re.findall(r"(?m)^test_disks.py::test_provision: ", ran.output)) == 1
+
+
+def test_the_totals_say_why_sites_were_not_explored(example):
+    failing = textwrap.dedent(TEST_DISKS) + "    assert False\n"
+    ran = example({**NEWS, **DISKS, "news": CHECKS_STATUS, "test_disks": failing}).run(*AUDIT)
+    ran.came_to(1, passed=1, failed=1).says("0 problems", "2 reached only by tests that did not pass")
+    ran.shows(r"1 call site explored in \d+ runs, 2 not explored")
+
+
+def test_sites_that_the_time_does_not_reach_are_counted(example):
+    ran = example({**NEWS, **DISKS}).run(*AUDIT, "--saga-seconds=0.000001").came_to(0, passed=2)
+    ran.says("0 call sites explored", "3 left when the time ran out; raise it with --saga-seconds")
+
+
+@pytest.mark.integration
+def test_workers_share_the_call_sites(example):
+    ran = example({**NEWS, **DISKS, "test_news": TEN_TESTS}).run("--saga-audit", "-v", "-n2", apart=True)
+    ran.came_to(1, passed=11).says("2 problems, of which 1 rests on a guess", "3 call sites explored")
+    assert len(re.findall(r"test_subscribe\[\d\]: \d+ runs", ran.output)) == 1
+
+
+# Files --------------------------------------------------------------------------------------------------
+
+
+def test_a_baseline_hides_only_the_problems_in_it(example):
+    project = example(NEWS)
+    written = project.run(*AUDIT, "--saga-write-baseline=known.toml").says("baseline: 1 new")
+    accepted = written.text("known.toml").replace('reason = ""', 'reason = "accepted"')
+    (project.path / "known.toml").write_text(accepted, encoding="utf-8")
+    known = example(NEWS).run(*AUDIT, "--saga-baseline=known.toml").came_to(0, passed=1)
+    known.says("0 problems; 1 more in the baseline")
+    ran = example(DISKS).run(*AUDIT, "--saga-baseline=known.toml").came_to(1, passed=2)
+    ran.says(" disks.py:5", "1 more in the baseline").does_not_say("news.py:4")
+
+
+def test_the_report_has_the_guesses_and_the_command_that_keeps_a_problem(example):
+    ran = example({**NEWS, **DISKS}).run(*AUDIT, "--saga-report=out").came_to(1, passed=2)
+    scenarios = json.loads(ran.text("out/report.json"))["scenarios"]
+    problems = [problem for scenario in scenarios for problem in scenario["problems"]]
+    guesses = {problem["keep"]: " ".join(problem.get("guesses", ())) for problem in problems}
+    assert guesses.pop("sagaproof init --from-test test_news.py::test_subscribe") == ""
+    undo = guesses.pop("sagaproof init --from-test test_disks.py::test_provision")
+    assert "delete_disk should undo create_disk" in undo
+    assert not guesses
+
+
+def test_a_connection_off_loopback_is_blocked(example):
+    # The audit event of a name look-up, without the look-up.
+    test = """
+        import sys
+
+        def test_remote():
+            sys.audit("socket.getaddrinfo", "real.test", 443, 0, 0, 0)
+
+        def test_loopback():
+            sys.audit("socket.getaddrinfo", "127.0.0.1", 443, 0, 0, 0)
+    """
+    project = example({"test_hosts": test})
+    project.run().came_to(0, passed=2)
+    ran = project.run(*AUDIT).came_to(1, passed=1, failed=1)
+    ran.says("FAILED test_hosts.py::test_remote", "connections to real.test were blocked")
+
+
+# The scan -----------------------------------------------------------------------------------------------
+
+
+def test_the_scan_lists_patched_sdk_functions_and_mocks_with_a_spec(example):
+    billing = """
+        import stripe
+
+        def sign_up():
+            customer = stripe.Customer.create(name="Ada")
+            stripe.Subscription.create(customer=customer.id)
+
+        def look_up():
+            stripe.Customer.retrieve("cus_1")
+            stripe.Customer.list()
+
+        def provision(service):
+            service.attach_disk(service.create_disk(10))
+    """
+    test = """
+        from unittest.mock import Mock, patch
+        import billing, cloud
+
+        def test_sdk():
+            with patch("stripe.Customer.create"), patch("stripe.Subscription.create"):
+                billing.sign_up()
+
+        def test_reads():
+            with patch("stripe.Customer.retrieve"), patch("stripe.Customer.list"):
+                billing.look_up()
+
+        def test_spec():
+            billing.provision(Mock(spec=cloud.CloudClient))
+    """
+    ran = example({"billing": billing, "cloud": CLOUD, "test_billing": test}).run("--saga-scan", "-q")
+    ran.came_to(0, passed=3).says("::test_sdk: 2 writes", "Customer.create", "Subscription.create")
+    ran.says("::test_spec: 2 writes", "create_disk", "attach_disk").does_not_say("test_reads")
+
+
+def test_the_scan_counts_a_retried_request_once(example):
+    news = """
+        import requests
+
+        def subscribe(*addresses):
+            for address in addresses:
+                for _ in range(3):
+                    if requests.post("https://news.test/members", json=[address], timeout=5).ok:
+                        break
+    """
+    test = """
+        from unittest.mock import Mock, patch
+        import news
+
+        def test_retried():
+            with patch("requests.post", side_effect=[Mock(ok=False, status_code=503), Mock(ok=True)]):
+                news.subscribe("ada")
+
+        def test_two_members():
+            with patch("requests.post"):
+                news.subscribe("ada", "bob")
+    """
+    ran = example({"news": news, "test_news": test}).run("--saga-scan", "-q").came_to(0, passed=2)
+    ran.says("::test_two_members: 2 writes").does_not_say("test_retried")
+
+
+def test_the_scan_names_calls_that_it_did_not_understand(example):
+    test = """
+        from unittest.mock import Mock
+        import notes
+
+        def test_keep():
+            notes.keep(Mock(), Mock())
+    """
+    notes = """
+        def keep(shelf, logger):
+            shelf.create_entry("first")
+            shelf.create_entry("second")
+            logger.add_record("kept")
+    """
+    ran = example({"notes": notes, "test_notes": test}).run("--saga-scan", "-q").came_to(0, passed=1)
+    ran.shows("were not understood, and do not count as writes: .*create_entry")
+    ran.says("No test makes several external writes").does_not_say("add_record")
