@@ -165,7 +165,7 @@ def test_a_patched_http_function_returns_its_error_status(library, fixed):
 
     news = observed("https://news.test", writes=[write("POST /members")])
     found = findings(explored(test, "news.post_members.1=503", saga=join, systems=[news]))
-    assert bool(found) != fixed
+    assert found == (set() if fixed else {"completed-is-complete news.post_members.1=503"})
     assert [response.status_code for response in responses if type(response) is library.Response][-1] == 503
 
 
@@ -364,7 +364,7 @@ def test_a_redirect_exception_is_no_failure(error, is_failure):
             order_and_raise(mock_depot(), error)
 
     campaign = explored(test, saga=order_and_raise, systems=[DEPOT], **REJECTIONS)
-    assert bool(campaign.findings or campaign.errors) == is_failure
+    assert bool(findings(campaign)) == is_failure
 
 
 def fulfil(depot, purchase, *, fixed):
