@@ -8,12 +8,17 @@ import signal
 from collections.abc import Generator, Iterator
 from pathlib import Path
 
+import freezegun
 import pytest
 from tests import slow
 
 WANT = "needs "
 LONG = Path(__file__).with_name("scenarios")
 """Files that take minutes: they come first, so that no process is left alone with one at the end."""
+
+# freezegun reads every attribute of every loaded module. kubernetes then imports its models, and fails to
+# define them with freezegun's datetime.
+freezegun.configure(extend_ignore_list=["kubernetes"])
 
 
 @pytest.hookimpl(tryfirst=True)  # before `-m` deselects by marker

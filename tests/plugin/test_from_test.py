@@ -147,10 +147,9 @@ def test_import_modes(example: Any, mode: str, path: str, extra: Mapping[str, st
 @pytest.mark.parametrize(
     ("body", "message"),
     [
-        ("assert not checkout()", "the test fails in its call phase"),
-        ("pytest.skip('later')", "the test is skipped (Skipped: later)"),
+        ("assert not checkout()", "the test fails with AssertionError"),
+        ("pytest.skip('later')", "the test is skipped (later)"),
         ("pass", "makes no external writes"),
-        ("send('POST', '/holds'); send('POST', '/parcels')", "in separate calls"),
         ("checkout(); sys.audit('socket.getaddrinfo', 'real.test', 443, 0, 0, 0)", "connect to real.test"),
         ("checkout(); seen.append(1); assert seen == [1]", "failed when it was run again"),
         ("pass\ndef test_second(): pass", "matches 2 different tests"),
@@ -160,6 +159,16 @@ def test_explains_why_a_test_cannot_be_used(example: Any, body: str, message: st
     test = f"import sys, pytest\nfrom orders import *\nseen = []\ndef test_it(shop):\n    {body}"
 
     assert message in record(example({**SHOP, "test_it": test}), "test_it.py")["error"]["what"]
+
+
+def test_of_writes_in_separate_calls_the_first_is_explored(example: Any) -> None:
+    test = "from orders import send\ndef test_it(shop):\n    send('POST', '/holds'); send('POST', '/parcels')"
+
+    source = record(example({**SHOP, "test_it": test}), "test_it.py")["source"]
+
+    assert "saga=send,  # guess: this call makes the most writes; 1 outside it" in source
+    assert 'write("POST /holds"' in source
+    assert "parcels" not in source
 
 
 @pytest.mark.parametrize(

@@ -99,9 +99,17 @@ def test_a_plan_that_cannot_be_read_ends_the_session(example: Any, plan: str, sa
 
 
 def test_a_plan_without_an_explored_test_ends_the_session(example: Any) -> None:
-    ran = example({"test_it": TESTS}).run("test_it.py::test_plain", "--saga-plan=shop.place.2=lost")
+    project = example({"test_it": "def test_first(): pass\ndef test_second(): pass"})
+
+    ran = project.run("--saga-plan=shop.place.2=lost")
 
     ran.came_to(4).says("there is no explored test to replay 'shop.place.2=lost' in")
+
+
+def test_a_plan_that_the_audit_cannot_replay_in_an_ordinary_test_is_a_usage_error(example: Any) -> None:
+    ran = example({"test_it": TESTS}).run("test_it.py::test_plain", "--saga-plan=shop.place.2=lost")
+
+    ran.came_to(4, passed=1).says("cannot replay 'shop.place.2=lost'", "makes no external writes")
 
 
 def test_operations_of_wrapped_tools_can_be_replayed(example: Any) -> None:

@@ -65,10 +65,10 @@ def test_class_that_the_test_replaces():
             sell()
 
     campaign = explored(test)
-    assert campaign.unchecked == GAP
-    [note] = [note for note in campaign.notes if "payments" in note]
-    assert note.startswith("no call reached payments")
+    assert campaign.unchecked == ["calls to mocks", *GAP]
+    [note] = [note for note in campaign.notes if note.startswith("no call reached payments")]
     assert "mock.patch" in note
+    assert any('observed("mock:payments"' in note for note in campaign.notes)
 
 
 @pytest.mark.parametrize(

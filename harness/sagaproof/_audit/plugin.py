@@ -194,8 +194,10 @@ class Audit:
             self._session.record_audited(test["nodeid"], test["whole"])
         has_failed_replay = self._plan is not None and any(not test["trace"] for test in results["tests"])
         has_problems = any(test["problems"] for test in results["tests"])
-        if (has_problems or has_failed_replay) and session.exitstatus in _COMPLETED:
+        if has_problems and session.exitstatus in _COMPLETED:
             session.exitstatus = pytest.ExitCode.TESTS_FAILED
+        elif has_failed_replay and session.exitstatus in _COMPLETED:
+            session.exitstatus = pytest.ExitCode.USAGE_ERROR
         return (yield)
 
     def _text_of(self, site: Site) -> str:

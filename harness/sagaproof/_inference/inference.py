@@ -15,7 +15,12 @@ from sagaproof._wire.declarations import name_for
 from sagaproof._wire.endpoints import READ, endpoints_of
 
 _ABOUT_PIVOTS: Final = frozenset(
-    {Mistake.COMPENSATION_AFTER_PIVOT, Mistake.PIVOT_BEFORE_COMMIT, Mistake.WRITE_AFTER_FAILURE}
+    {
+        Mistake.COMPENSATION_AFTER_PIVOT,
+        Mistake.UNKNOWN_OUTCOME,
+        Mistake.PIVOT_BEFORE_COMMIT,
+        Mistake.WRITE_AFTER_FAILURE,
+    }
 )
 _NOT_ABOUT_UNDOS: Final = frozenset({Mistake.IGNORED_FAILURE, Mistake.DUPLICATE_WRITE})
 
