@@ -41,6 +41,9 @@ class SameAsTwin(Builtin):
         any_ids = Redelivered in history.kinds  # another delivery generates other ids
         ours, theirs = (final_rows(one, any_ids=any_ids) for one in (history, twin))
         more, fewer = _without(ours, theirs), _without(theirs, ours)
+        # A value may equal an id that only one run created, so that identical rows are masked differently.
+        same = [_content(row) for row in more if _content(row) in map(_content, fewer)]
+        more, fewer = ([row for row in rows if _content(row) not in same] for rows in (more, fewer))
         if not more and not fewer:
             return HELD
         return _differs(history, more, fewer)
@@ -66,6 +69,10 @@ def _lasting(history: History) -> Counter[Hashable]:
         for effect in history.standing
         if effect.cls >= EffectClass.REVERSIBLE and not history.is_hollow(effect)
     )
+
+
+def _content(row: FinalRow) -> tuple[object, ...]:
+    return row.system, row.table, row.key, row.fields
 
 
 def _without(rows: list[FinalRow], others: list[FinalRow]) -> list[FinalRow]:
