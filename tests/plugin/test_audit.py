@@ -292,6 +292,46 @@ def test_a_connection_off_loopback_is_blocked(example):
     ran.says("FAILED test_hosts.py::test_remote", "connections to real.test were blocked")
 
 
+def test_mail_for_a_real_server_is_dropped_and_gets_faults(example):
+    # Like the `emails` package, this client sends the commands itself.
+    welcome = """
+        import smtplib
+
+        def greet(address):
+            with smtplib.SMTP("mail.invalid", 25, "app.test", timeout=5) as server:
+                server.ehlo()
+                server.mail("shop@app.test")
+                server.rcpt(address)
+                server.data("Subject: Welcome\\n\\nHello")
+            return "sent"
+    """
+    test = "import welcome\ndef test_greet(): assert welcome.greet('ada@app.test') == 'sent'"
+    ran = example({"welcome": welcome, "test_welcome": test}).run(*AUDIT).came_to(1, passed=1)
+    ran.says("reports success although smtp.send failed", "1 call site explored").does_not_say("blocked")
+
+
+@pytest.mark.integration
+def test_a_django_test_case_is_explored(example):
+    test = """
+        from unittest.mock import patch
+        from django.test import SimpleTestCase
+        import news
+
+        class News(SimpleTestCase):
+            def test_subscribe(self):
+                with patch("requests.post"):
+                    self.assertEqual(news.subscribe("ada@example.com"), "subscribed")
+    """
+    files = {
+        "news": IGNORES_STATUS,
+        "test_news": test,
+        "settings": "SECRET_KEY = 'made-up'",
+        "pytest.ini": "[pytest]\nDJANGO_SETTINGS_MODULE = settings\npythonpath = .",
+    }
+    ran = example(files).run(*AUDIT, apart=True, all_plugins=True).came_to(1, passed=1)
+    ran.says("[ignored-failure]", "1 call site explored")
+
+
 # The scan -----------------------------------------------------------------------------------------------
 
 

@@ -308,12 +308,24 @@ class PlainRuns(ItemRuns):
         super().run(call)
 
     def _prepare(self, copy: Any) -> None:
+        """Share no fixtures."""
+
+    def _phase(self, when: Any, errors: list[BaseException], **arguments: Any) -> None:
+        __tracebackhide__ = True
+        if when == "call":  # only now does a `TestCase` have its instance in every version of pytest
+            self._replace_function(self._copy)
+        super()._phase(when, errors, **arguments)
+
+    def _replace_function(self, copy: Any) -> None:
         @wraps(self.body)
         def call(*args: Any, **kwargs: Any) -> None:
             __tracebackhide__ = True
             _calls[self.body](args, kwargs)
 
-        copy.obj = MethodType(call, copy.obj.__self__) if inspect.ismethod(copy.obj) else call
+        instance = copy.obj.__self__ if inspect.ismethod(copy.obj) else None
+        copy.obj = call if instance is None else MethodType(call, instance)
+        if isinstance(instance, unittest.TestCase):  # pytest-django has it look up the method itself
+            setattr(instance, copy.name, copy.obj)
 
 
 @contextmanager

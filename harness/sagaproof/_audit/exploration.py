@@ -75,6 +75,8 @@ def explore_test(
             raise KeyboardInterrupt  # noqa: TRY301  # as if it had not been caught
         if _conclude(campaign, inference, session, result, helpers):
             return Explored(result, sites_of(inference.saga.writes), Obstacle.OUTSIDE_SAGA)
+        if real_time.monotonic() > deadline:
+            return Explored(result, frozenset(), Obstacle.TIME)
     except KeyboardInterrupt:
         raise
     except SagaproofError as error:

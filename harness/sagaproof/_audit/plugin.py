@@ -29,8 +29,9 @@ from sagaproof._sandbox import real_time
 
 _KEY: Final = "sagaproof_audit"
 _SECONDS: Final = 300.0
+_SECONDS_OF_ONE_TEST: Final = 60.0
 _SHARE_OF_ONE_TEST: Final = 0.2
-"""The part of the time that one test may take, unless it is the last."""
+"""A test that is not the last may take the longer of these: some seconds, or a part of the time."""
 
 _PROGRESS_S: Final = 5.0
 _WIDTH_MAX: Final = 110
@@ -52,7 +53,7 @@ class Audit:
         is_shared = self._shared is not None and Path(self._shared).is_dir()  # not on another machine
         self._sites = CallSites(Path(str(self._shared)) if is_shared else None)
         self._shown_at = float("-inf")
-        self._guard = LeakGuard(is_outer=True)
+        self._guard = LeakGuard(is_outer=True, discards_mail=True)
         self._stack = ExitStack()
         config.add_cleanup(self._stack.close)
         if self._plan is None:
@@ -128,7 +129,9 @@ class Audit:
             is_last = all(
                 other.sites <= candidate.sites for other in candidates[candidates.index(candidate) :]
             )
-            deadline = end if is_last else min(end, now + seconds * _SHARE_OF_ONE_TEST)
+            deadline = (
+                end if is_last else min(end, now + max(_SECONDS_OF_ONE_TEST, seconds * _SHARE_OF_ONE_TEST))
+            )
             explored = explore_test(candidate.item, self._session, loaded, deadline, helpers)
             keys = {site.key for site in explored.sites}
             self._sites.give_back(site for site in taken if site.key not in keys)

@@ -145,7 +145,7 @@ class Recorder:
         self._runs = PlainRuns(item)
         self._loaded_modules = loaded_modules
         self._deadline = deadline
-        self._guard = LeakGuard()
+        self._guard = LeakGuard(discards_mail=True)
         self._time = VirtualTime()
 
     def record(self, *, happy_path_only: bool = False) -> Recording:
@@ -164,7 +164,7 @@ class Recorder:
                 )
             saga = choose_saga(watcher.writes, self._loaded_modules)
             entry = EntryPoint(saga.entry)
-            self._require_pass(entry.discovering(), is_repeat=True)
+            self._require_pass(self._discovering(entry), is_repeat=True)
             with self._time:
                 fault_free = _SagaRun(entry, self._time, watcher)
                 self._require_pass(fault_free.recording(), is_repeat=True)
@@ -181,6 +181,12 @@ class Recorder:
                         self._run(faulted.recording())
                         recording.faulted.append(faulted.run)
                 return recording
+
+    @contextmanager
+    def _discovering(self, entry: EntryPoint) -> Iterator[None]:
+        """Let the entry point watch a run. The clients are intercepted too, so that mail is discarded."""
+        with WriteWatcher(self._item).watching(), entry.discovering():
+            yield
 
     def _run(self, around_body: AbstractContextManager[None]) -> BaseException | None:
         """Run the test once, and return why it failed, if it did."""

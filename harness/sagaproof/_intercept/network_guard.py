@@ -20,7 +20,7 @@ from sagaproof._sandbox.audit_hook import listen
 from sagaproof._sandbox.call_sites import caller_site
 from sagaproof.errors import LeakError, UsageError
 
-__all__ = ["Leak", "LeakGuard", "unguarded"]
+__all__ = ["Leak", "LeakGuard", "discards_mail_to", "unguarded"]
 
 
 class Leak(NamedTuple):
@@ -44,7 +44,8 @@ class LeakGuard:
     a connection to one of them comes from a client that is not intercepted.
 
     `leaks` keeps each attempt, so that one whose error was swallowed is not lost. Entering a second guard
-    raises `UsageError`, unless the first one `is_outer`: that one leaves the judging to the second.
+    raises `UsageError`, unless the first one `is_outer`: that one leaves the judging to the second. With
+    `discards_mail`, an intercepted SMTP client that would be blocked sends its messages to nothing instead.
     """
 
     def __init__(
@@ -54,6 +55,7 @@ class LeakGuard:
         sites: Mapping[str, str] = _NOWHERE,
         faked: Collection[str] = (),
         is_outer: bool = False,
+        discards_mail: bool = False,
     ) -> None:
         if isinstance(allow_hosts, str):
             raise UsageError(
@@ -62,6 +64,7 @@ class LeakGuard:
             )
         self.leaks: list[Leak] = []
         self.is_outer = is_outer
+        self.discards_mail = discards_mail
         self._allowed = tuple(normal(host) for host in allow_hosts)
         self._reached: set[str] = set()
         self._sites = sites
@@ -129,6 +132,11 @@ class LeakGuard:
 
 
 _active: Final[list[LeakGuard]] = []
+
+
+def discards_mail_to(host: str) -> bool:
+    """Whether mail for an SMTP server is accepted and dropped, because that server may not be reached."""
+    return not is_loopback(host) and any(guard.discards_mail for guard in _active)
 
 
 @contextmanager

@@ -11,6 +11,7 @@ import smtplib
 import socket
 from collections.abc import Callable
 from contextlib import ExitStack, closing, suppress
+from contextvars import ContextVar
 from types import ModuleType
 from typing import Any
 
@@ -23,11 +24,15 @@ from sagaproof._intercept.mail import (
     mail_request,
     raw_fields,
 )
+from sagaproof._intercept.network_guard import discards_mail_to
 from sagaproof._intercept.socket_addresses import is_loopback
 from sagaproof._wire.messages import MAIL_SEND, Failure, Response
 from sagaproof._wire.smtp import SmtpSession, smtp_target
 
 __all__ = ["install"]
+
+_is_offered: ContextVar[bool] = ContextVar("sagaproof_mail_is_offered", default=False)
+"""Whether `sendmail` has already offered the message that is being sent."""
 
 
 def install(library: ModuleType, _stack: ExitStack) -> None:
@@ -37,6 +42,7 @@ def install(library: ModuleType, _stack: ExitStack) -> None:
     PATCHES.wrap(library.SMTP, "starttls", _starttls)
     PATCHES.wrap(library.SMTP, "__init__", _linking_errors)
     PATCHES.wrap(library.SMTP, "sendmail", _sendmail)
+    PATCHES.wrap(library.SMTP, "data", _data)
 
 
 class _Socket:
@@ -87,7 +93,7 @@ def _get_socket(original: Callable[..., Any], client: Any, host: str, port: int,
     handler = handler_for(target)
     client.sagaproof_has_fake = handler is not None
     if handler is None:
-        if not is_mail_observed():
+        if not is_mail_observed() and not discards_mail_to(target.host):
             return original(client, host, port, timeout)
         if is_loopback(target.host):
             with suppress(ConnectionRefusedError):
@@ -120,7 +126,11 @@ def _sendmail(
     is_observable = getattr(client, "sock", None) and not getattr(client, "sagaproof_has_fake", False)
     handler = handler_for(MAIL_SEND) if is_observable else None
     if handler is None:
-        return _linking_errors(original, client, from_addr, to_addrs, msg, *args, **options)
+        offered = _is_offered.set(True)
+        try:
+            return _linking_errors(original, client, from_addr, to_addrs, msg, *args, **options)
+        finally:
+            _is_offered.reset(offered)
     is_served = not isinstance(client.sock, _Socket)
     address = client.sock.getpeername() if is_served else None
 
@@ -138,6 +148,30 @@ def _sendmail(
     if error is None:
         assert isinstance(result.outcome, Response)
         return result.outcome.value or {}
+    if isinstance(error, smtplib.SMTPServerDisconnected):
+        client.close()
+    raise error
+
+
+def _data(original: Callable[..., Any], client: Any, msg: Any) -> Any:
+    """Intercept the message of a client that sends the commands itself, as the `emails` package does."""
+    is_observable = getattr(client, "sock", None) and not getattr(client, "sagaproof_has_fake", False)
+    handler = handler_for(MAIL_SEND) if is_observable and not _is_offered.get() else None
+    if handler is None:
+        return original(client, msg)
+    # The server takes one message for the recipients that it was given, so a duplicate is only recorded.
+    replies: list[Any] = []
+
+    def deliver() -> None:
+        if not replies and client.sock is not None:
+            replies.append(original(client, msg))
+
+    result = handler.handle(mail_request(deliver, (), raw_fields(msg), client.timeout))
+    error = error_on_open_connection(result, smtplib_error)
+    if error is None:
+        return replies[0] if replies else (250, b"OK")
+    if isinstance(error, smtplib.SMTPResponseException):
+        return error.smtp_code, error.smtp_error  # `data` leaves the last reply to its caller
     if isinstance(error, smtplib.SMTPServerDisconnected):
         client.close()
     raise error
