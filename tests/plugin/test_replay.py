@@ -112,6 +112,24 @@ def test_a_plan_that_the_audit_cannot_replay_in_an_ordinary_test_is_a_usage_erro
     ran.came_to(4, passed=1).says("cannot replay 'shop.place.2=lost'", "makes no external writes")
 
 
+def test_a_replay_with_a_finding_shows_the_output_of_a_test_with_fixtures(example: Any) -> None:
+    text = """
+        from sagaproof import explore
+        from shop import Shop, send
+
+        @explore(systems=[Shop])
+        def test_it(world, tmp_path):
+            send("POST", "/orders", {"amount": 300})
+            try:
+                send("POST", "/orders", {"amount": 400})
+            except Exception:
+                print("the second order", "has failed")
+    """
+    ran = example({"test_it": text}).run("--saga-plan=shop.place.2=503").came_to(1, failed=1)
+
+    ran.says("the second order has failed")
+
+
 def test_operations_of_wrapped_tools_can_be_replayed(example: Any) -> None:
     text = """
         from sagaproof import explore

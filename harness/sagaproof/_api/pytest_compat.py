@@ -162,6 +162,7 @@ class ItemRuns:
         self._shared = shared
         self._copy: Any = None
         self._sections: list[Any] = []
+        self._kept_sections: list[Any] | None = None
 
     def take_over(self, explore: Callable[[], None]) -> None:
         """Make the item set up its shared fixtures only, and call `explore` as its test."""
@@ -263,9 +264,14 @@ class ItemRuns:
         self._sections = require(copy, "_report_sections")
         vars(copy).clear()
 
+    def keep_output(self) -> None:
+        """Report what the last run printed and logged, and not the output of later runs."""
+        self._kept_sections = self._sections
+
     def show_output(self) -> None:
-        """Add what the last run printed and logged to the report of the item."""
-        require(self._item, "_report_sections").extend(self._sections)
+        """Add the output that was kept, or else that of the last run, to the report of the item."""
+        sections = self._sections if self._kept_sections is None else self._kept_sections
+        require(self._item, "_report_sections").extend(sections)
 
     def fixture(self, name: str) -> Any:
         """Return the value of a fixture in the current run; `name` may go on with attributes."""

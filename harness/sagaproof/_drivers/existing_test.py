@@ -46,6 +46,9 @@ class TestRuns(Protocol):
     def loop(self) -> asyncio.AbstractEventLoop | None:
         """Return the event loop of the async fixtures, if there are any."""
 
+    def keep_output(self) -> None:
+        """Report what the last run printed and logged, and not the output of later runs."""
+
 
 class DirectCall:
     """A test that is called as a function, so that all runs share its arguments."""
@@ -67,6 +70,9 @@ class DirectCall:
 
     def loop(self) -> None:
         """There are no fixtures."""
+
+    def keep_output(self) -> None:
+        """Nothing is captured."""
 
 
 class _RunFinished(Exception):

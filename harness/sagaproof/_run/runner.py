@@ -174,6 +174,11 @@ class Runner:
         finally:
             self._env.quiet.show_output = before
 
+    def keep_output(self) -> None:
+        """Have a test with fixtures report the output of the last run, whatever runs follow."""
+        if self._host is not None:
+            self._host.runs.keep_output()
+
     @contextmanager
     def clock_ahead(self, seconds: float) -> Iterator[None]:
         """Set the saga's wall clock ahead in the runs inside."""

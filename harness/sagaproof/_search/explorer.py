@@ -286,6 +286,7 @@ class Explorer:
             other = None if beside is None else self._run_for_comparison(*beside)
             with self._runner.show_output():
                 history = self._runner.run(script, plan, self._baselines[script.name])
+            self._runner.keep_output()  # a finding is confirmed by another run, whose output is discarded
             if plan:
                 result = self._evaluator.evaluate(history)
                 self._stores[script.name].add(result)
