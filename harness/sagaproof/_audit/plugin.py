@@ -22,7 +22,7 @@ from sagaproof._audit.summary import replay_summary, summary_lines
 from sagaproof._inference.write_watcher import WriteWatcher
 from sagaproof._intercept.network_guard import LeakGuard
 from sagaproof._plugin.scan import watched_call
-from sagaproof._plugin.session import session_of
+from sagaproof._plugin.session import COMPLETED, session_of
 from sagaproof._printable import printable
 from sagaproof._report.formatting import plural
 from sagaproof._sandbox import real_time
@@ -34,8 +34,6 @@ _SHARE_OF_ONE_TEST: Final = 0.2
 """A test that is not the last may take the longer of these: some seconds, or a part of the time."""
 
 _PROGRESS_S: Final = 5.0
-_WIDTH_MAX: Final = 110
-_COMPLETED: Final = frozenset({pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED})
 
 
 class Audit:
@@ -117,8 +115,9 @@ class Audit:
     def _explore_all(self, loaded: frozenset[str]) -> None:
         seconds = self._config.getoption("saga_seconds") or _SECONDS
         end = real_time.monotonic() + seconds
+        seconds_of_one_test = max(_SECONDS_OF_ONE_TEST, seconds * _SHARE_OF_ONE_TEST)
         candidates, helpers = self._sites.candidates(), self._sites.helper_lines()
-        for candidate in candidates:
+        for index, candidate in enumerate(candidates):
             now = real_time.monotonic()
             if now >= end:
                 break
@@ -126,12 +125,8 @@ class Audit:
             if not taken:
                 continue
             self._show_progress(candidate.item.nodeid)
-            is_last = all(
-                other.sites <= candidate.sites for other in candidates[candidates.index(candidate) :]
-            )
-            deadline = (
-                end if is_last else min(end, now + max(_SECONDS_OF_ONE_TEST, seconds * _SHARE_OF_ONE_TEST))
-            )
+            is_last = all(other.sites <= candidate.sites for other in candidates[index:])
+            deadline = end if is_last else min(end, now + seconds_of_one_test)
             explored = explore_test(candidate.item, self._session, loaded, deadline, helpers)
             keys = {site.key for site in explored.sites}
             self._sites.give_back(site for site in taken if site.key not in keys)
@@ -197,9 +192,9 @@ class Audit:
             self._session.record_audited(test["nodeid"], test["whole"])
         has_failed_replay = self._plan is not None and any(not test["trace"] for test in results["tests"])
         has_problems = any(test["problems"] for test in results["tests"])
-        if has_problems and session.exitstatus in _COMPLETED:
+        if has_problems and session.exitstatus in COMPLETED:
             session.exitstatus = pytest.ExitCode.TESTS_FAILED
-        elif has_failed_replay and session.exitstatus in _COMPLETED:
+        elif has_failed_replay and session.exitstatus in COMPLETED:
             session.exitstatus = pytest.ExitCode.USAGE_ERROR
         return (yield)
 
@@ -212,7 +207,7 @@ class Audit:
         tests = self._results["tests"]
         if hasattr(self._config, "workerinput") or self._config.option.collectonly:
             return
-        width = min(self._config.get_terminal_writer().fullwidth, _WIDTH_MAX)
+        width = self._session.width
         if self._plan is None:
             lines = list(summary_lines(self._results, width=width, verbose=self._config.option.verbose > 0))
         else:

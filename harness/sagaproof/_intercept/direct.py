@@ -10,10 +10,11 @@ from sagaproof._inject.gate import Gate
 from sagaproof._inject.reply import Reply
 from sagaproof._inject.response_faults import ANSWERED
 from sagaproof._model.fault import Observed
+from sagaproof._wire.messages import Failure
 from sagaproof._world.delivery import Delivery
 from sagaproof._world.system import System
 
-__all__ = ["Direct", "ErrorFor", "ToolError", "result_or_raise"]
+__all__ = ["Direct", "ErrorFor", "ToolError", "connection_error", "result_or_raise"]
 
 ErrorFor = Callable[[int], Exception]
 """Returns the exception that the user's own client would raise for an HTTP status."""
@@ -148,13 +149,22 @@ def _exception(reply: Reply) -> Exception:
         code, message = details.get("code", "error"), details.get("message", "")
         return ToolError(reply.status or 0, code, message, reply.retry_after)
     if reply.learnt is Observed.REFUSED:
-        return ConnectionRefusedError(f"{reply.point.operation}: connection refused")
+        return connection_error(Failure.REFUSED, reply.point.operation)
     if reply.learnt is Observed.TIMEOUT:
-        return TimeoutError(f"{reply.point.operation}: timed out")
+        return connection_error(Failure.TIMEOUT, reply.point.operation)
     if reply.learnt is Observed.RAISED:
         return OSError(f"{reply.point.operation}: not writable")
     if reply.learnt in {Observed.GARBAGE, Observed.EMPTY}:
         return ToolError(
             reply.status or 0, "unreadable", f"{reply.point.operation}: the response cannot be parsed"
         )
-    return ConnectionResetError(f"{reply.point.operation}: connection reset")
+    return connection_error(Failure.RESET, reply.point.operation)
+
+
+def connection_error(failure: Failure, operation: str) -> OSError:
+    """Return the built-in exception for a call that got no response."""
+    if failure is Failure.REFUSED:
+        return ConnectionRefusedError(f"{operation}: connection refused")
+    if failure is Failure.TIMEOUT:
+        return TimeoutError(f"{operation}: timed out")
+    return ConnectionResetError(f"{operation}: connection reset")

@@ -68,13 +68,13 @@ from sagaproof.errors import SagaproofError, UsageError
 if TYPE_CHECKING:
     from sagaproof._api.machine_results import MachineResult
 
-__all__ = ["PytestSession", "session_of", "show_progress"]
+__all__ = ["COMPLETED", "PytestSession", "session_of", "show_progress"]
 
 
 _NAME = "sagaproof-session"
 _WIDTH_MAX = 110
 _CALLS_MAX = 1_000_000
-_COMPLETED = {pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED, pytest.ExitCode.NO_TESTS_COLLECTED}
+COMPLETED = {pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED, pytest.ExitCode.NO_TESTS_COLLECTED}
 _REDACTOR = pytest.StashKey[Redactor]()
 
 
@@ -326,8 +326,13 @@ class PytestSession:
         return summarize_campaign(part, first_line(part, replayed=self._plan), whole)
 
     def _failure_text(self, part: ScenarioPart) -> str:
-        width = min(self._config.get_terminal_writer().fullwidth, _WIDTH_MAX)
-        return failure_text(part, replayed=self._plan, width=width, in_full=self._config.option.verbose > 1)
+        in_full = self._config.option.verbose > 1
+        return failure_text(part, replayed=self._plan, width=self.width, in_full=in_full)
+
+    @property
+    def width(self) -> int:
+        """The width at which problems are printed."""
+        return min(self._config.get_terminal_writer().fullwidth, _WIDTH_MAX)
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_makereport(
@@ -409,7 +414,7 @@ class PytestSession:
         if self._is_worker or self._config.getoption("collectonly"):
             return
         was_replayed = bool(self._summaries) or self._has_audited
-        if self._plan is not None and not was_replayed and session.exitstatus in _COMPLETED:
+        if self._plan is not None and not was_replayed and session.exitstatus in COMPLETED:
             self._add_final_line(session, f"harness error: {self._plan!r} was replayed in no test")
         try:
             for line, fails in self.session_report.finish(verbose=self._config.option.verbose > 0):
@@ -420,7 +425,7 @@ class PytestSession:
 
     def _add_final_line(self, session: pytest.Session, line: str, *, fails: bool = True) -> None:
         self._final_lines.append(line)
-        if fails and session.exitstatus in _COMPLETED:
+        if fails and session.exitstatus in COMPLETED:
             session.exitstatus = pytest.ExitCode.TESTS_FAILED
 
     def pytest_terminal_summary(self, terminalreporter: Any) -> None:

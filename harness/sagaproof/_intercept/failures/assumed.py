@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from functools import cached_property
 from typing import Final
 
-from sagaproof._intercept.direct import ToolError
+from sagaproof._intercept.direct import ToolError, connection_error
 from sagaproof._intercept.failures.construction import construct
 from sagaproof._intercept.failures.failed_call import FailedCall
 from sagaproof._intercept.failures.source import Handled, imports_of
@@ -155,13 +155,8 @@ def _fitting_meanings(failed: FailedCall) -> tuple[str, ...]:
 
 
 def _default(failed: FailedCall) -> Exception:
-    operation = f"{failed.target.host}.{failed.target.path}"
-    if failed.failure is Failure.REFUSED:
-        return ConnectionRefusedError(f"{operation}: connection refused")
-    if failed.failure is Failure.TIMEOUT:
-        return TimeoutError(f"{operation}: timed out")
-    if failed.failure is Failure.RESET:
-        return ConnectionResetError(f"{operation}: connection reset")
+    if failed.failure is not None:
+        return connection_error(failed.failure, f"{failed.target.host}.{failed.target.path}")
     return ToolError(
         failed.status, failed.code, failed.message, header(failed.response.headers, "retry-after")
     )
