@@ -50,7 +50,7 @@ __all__ = ["PROFILES", "AgentMachine", "close_unfinished_machine"]
 register()
 
 _OLDEST: Final = {"hypothesis": "6.146", "hypothesis-jsonschema": "0.23.1"}
-"""What generating examples needs. The rest of sagaproof installs beside older versions."""
+"""The minimum version for generating examples. The rest of sagaproof installs beside older versions."""
 
 _SESSION: Final[ContextVar[Session | None]] = ContextVar("machine_session", default=None)
 """The session of the machine that `AgentMachine.run` is running."""

@@ -1,4 +1,4 @@
-"""What an audit has found. It is plain JSON, which the workers of pytest-xdist send to the controller."""
+"""The results of an audit, as plain JSON that the workers of pytest-xdist send to the controller."""
 
 from __future__ import annotations
 

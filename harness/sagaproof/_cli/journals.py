@@ -1,4 +1,4 @@
-"""What the `sagaproof saga` commands do with a production journal, and how they describe it."""
+"""Operate on a production journal and describe it, for the `sagaproof saga` commands."""
 
 from __future__ import annotations
 

@@ -26,7 +26,7 @@ _NOT_ABOUT_UNDOS: Final = frozenset({Mistake.IGNORED_FAILURE, Mistake.DUPLICATE_
 
 
 class Inference:
-    """What a recording suggests. `services` and `names` are keyed by address."""
+    """The declarations inferred from a recording. `services` and `names` are keyed by address."""
 
     def __init__(self, recording: Recording) -> None:
         self.saga = recording.saga

@@ -103,7 +103,7 @@ class Run:
 
 
 class Recording(NamedTuple):
-    """What was learned about a test. `is_request` says that the saga returns a test client's response."""
+    """The recorded runs of a test. `is_request` says that the saga returns a test client's response."""
 
     saga: Saga
     is_request: bool

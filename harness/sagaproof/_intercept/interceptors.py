@@ -50,7 +50,7 @@ _INTERCEPTORS: Final = {
 PATCHES: Final = Patches()
 
 RUN_STATE: Final[dict[str, Any]] = {}
-"""What interceptors remember between the calls of one run, by the name of their module."""
+"""The state that interceptors keep during one run, by the name of their module."""
 
 
 class Result(NamedTuple):

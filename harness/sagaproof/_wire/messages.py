@@ -49,7 +49,7 @@ _FRAMING: Final = frozenset({"content-length", "transfer-encoding", "connection"
 
 
 class Effect(StrEnum):
-    """What a call to a mock probably does in production. It is the scheme of its target."""
+    """The probable effect of a mocked call in production. It is the scheme of its target."""
 
     WRITE = "write"
     READ = "read"
@@ -132,7 +132,7 @@ MAIL_CONNECT: Final = Target.call(MAIL, "connect")
 
 
 class Returned(NamedTuple):
-    """What a mock or an observed method returned. Its caller gets this very object."""
+    """The return value of a mock or an observed method. Its caller gets this very object."""
 
     value: Any
 

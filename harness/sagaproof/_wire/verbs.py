@@ -1,4 +1,4 @@
-"""What the name of a method or an operation suggests about its effect."""
+"""Guess the effect of a method or an operation from its name."""
 
 from __future__ import annotations
 

@@ -52,7 +52,7 @@ class SqliteTable(NamedTuple):
 
 
 class _Catalogue:
-    """What is known about one state of `sqlite_master`. A table is described when it is first needed."""
+    """The schema for one state of `sqlite_master`. A table is described when it is first needed."""
 
     def __init__(self, entries: tuple[tuple[str, str, str, str], ...]) -> None:
         self.entries = entries

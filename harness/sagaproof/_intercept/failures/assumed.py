@@ -35,7 +35,7 @@ _MEANINGS: Final = {
     "temporary": r"Transient|Temporar|Retry?able",
     "status": r"HTTP|Http|Status|Response",
 }
-"""What the name of a class says about the failures that it stands for. Any other name is `general`."""
+"""Patterns of class names, by the kind of failure that they indicate. Any other name is `general`."""
 
 _OF_FAILURE: Final = {
     Failure.REFUSED: ("refused", "connection", "temporary", "general", "outage"),

@@ -50,7 +50,7 @@ class FailedCall(NamedTuple):
 
     @property
     def message(self) -> str:
-        """What went wrong, as text."""
+        """The error message."""
         if self.failure is not None:
             return str(self.socket_error())
         return self._detail("message") or self.response.reason

@@ -21,7 +21,7 @@ _UNNAMED: Final = "mock"
 
 
 class Origin(NamedTuple):
-    """What a mock stands for.
+    """The name of a mock, and the real object that it replaces.
 
     `steps` lead from the service to it. `real` is the object that it replaces, and `owner` the nearest real
     object on the way there, such as the class of a method. Either may be unknown.
