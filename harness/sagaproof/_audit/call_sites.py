@@ -7,6 +7,7 @@ import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -38,7 +39,7 @@ class Site:
     after: str
     description: str = field(compare=False, repr=False)
 
-    @property
+    @cached_property
     def key(self) -> str:
         """Identifies the call site in every process, whatever was written before."""
         return _digest((self.places, self.operation))

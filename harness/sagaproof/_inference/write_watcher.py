@@ -241,7 +241,7 @@ class WriteWatcher:
         is_test = code is self._body or code.co_qualname.startswith(
             (f"{cls.__qualname__}." if cls else f"{self._item.originalname}.", "<")
         )
-        return not is_test and Path(code.co_filename) == self._item.path
+        return not is_test and code.co_filename == str(self._item.path)
 
     def _send(self, original: Callable[..., Any], client: Any, /, *args: Any, **kwargs: Any) -> Any:
         with self._sending(client, args) as responses:

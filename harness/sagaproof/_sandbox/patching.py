@@ -5,6 +5,7 @@ from __future__ import annotations
 import ctypes
 import gc
 import inspect
+import operator
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -221,6 +222,9 @@ def hooked(function: FunctionType, around: Around) -> Iterator[None]:
         yield
     finally:
         function.__code__ = code
+        # The garbage collector does not look into code objects. If `around` kept a traceback through the
+        # hook, that cycle would never be freed. A coroutine that starts only now calls the original.
+        around = operator.call
         if vars(function).get("__wrapped__") is original:
             del vars(function)["__wrapped__"]
 
