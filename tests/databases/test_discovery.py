@@ -73,7 +73,7 @@ def test_the_commit_of_a_joined_session_is_reported(sqlite_file, mode):
     assert names == ["take"]
 
 
-def test_what_is_found_declares_the_database_and_a_campaign_does_not_end_the_watch(sqlite_file):
+def test_a_commit_names_its_tables_and_a_campaign_does_not_end_the_watch(sqlite_file):
     def take():
         with closing(sqlite3.connect(sqlite_file, isolation_level=None)) as connection:
             connection.execute(TAKE)
@@ -81,13 +81,11 @@ def test_what_is_found_declares_the_database_and_a_campaign_does_not_end_the_wat
     found = []
     with watching_commits(found.append):
         take()
-        campaign = explored(explore(systems=[found[0].spec], faults=0)(take))
+        campaign = explored(explore(systems=[database()], faults=0)(take))
         found.clear()
         take()
     assert len(campaign.baseline.commits) == len(found) == 1
-    names = {}
-    exec("\n".join([*found[0].imports, f"declared = {found[0].source}"]), names)
-    assert names["declared"] == found[0].spec == database()
+    assert found == [({"products"}, sqlite3.OperationalError)]
 
 
 @pytest.mark.integration

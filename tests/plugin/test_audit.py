@@ -332,6 +332,191 @@ def test_a_django_test_case_is_explored(example):
     ran.says("[ignored-failure]", "1 call site explored")
 
 
+# What the code accepts ----------------------------------------------------------------------------------
+
+
+def with_responses(example, body, test="app.run()"):
+    """Return a project whose `run()` has this body, and whose requests all succeed."""
+    app = f"import logging, requests\n\nURL = 'https://shop.test'\n\n{textwrap.dedent(body)}"
+    test = f"""
+        from unittest.mock import patch
+        import app
+
+        def test_run():
+            with patch("requests.post") as post, patch("requests.delete") as delete:
+                post.return_value.status_code = delete.return_value.status_code = 200
+                {test}
+    """
+    return example({"app": app, "test_app": test})
+
+
+@pytest.mark.parametrize(
+    ("result", "status"),
+    [("response.status_code", 0), ("[('order', response.text)]", 0), ("'order'", 1)],
+)
+def test_a_failure_that_is_passed_on_in_the_result_is_reported(example, result, status):
+    body = f"""
+        def run():
+            response = requests.post(f"{{URL}}/orders", timeout=5)
+            return {result}
+    """
+    with_responses(example, body).run(*AUDIT).came_to(status, passed=1).says("1 call site explored")
+
+
+@pytest.mark.parametrize(("argument", "status"), [("response.content", 0), ("b'<order/>'", 1)])
+def test_a_failed_response_that_a_mock_parses_is_not_judged(example, argument, status):
+    body = f"""
+        from xml.etree.ElementTree import fromstring
+
+        def run():
+            response = requests.post(f"{{URL}}/orders", timeout=5)
+            fromstring({argument})
+    """
+    ran = with_responses(example, body, "with patch('app.fromstring'): app.run()").run("--saga-audit", "-v")
+    ran.came_to(status, passed=1).says("passed to the mock of" if status == 0 else "[ignored-failure]")
+
+
+def test_a_later_exception_does_not_hide_that_a_failure_was_handled(example):
+    body = """
+        def run():
+            try:
+                requests.post(f"{URL}/orders", timeout=5).raise_for_status()
+            except requests.RequestException:
+                print("no order")
+            requests.post(f"{URL}/visits", timeout=5).raise_for_status()
+            try:
+                int("one")
+            except ValueError:
+                return
+    """
+    with_responses(example, body).run(*AUDIT).came_to(0, passed=1).says("failures of 1 operation on purpose")
+
+
+@pytest.mark.parametrize(
+    ("unchecked", "status"),
+    [
+        ('post(f"{URL}/mail"', 0),
+        ('delete(f"{URL}/orders/draft"', 0),
+        ('delete(f"{URL}/carts/draft"', 1),
+        ('post(f"{URL}/carts"', 1),
+    ],
+)
+def test_only_notifications_and_removals_before_a_creation_may_go_unchecked(example, unchecked, status):
+    body = f"""
+        def run():
+            requests.{unchecked}, timeout=5)
+            requests.post(f"{{URL}}/orders", timeout=5).raise_for_status()
+    """
+    ran = with_responses(example, body).run(*AUDIT).says("2 call sites explored")
+    assert ("[ignored-failure]" in ran.output) == bool(status), ran.output
+
+
+@pytest.mark.parametrize(
+    ("function", "path", "status"),
+    [
+        ("create_order", "orders", 1),
+        ("update_order", "charges", 1),
+        ("update_order", "orders/7/transitions", 0),
+        ("fetch_orders", "orders/filter", 0),
+        ("add", "orders/7/labels", 0),
+        ("tell", "sms", 0),
+    ],
+)
+def test_a_retry_is_a_duplicate_only_if_it_creates_something(example, function, path, status):
+    body = f"""
+        def {function}():
+            try:
+                requests.post(f"{{URL}}/{path}", timeout=5).raise_for_status()
+            except requests.Timeout:
+                requests.post(f"{{URL}}/{path}", timeout=5).raise_for_status()
+    """
+    ran = with_responses(example, body, f"app.{function}()").run(*AUDIT).came_to(status, passed=1)
+    ran.says("[duplicate-write]" if status else "0 problems")
+
+
+# Databases ----------------------------------------------------------------------------------------------
+
+STORE = """
+    import logging
+    import requests
+
+    def store(db, sql):
+        with db:
+            db.execute(sql)
+
+    def ship():
+        requests.post("https://post.test/parcels", timeout=5).raise_for_status()
+
+    def order(db):
+"""
+TEST_STORE = """
+    import sqlite3
+    from unittest.mock import patch
+    import pytest
+    import store
+
+    @pytest.fixture
+    def db(tmp_path):
+        db = sqlite3.connect(tmp_path / "shop.db")
+        db.executescript("CREATE TABLE orders (status); CREATE TABLE audit_log (status)")
+        yield db
+        db.close()
+
+    def test_order(db):
+        with patch("requests.post"):
+            store.order(db)
+
+    def test_only_commits(db):
+        store.store(db, "INSERT INTO orders VALUES ('new')")
+        store.store(db, "INSERT INTO orders VALUES ('old')")
+"""
+IN_TRANSACTION = "with db: db.execute('INSERT INTO orders VALUES (1)'); ship()"
+
+
+def with_database(example, body):
+    return example(
+        {"store": textwrap.dedent(STORE) + textwrap.indent(body, "    "), "test_store": TEST_STORE}
+    )
+
+
+def test_a_call_inside_a_transaction_is_a_problem_that_init_keeps(example):
+    project = with_database(example, IN_TRANSACTION)
+    ran = project.run(*AUDIT).came_to(1, passed=2).says("the rows of orders are business state")
+    project.command(*printed_command(ran, "sagaproof"))
+    assert 'database(business=["orders"])' in (project.path / "test_store_saga_order.py").read_text()
+    project.run("test_store_saga_order.py", apart=True).came_to(1, failed=1)
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        IN_TRANSACTION.replace("orders", "audit_log"),
+        f"store(db, 'INSERT INTO orders VALUES (0)')\n{IN_TRANSACTION}",
+        "ship()\ntry: store(db, 'INSERT INTO orders VALUES (1)')\nexcept Exception:\n  print('not stored')",
+    ],
+    ids=["a log", "an attempt", "a handled commit"],
+)
+def test_rows_that_record_an_attempt_and_handled_commits_are_no_problem(example, body):
+    ran = with_database(example, body).run("--saga-audit", "-v").came_to(0, passed=2)
+    ran.says("1 call site explored").does_not_say("left out")
+
+
+def test_a_database_that_cannot_be_declared_is_left_out(example):
+    project = with_database(
+        example, "db.execute('CREATE TEMP TABLE t (x)'); store(db, 'INSERT INTO t VALUES (1)'); ship()"
+    )
+    project.run("--saga-audit", "-v").came_to(0, passed=2).says(
+        "its database is left out", "1 call site explored"
+    )
+    project.command("init", "--from-test", "test_store.py::test_order")
+    project.run("test_store_saga_order.py", apart=True).came_to(0, passed=1)
+
+
+def test_the_scan_counts_commits_beside_an_external_write(example):
+    ran = with_database(example, IN_TRANSACTION).run("--saga-scan", "-q").came_to(0, passed=2)
+    ran.says("test_order: 2 writes", "database commit", "1 test makes several")
+
+
 # The scan -----------------------------------------------------------------------------------------------
 
 

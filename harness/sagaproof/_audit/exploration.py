@@ -60,6 +60,7 @@ def explore_test(
         "reason": "",
         "problems": [],
         "known": 0,
+        "accepted": [],
         "notes": [],
         "trace": [],
         "whole": "",
@@ -70,10 +71,12 @@ def explore_test(
             result["reason"] = f"it tests a failure: {failures[0]}"
             return Explored(result, frozenset(), Obstacle.ONLY_FAILURES)
         inference = Inference(recording)
-        campaign = _run_campaign(item, inference, session, deadline)
-        if campaign.was_interrupted:
-            raise KeyboardInterrupt  # noqa: TRY301  # as if it had not been caught
-        if _conclude(campaign, inference, session, result, helpers):
+        is_explored = _explore(item, inference, session, deadline, result, helpers)
+        if not is_explored and inference.tables is not None and real_time.monotonic() < deadline:
+            result["notes"].append(f"its database is left out, because {result['reason']}")
+            inference = Inference(recording, with_database=False)
+            is_explored = _explore(item, inference, session, deadline, result, helpers)
+        if is_explored:
             return Explored(result, sites_of(inference.saga.writes), Obstacle.OUTSIDE_SAGA)
         if real_time.monotonic() > deadline:
             return Explored(result, frozenset(), Obstacle.TIME)
@@ -86,6 +89,25 @@ def explore_test(
     except BaseException as error:  # noqa: BLE001  # one test must not stop the audit, whatever it raises
         result["reason"] = described(error)
     return Explored(result, frozenset(), Obstacle.ERROR)
+
+
+def _explore(  # noqa: PLR0917
+    item: pytest.Function,
+    inference: Inference,
+    session: PytestSession,
+    deadline: float,
+    result: TestResult,
+    helpers: Collection[Place],
+) -> bool:
+    """Run a campaign and fill in the result. Return whether any fault was tried."""
+    try:
+        campaign = _run_campaign(item, inference, session, deadline)
+    except SagaproofError as error:
+        result["reason"] = error.what
+        return False
+    if campaign.was_interrupted:
+        raise KeyboardInterrupt
+    return _conclude(campaign, inference, session, result, helpers)
 
 
 def _run_campaign(
@@ -136,7 +158,8 @@ def _conclude(
     new = new_problems(part)
     result["problems"] = [problem.model_dump_json() for problem in new]
     result["known"] = len(problems) - len(new)
-    result["notes"] = [*inference.accepted_failures(), *part.notes]
+    result["accepted"] = list(inference.accepted_failures())
+    result["notes"] += part.notes
     result["trace"] = [] if part.replayed is None or new else replay_lines(part.replayed)
     result["whole"] = _publish(report, session)
     return True

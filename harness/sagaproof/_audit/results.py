@@ -27,7 +27,7 @@ class TestResult(TypedDict):
     """The exploration of one test. `reason` says why it failed or stopped early.
 
     `problems` are JSON texts. `whole` is the report as JSON, if that is needed at the end. `trace` is that of
-    a replay without problems.
+    a replay without problems. `accepted` describes the failures that the code seems to accept on purpose.
     """
 
     nodeid: str
@@ -36,6 +36,7 @@ class TestResult(TypedDict):
     reason: str
     problems: list[str]
     known: int
+    accepted: list[str]
     notes: list[str]
     trace: list[str]
     whole: str

@@ -52,6 +52,10 @@ def summary_lines(results: Results, *, width: int, verbose: bool) -> Iterator[st
     if verbose:
         for site in sorted(results["sites"].values(), key=lambda site: site["text"]):
             yield f"{site['text']}: {site['obstacle'] or 'explored'}"
+    elif accepted := {
+        text.partition(" ")[0].partition("=")[0] for test in tests for text in test["accepted"]
+    }:
+        yield f"The code seems to accept failures of {plural(len(accepted), 'operation')} on purpose; see -v."
     yield from results["errors"]
     yield from unknown_lines(results["unknown"], verbose=verbose)
     if results["blocked"]:
@@ -82,7 +86,7 @@ def _test_lines(test: TestResult, results: Results, *, verbose: bool) -> Iterato
     elif verbose:
         yield f"{test['nodeid']}: {plural(test['runs'], 'run')}, {plural(len(test['problems']), 'problem')}"
     if verbose:
-        yield from (f"  note: {note}" for note in test["notes"])
+        yield from (f"  note: {note}" for note in (*test["accepted"], *test["notes"]))
 
 
 def _totals(results: Results, problems: list[ProblemPart]) -> Iterator[str]:

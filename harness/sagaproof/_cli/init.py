@@ -75,11 +75,20 @@ def _init_from_test(folder: Path, nodeid: str, *, force: bool, dry_run: bool) ->
         return
     for line in test.found:
         echo(f"found    {line}")
-    echo(f"explored {verify_test(root, test.path, test.source)}")
+    source = test.source
+    try:
+        verdict = verify_test(root, test.path, source)
+    except UsageError:
+        if test.without_database is None:
+            raise
+        source = test.without_database
+        verdict = verify_test(root, test.path, source)
+        echo("left out the database, with which the test does not run; add database() to see why")
+    echo(f"explored {verdict}")
     if dry_run:
-        echo(f"would be {file}\n\n--- {file}\n{test.source}", nl=False)
+        echo(f"would be {file}\n\n--- {file}\n{source}", nl=False)
         return
-    write_atomically({test.path: test.source}, "Make its folder writable.")
+    write_atomically({test.path: source}, "Make its folder writable.")
     echo(f"wrote    {file}\n\nnext")
     if root != Path.cwd():
         echo(f"  cd {shlex.quote(typer.format_filename(folder))}")

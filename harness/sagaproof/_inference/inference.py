@@ -6,9 +6,13 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from sagaproof._checks.mistakes import Mistake
-from sagaproof._inference.outcomes import guess_claim, guess_handled
+from sagaproof._inference.accepted import COMMIT, guess_accepted
+from sagaproof._inference.outcomes import guess_claim
 from sagaproof._inference.recorder import Call, Recording
+from sagaproof._inference.repeats import accepted_repeats
 from sagaproof._inference.services import guess_services
+from sagaproof._inference.tables import business_tables
+from sagaproof._intercept.databases.declaration import database
 from sagaproof._model.claim import Claim
 from sagaproof._report.schema import ProblemPart
 from sagaproof._wire.declarations import name_for
@@ -23,18 +27,23 @@ _ABOUT_PIVOTS: Final = frozenset(
     }
 )
 _NOT_ABOUT_UNDOS: Final = frozenset({Mistake.IGNORED_FAILURE, Mistake.DUPLICATE_WRITE})
+_ABOUT_ROWS: Final = frozenset({"rows-match-outcome", "commit-before-pivot"})
 
 
 class Inference:
-    """The declarations inferred from a recording. `services` and `names` are keyed by address."""
+    """The declarations inferred from a recording. `services` and `names` are keyed by address.
 
-    def __init__(self, recording: Recording) -> None:
+    `tables` are the business tables, or None if no database is declared. `at_least_once` has the operations
+    that may be repeated. Like `best_effort` and `exclude`, it maps each to the reason.
+    """
+
+    def __init__(self, recording: Recording, *, with_database: bool = True) -> None:
         self.saga = recording.saga
         self.services = guess_services(recording)
         self.names: dict[str, str] = {}
         for address in self.services:
             name = name_for(address)
-            taken = [other for other in self.names.values() if other.startswith(name)]
+            taken = [other for other in (*self.names.values(), "db") if other.startswith(name)]
             self.names[address] = f"{name}_{len(taken) + 1}" if name in taken else name
         self._declared = {
             address: service.declared(address, self.names[address])
@@ -46,7 +55,17 @@ class Inference:
             for endpoint in reversed(list(endpoints_of(service)))  # a write comes before its own undo
         }
         self.claim = guess_claim(recording)
-        self.best_effort, self.exclude = guess_handled(recording, self.claim, self._operation_of)
+        self.best_effort, self.exclude = guess_accepted(recording, self.claim, self._operation_of)
+        self.at_least_once = {
+            self._operation_of(call): reason
+            for call, reason in accepted_repeats(recording)
+            if self.services[call.address].can_be_duplicated(call)
+        }
+        self.tables: list[str] | None = None
+        if with_database and recording.fault_free.commits:
+            self.tables = business_tables(recording.fault_free)
+        else:
+            self.exclude = {cell: why for cell, why in self.exclude.items() if not cell.startswith(COMMIT)}
 
     def _operation_of(self, call: Call) -> str:
         route = self.services[call.address].route_of(call) or ""
@@ -55,16 +74,24 @@ class Inference:
     def arguments(self) -> dict[str, Any]:
         """Return the arguments of `explore` that are no options of the campaign."""
         claim = None if self.claim is None else self.claim.function()
-        return {"saga": self.saga.value, "systems": list(self._declared.values()), "claim": claim}
+        databases = [] if self.tables is None else [database(business=self.tables)]
+        return {"saga": self.saga.value, "systems": [*self._declared.values(), *databases], "claim": claim}
 
     def options(self) -> dict[str, Any]:
         """Return the options of the campaign."""
-        return {"level": "basic", "best_effort": self.best_effort or None, "exclude": self.exclude or None}
+        return {
+            "level": "basic",
+            "best_effort": list(self.best_effort) or None,
+            "exclude": self.exclude or None,
+            "delivery": dict.fromkeys(self.at_least_once, "at-least-once") or None,
+        }
 
     def accepted_failures(self) -> Iterator[str]:
         """Name the failures that cannot be problems, because the code seems to handle them on purpose."""
-        for operation in self.best_effort:
-            yield f"{operation} counts as best-effort, because the code notices its failure and carries on"
+        for operation, reason in self.best_effort.items():
+            yield f"{operation} counts as best-effort, because it is {reason}"
+        for operation, reason in self.at_least_once.items():
+            yield f"{operation} may be applied twice, because {reason}"
         for cell, reason in self.exclude.items():
             yield f"{cell} is not injected, because it is {reason}"
 
@@ -83,6 +110,8 @@ class Inference:
                     yield f"{route} is irreversible: {write.comment}"
                 if problem.id == Mistake.DUPLICATE_WRITE:
                     yield f"the real service applies {route} again if it is repeated"
+        if self.tables and problem.example.check in _ABOUT_ROWS:
+            yield f"the rows of {', '.join(self.tables)} are business state, and no record of an attempt"
         is_completed = problem.example.claim == Claim.COMPLETED
         if self.claim is not None and self.claim.argument and is_completed:
             yield f"{self.claim.expression} records a success, even if the saga raises afterwards"

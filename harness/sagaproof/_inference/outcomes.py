@@ -1,27 +1,20 @@
-"""Guess from recorded runs how a saga reports failure, and which failures it accepts on purpose."""
+"""Guess from recorded runs how a saga reports failure."""
 
 from __future__ import annotations
 
 import re
-from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from enum import Enum
 from typing import Any, Final, NamedTuple
 
-from sagaproof._inference.recorder import Call, Fault, Recording, Run
+from sagaproof._inference.recorder import Fault, Recording, Run
 from sagaproof._inference.write_watcher import is_secret
 from sagaproof._model.claim import Claim
 from sagaproof._wire.suggestions import quoted
 
 _STATUS_FIELDS: Final = ("status", "state", "outcome", "ok", "success", "succeeded", "result", "error")
 _STATUS_WORD: Final = re.compile(r"[A-Za-z][A-Za-z_ -]{0,23}")
-_FAULT_NAMES: Final = {
-    Fault.REJECTION: ("422",),
-    Fault.OUTAGE: ("503",),
-    Fault.LOST_RESPONSE: ("timeout", "lost"),
-}
-"""The faults of an exploration that the caller cannot tell from a fault of the recording."""
 
 
 class ClaimGuess(NamedTuple):
@@ -41,51 +34,8 @@ class ClaimGuess(NamedTuple):
         return function
 
 
-class Handled(NamedTuple):
-    """The failures that the saga handles without reporting them to its caller.
-
-    It carries on after those of the `best_effort` operations. After those in `exclude`, given as
-    `operation=fault`, it reports the failure by other means, which only the user can put into words.
-    """
-
-    best_effort: list[str]
-    exclude: dict[str, str]
-
-
-def guess_handled(
-    recording: Recording, claim: ClaimGuess | None, operation_of: Callable[[Call], str]
-) -> Handled:
-    """Sort the runs that met a fault and still look like a success by what the code did about it."""
-    writes = Counter(call.endpoint for call in recording.fault_free.calls if call.is_write)
-    carries_on: dict[str, list[bool]] = {}
-    handled: dict[str, dict[str, str]] = {}
-    for run in recording.faulted:
-        assert run.fault is not None
-        index, fault = run.fault
-        if fault not in _FAULT_NAMES or index >= len(run.calls):
-            continue
-        failed, operation = run.calls[index], operation_of(run.calls[index])
-        is_handled = bool(run.reaction) and _looks_successful(run, claim)
-        has_gone_on = writes <= Counter(call.endpoint for call in run.calls)
-        carries_on.setdefault(operation, []).append(is_handled and has_gone_on and failed.is_write)
-        if not is_handled or (has_gone_on and not failed.is_write):
-            continue
-        # The checks understand a job that logs an error, gives up and returns nothing.
-        if has_gone_on or not run.has_logged_error or run.returned[0] is not None:
-            file, line = min(run.reaction)
-            reason = f"handled at {file.rpartition('/')[2]}:{line}"
-            handled.setdefault(operation, {}).update(dict.fromkeys(_FAULT_NAMES[fault], reason))
-    best_effort = [operation for operation, runs in carries_on.items() if all(runs)]
-    exclude = {
-        f"{operation}={fault}": reason
-        for operation, reasons in handled.items()
-        for fault, reason in reasons.items()
-        if operation not in best_effort
-    }
-    return Handled(best_effort, exclude)
-
-
-def _looks_successful(run: Run, claim: ClaimGuess | None) -> bool:
+def looks_successful(run: Run, claim: ClaimGuess | None) -> bool:
+    """Whether the caller of the saga would take a run for a success."""
     if claim is not None and claim.argument:
         return bool(run.returned) and claim.expression in run.states
     if not run.returned:

@@ -6,6 +6,7 @@ although its result may be the same as ever. Code that only ignores it has not.
 
 from __future__ import annotations
 
+import gc
 import inspect
 import linecache
 import logging
@@ -22,8 +23,24 @@ from sagaproof._wire.suggestions import quoted
 
 Place: TypeAlias = tuple[str, int]
 
-_CALL_OR_STORE: Final = re.compile(r"\w\(|(\.\w+|\])\s*=[^=]")
+_CALL_OR_STORE: Final = re.compile(r"\w\(|(\.\w+|\])\s*=[^=]|\+=")
 _CONTROL_FLOW: Final = re.compile(r"\s*(if|elif|while|for|except|raise)\b|.*\bsleep\(")
+_ENDS_OF_ITERATION: Final = (StopIteration, StopAsyncIteration, GeneratorExit)
+_DEPTH_MAX: Final = 4
+
+INJECTED: Final = "injected by sagaproof"
+"""The message in the response of a failed call."""
+
+
+def shows_failure(value: object, status: int, depth: int = _DEPTH_MAX) -> bool:
+    """Whether a value holds the status or the message of an injected response. It runs no user code."""
+    kind = type(value)
+    if issubclass(kind, int | str | bytes):
+        text = value.decode(errors="replace") if type(value) is bytes else value
+        return (kind is int and value == status) or (type(text) is str and INJECTED in text)
+    if not depth or callable(value) or inspect.ismodule(value):
+        return False
+    return any(shows_failure(part, status, depth - 1) for part in gc.get_referents(value))
 
 
 def states_of(arguments: Mapping[str, object]) -> frozenset[str]:
@@ -49,13 +66,15 @@ class Reactions:
         self._is_application = is_application
         self._usual = usual
         self._recent: set[Place] = set()
+        self._kept: set[Place] = set()
         self._verdicts: dict[CodeType, bool] = {}
         self._is_watching = False
 
     @property
     def found(self) -> frozenset[Place]:
         """The unusual lines since the last failure that call a function or store a value."""
-        lines = {place: linecache.getline(*place) for place in self._recent if place not in self._usual}
+        unusual = (self._kept | self._recent).difference(self._usual)
+        lines = {place: linecache.getline(*place) for place in unusual}
         return frozenset(
             place
             for place, line in lines.items()
@@ -64,7 +83,11 @@ class Reactions:
 
     def forget(self) -> None:
         """Start over at a new failure. What led to a retry, or to raising an error, did not handle it."""
-        self._recent = set()
+        self._recent, self._kept = set(), set()
+
+    def keep(self) -> None:
+        """Note that the code has moved on from the failure, so that later exceptions are not about it."""
+        self._kept |= self._recent
 
     @contextmanager
     def watching(self) -> Iterator[None]:
@@ -99,11 +122,14 @@ class Reactions:
             place = (frame.f_code.co_filename, frame.f_lineno)
             self.seen.add(place)
             self._recent.add(place)
-        elif event == "exception" and not issubclass(argument[0], StopIteration | StopAsyncIteration):
-            # What was done before an exception was raised only prepared it, unless an error was logged.
-            self._recent = self._recent if self.has_logged_error else set()
+        elif event == "exception" and not issubclass(argument[0], _ENDS_OF_ITERATION):
+            # What was done before an exception was raised only prepared it.
+            self._recent = set()
         return self._trace_line
 
     def _handle(self, original: Callable[..., Any], logger: logging.Logger, record: logging.LogRecord) -> Any:
-        self.has_logged_error |= self._is_watching and (record.levelno or 0) >= logging.ERROR
+        level = (record.levelno or 0) if self._is_watching else 0
+        self.has_logged_error |= level >= logging.ERROR
+        if level >= logging.WARNING:
+            self.keep()
         return original(logger, record)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import re
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, field
@@ -16,9 +17,10 @@ from sagaproof._api.pytest_compat import PlainRuns
 from sagaproof._drivers.existing_test import complete, described, failure_of
 from sagaproof._drivers.reported_outcome import is_result
 from sagaproof._drivers.saga_call import EntryPoint
-from sagaproof._inference.reactions import Place, Reactions, states_of
+from sagaproof._inference.reactions import INJECTED, Place, Reactions, shows_failure, states_of
 from sagaproof._inference.saga_choice import Saga, choose_saga
 from sagaproof._inference.write_watcher import WriteWatcher, looks_like_read, safe_route
+from sagaproof._intercept.databases.discovery import SeenCommit, watching_commits
 from sagaproof._intercept.failures import Client
 from sagaproof._intercept.forwarding import forward
 from sagaproof._intercept.interceptors import Result, intercepting
@@ -38,6 +40,8 @@ _MAX_FAILURES: Final = 25
 """A fault ends after this many requests, so that code which retries forever still returns."""
 
 _MAX_CALLS: Final = 500
+_NOT_CALLS: Final = frozenset({Effect.LOCAL, Effect.UNKNOWN})
+_NOTIFICATION: Final = re.compile(r"mail|smtp|sms|notif|slack|twilio|telegram|discord|\bses\b", re.IGNORECASE)
 
 
 class Call(NamedTuple):
@@ -66,6 +70,11 @@ class Call(NamedTuple):
         return not looks_like_read(self.request.target)
 
     @property
+    def is_notification(self) -> bool:
+        """Whether the call probably sends a message to a person."""
+        return self.is_write and _NOTIFICATION.search(" ".join(self.endpoint)) is not None
+
+    @property
     def failure(self) -> str:
         """How the backend failed the call, if it did."""
         if self.response is not None and self.response.status >= 400:
@@ -74,32 +83,44 @@ class Call(NamedTuple):
 
 
 class Fault(Enum):
-    """A way in which a call is made to fail, with all its retries."""
+    """A way in which a call is made to fail, with all its retries, or a commit."""
 
     REJECTION = auto()
     OUTAGE = auto()
     LOST_RESPONSE = auto()
     FAILING_COMPENSATIONS = auto()
+    FAILED_COMMIT = auto()
 
 
 @dataclass
 class Run:
     """The calls of one run, and the return value of the saga unless it raised.
 
-    `fault` applies from the call with that index. `reaction` has the lines of the application that ran
-    after its last failure, and that do something about it. `states` are expressions such as
-    `order.status == "paid"` that hold for the arguments of the saga when it ends. `earlier_states` held at
-    its last failure, or else at its start.
+    `fault` applies from the call, or to the commit, with that index. Each of the `commits` is the number of
+    calls before it and the tables that it wrote to. `reaction` has the lines of the application that ran
+    after its last failure, and that do something about it. `passed_to` names what was given the failed
+    response instead: a mock, or the caller. `states` are expressions such as `order.status == "paid"` that
+    hold for the arguments of the saga when it ends. `earlier_states` held at its last failure, or else at
+    its start.
     """
 
     fault: tuple[int, Fault] | None = None
     calls: list[Call] = field(default_factory=list)
+    commits: list[tuple[int, frozenset[str]]] = field(default_factory=list)
     returned: list[Any] = field(default_factory=list)
     raised: str = ""
     reaction: frozenset[Place] = frozenset()
+    passed_to: str = ""
     has_logged_error: bool = False
     states: frozenset[str] = frozenset()
     earlier_states: frozenset[str] = frozenset()
+
+    @property
+    def failed_call(self) -> Call | None:
+        """The first call that was made to fail, if the run has reached it."""
+        if self.fault is None or self.fault[1] is Fault.FAILED_COMMIT or self.fault[0] >= len(self.calls):
+            return None
+        return self.calls[self.fault[0]]
 
 
 class Recording(NamedTuple):
@@ -176,7 +197,7 @@ class Recorder:
                     )
                 recording = Recording(saga, entry.is_request, fault_free.run, [])
                 if not (happy_path_only and recording.failures_of_test()):
-                    for fault in _faults_for(fault_free.run.calls):
+                    for fault in _faults_for(fault_free.run):
                         faulted = _SagaRun(entry, self._time, watcher, fault, fault_free.reactions.seen)
                         self._run(faulted.recording())
                         recording.faulted.append(faulted.run)
@@ -227,8 +248,11 @@ class Recorder:
         )
 
 
-def _faults_for(calls: list[Call]) -> Iterator[tuple[int, Fault]]:
-    """Yield the faults of each call to a service that is written to, or is read before a write."""
+def _faults_for(run: Run) -> Iterator[tuple[int, Fault]]:
+    """Yield the faults of commits, and of each call to a service that is written to or read before that."""
+    commits = range(len(run.commits))
+    yield from ((index, Fault.FAILED_COMMIT) for index in sorted({*commits[:2], *commits[-1:]}))
+    calls = run.calls
     last_write = max(index for index, call in enumerate(calls) if call.is_write)
     services = {call.address for call in calls[: last_write + 1]}
     endpoints = [call.endpoint for call in calls]
@@ -237,10 +261,10 @@ def _faults_for(calls: list[Call]) -> Iterator[tuple[int, Fault]]:
         same = [other for other, endpoint in enumerate(endpoints) if endpoint == endpoints[index]]
         if call.address not in services or index not in {*same[:2], same[-1]}:
             continue
-        for fault in Fault:
-            # Before the first write there is nothing to compensate.
-            if fault is not Fault.FAILING_COMPENSATIONS or any(other.is_write for other in calls[:index]):
-                yield index, fault
+        yield from ((index, fault) for fault in (Fault.REJECTION, Fault.OUTAGE, Fault.LOST_RESPONSE))
+        # Before the first write there is nothing to compensate.
+        if any(other.is_write for other in calls[:index]):
+            yield index, Fault.FAILING_COMPENSATIONS
 
 
 class _SagaRun:
@@ -260,11 +284,12 @@ class _SagaRun:
         self._time = time
         self._watcher = watcher
         self._failures = 0
+        self._failed_status = 0
         self._in_saga = False
 
     @contextmanager
     def recording(self) -> Iterator[None]:
-        with intercepting(self), self._entry.entering(self):
+        with intercepting(self), watching_commits(self._on_commit), self._entry.entering(self):
             yield
 
     def enter(self, call: Callable[[], Any]) -> Any:
@@ -303,8 +328,22 @@ class _SagaRun:
                 self.reactions.found,
                 self.reactions.has_logged_error,
             )
+        if self._failed_status and shows_failure(self.run.returned, self._failed_status):
+            self.run.passed_to = self.run.passed_to or "the caller"
         if self.run.fault is not None:
             raise _SagaFinished
+
+    def _on_commit(self, commit: SeenCommit) -> None:
+        if not self._in_saga:
+            return
+        self.run.commits.append((len(self.run.calls), commit.tables))
+        if self.run.fault == (len(self.run.commits) - 1, Fault.FAILED_COMMIT):
+            self._begin_failure()
+            raise commit.error(INJECTED)
+
+    def _begin_failure(self) -> None:
+        self.reactions.forget()
+        self.run.earlier_states = states_of(self._entry.arguments)
 
     def wants(
         self,
@@ -314,8 +353,8 @@ class _SagaRun:
         is_own_app: bool = False,  # noqa: ARG002
         is_mock: bool = False,  # noqa: ARG002
     ) -> bool:
-        is_understood = target.scheme not in {Effect.LOCAL, Effect.UNKNOWN}
-        return self._in_saga and is_understood and (target.host, target.port) != self._entry.address
+        may_matter = target.scheme not in _NOT_CALLS or bool(self._failed_status)
+        return self._in_saga and may_matter and (target.host, target.port) != self._entry.address
 
     def failing(self, _target: Target, client: Client) -> Client:
         return client
@@ -328,6 +367,11 @@ class _SagaRun:
 
     def handle(self, request: Request) -> Result:
         target, calls = request.target, self.run.calls
+        if target.scheme in _NOT_CALLS:
+            # A mock of a parser or a check responds to a failure as it does to a success.
+            if shows_failure(request.params, self._failed_status):
+                self.run.passed_to = self.run.passed_to or f"the mock of {target}"
+            return Result(request.send(request))
         if len(calls) >= _MAX_CALLS:
             raise _TooManyCalls
         address, prefix = address_for(target, is_loopback=is_loopback(target.host))
@@ -335,9 +379,11 @@ class _SagaRun:
         index = len(calls)
         calls.append(call)
         failure = self._failure(index)
-        if failure is not None:
-            self.reactions.forget()
-            self.run.earlier_states = states_of(self._entry.arguments)
+        if failure is None:
+            self.reactions.keep()
+        else:
+            self._begin_failure()
+            self._failed_status = failure.status if isinstance(failure, Response) else 0
             if failure is not Failure.TIMEOUT or self._failures > 1:
                 return Result(failure)
         try:
@@ -355,16 +401,16 @@ class _SagaRun:
         return Result(failure or outcome)
 
     def _failure(self, index: int) -> Response | Failure | None:
-        if self.run.fault is None or index < self.run.fault[0] or self._failures >= _MAX_FAILURES:
+        first = self.run.failed_call
+        if self.run.fault is None or first is None or self._failures >= _MAX_FAILURES:
             return None
-        first, fault = self.run.fault
-        is_retry = self.run.calls[index].endpoint == self.run.calls[first].endpoint
+        fault, is_retry = self.run.fault[1], self.run.calls[index].endpoint == first.endpoint
         if not is_retry and fault is not Fault.FAILING_COMPENSATIONS:
             return None
         self._failures += 1
         if fault is Fault.LOST_RESPONSE:
             return Failure.TIMEOUT
-        error = {"code": "injected", "message": "injected by sagaproof"}
+        error = {"code": "injected", "message": INJECTED}
         return json_response(
             503 if fault is Fault.OUTAGE else 422, {"error": error, "message": error["message"]}
         )

@@ -70,7 +70,7 @@ def _links(call: Call, earlier: Sequence[Call], service: ServiceGuess) -> Iterat
         route = service.route_of(write) if write.address == call.address else None
         if route not in service.writes:
             continue
-        shared_words = len(_nouns(route) & _nouns(own_route))
+        shared_words = len(nouns_of(route) & nouns_of(own_route))
         if not method and own_route in {*removals_of(route), *ends_of(route)}:
             # The result of a Mock often has no id to follow, but the names say enough.
             yield _Link((False, shared_words, False, True, index), route, None, Undo(own_route, None, ""))
@@ -94,7 +94,7 @@ def _sent_values(call: Call, route: str) -> list[tuple[str, str]]:
     return [(path, value) for path, value in sent if not value.endswith(" object>")]
 
 
-def _nouns(route: str) -> set[str]:
+def nouns_of(route: str) -> set[str]:
     """Return the words of a route that say what it is about, in the singular."""
     path = re.sub(r"^[A-Z]+ |\{\w+\}", "", route)
     return {word.removesuffix("s") for word in words_of(path) if len(word) > 2 and not verb_of(word)}
@@ -137,9 +137,9 @@ def _set_undo(write: WriteGuess, options: dict[str, str], reason: str) -> None:
 
 def _is_looked_up(call: Call, earlier: Sequence[Call]) -> bool:
     """Whether the saga has asked the service for such an object before it creates one."""
-    nouns = _nouns(call.endpoint[1])
+    nouns = nouns_of(call.endpoint[1])
     reads = (other for other in earlier if other.address == call.address and not other.is_write)
-    return any(nouns <= _nouns(read.endpoint[1]) for read in reads)
+    return any(nouns <= nouns_of(read.endpoint[1]) for read in reads)
 
 
 def _offers(call: Call, route: str) -> bool:

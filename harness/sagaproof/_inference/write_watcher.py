@@ -145,17 +145,21 @@ class WriteWatcher:
             request and request.address == (target.host, target.port)
         ):
             return False
+        self.note(target)
+        return False
+
+    def note(self, target: Target) -> None:
+        """Note a write that the caller is making, unless a fixture or the test itself makes it."""
         own = _frames(inspect.currentframe())
         if any(self._has_noted(frame) for frame in own):
-            return False
+            return
         frames = self._with_waiting_frames(own)
         if any(frame.f_code.co_name in _FIXTURE_CALLS for frame in frames):
-            return False
-        if not is_unknown:
+            return
+        if target.scheme != Effect.UNKNOWN:
             self._note_write(target, frames)
         elif any(map(self.is_application, frames)):
             self.unknown_calls[f"{target.host} {target.path}"] = None
-        return False
 
     def _note_write(self, target: Target, frames: list[FrameType]) -> None:
         request = self._request

@@ -15,13 +15,16 @@ import pytest
 
 from sagaproof._api.pytest_compat import is_copy
 from sagaproof._inference.write_watcher import WriteWatcher
+from sagaproof._intercept.databases.discovery import watching_commits
 from sagaproof._intercept.interceptors import is_active
 from sagaproof._intercept.mocks.patches import watching_patches
 from sagaproof._printable import printable
+from sagaproof._wire.messages import Target
 from sagaproof.errors import InternalError
 
 _RESULT: Final = pytest.StashKey[dict[str, Any]]()
 _MAX_LISTED: Final = 10
+_COMMIT: Final = Target.call("db", "database commit")
 NOTHING_FOUND: Final = (
     "Writes are POST, PUT, PATCH and DELETE requests, AWS operations, mail, and calls to mocks of clients.",
     "They count if code outside the tests and site-packages makes them, so install your project as editable.",
@@ -29,7 +32,11 @@ NOTHING_FOUND: Final = (
 
 
 def watched_call(
-    item: pytest.Item, on_end: Callable[[WriteWatcher], None], on_error: Callable[[str], None]
+    item: pytest.Item,
+    on_end: Callable[[WriteWatcher], None],
+    on_error: Callable[[str], None],
+    *,
+    with_commits: bool = False,
 ) -> Generator[None, object, object]:
     """Watch the call of an ordinary test. This is the body of a wrapper of `pytest_runtest_call`."""
     __tracebackhide__ = True
@@ -41,6 +48,8 @@ def watched_call(
     with ExitStack() as stack:
         try:
             stack.enter_context(watcher.watching())
+            if with_commits:
+                stack.enter_context(watching_commits(lambda _: watcher.note(_COMMIT)))
         except InternalError as error:  # an unsupported version of a client must not fail the test
             on_error(error.what)
             return (yield)
@@ -81,12 +90,14 @@ class Scan:
                 watcher.writes, lambda write: (write.target, write.places, write.test_line, write.arguments)
             )
             writes = [next(same).description for _, same in attempts]
+            # Commits alone make no saga.
+            writes = [] if set(writes) == {_COMMIT.path} else writes
             item.stash[_RESULT] = {"writes": writes, "unknown": list(watcher.unknown_calls)}
 
         def on_error(text: str) -> None:
             item.stash[_RESULT] = {"error": text}
 
-        return (yield from watched_call(item, on_end, on_error))
+        return (yield from watched_call(item, on_end, on_error, with_commits=True))
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_makereport(

@@ -58,14 +58,16 @@ class ExploredFile:
         self._taken |= {item.originalname, *(node.name for node in _classes(item))}
         self._names = {
             name: unique_name(name, self._taken)
-            for name in ("explore", "observed", "write", "original", "explored")
+            for name in ("database", "explore", "observed", "write", "original", "explored")
         }
 
     def source(self) -> str:
         """Return the text of the file."""
         saga, saga_imports = self._saga_expression()
         original = self._names["original"]
-        api = ", ".join(_imported(name, self._names[name]) for name in ("explore", "observed", "write"))
+        tables = self._inference.tables
+        needed = (*(() if tables is None else ("database",)), "explore", "observed", "write")
+        api = ", ".join(_imported(name, self._names[name]) for name in needed)
         imports = [
             *(["import pytest"] if hasattr(self._item, "callspec") else []),
             f"from sagaproof import {api}",
@@ -79,6 +81,11 @@ class ExploredFile:
             name = self._inference.names[address]
             systems.append(unique_name(name.upper(), self._taken))
             blocks.append(list(self._service(systems[-1], address, name, service)))
+        if tables is not None:
+            systems.append(unique_name("DB", self._taken))
+            declared = f"{self._names['database']}(business=[{', '.join(map(quoted, tables))}])"
+            comment = "# guess: the rows of these tables must agree with the outcome; others may stay"
+            blocks.append([comment, f"{systems[-1]} = {declared}"])
         blocks.append(list(self._decorator(saga, systems)))
         if hasattr(self._item, "callspec"):
             blocks.append(list(self._case_filter()))
@@ -151,8 +158,15 @@ class ExploredFile:
         if inference.claim:
             yield f"    claim={inference.claim.source},  # guess: anything else reports a failure"
         if inference.best_effort:
-            yield "    # guess: these may fail, because the code notices it and carries on"
-            yield f"    best_effort=[{', '.join(map(quoted, inference.best_effort))}],"
+            yield "    best_effort=["
+            for operation, reason in inference.best_effort.items():
+                yield f"        {quoted(operation)},  # guess: {' '.join(reason.split())}"
+            yield "    ],"
+        if inference.at_least_once:
+            yield "    delivery={"
+            for operation, reason in inference.at_least_once.items():
+                yield f'        {quoted(operation)}: "at-least-once",  # guess: {reason}'
+            yield "    },"
         if inference.exclude:
             yield "    # guess: the code reports these failures by other means than its result"
             yield "    exclude={"

@@ -21,11 +21,15 @@ _BY_HAND: Final = "Nothing was written. Fix the cause and try again, or start fr
 
 
 class RecordedTest(NamedTuple):
-    """The file to write and what was found. `source` is None if the file exists and is to be kept."""
+    """The file to write and what was found. `source` is None if the file exists and is to be kept.
+
+    If `source` declares a database, `without_database` is the file for the case that it cannot be used.
+    """
 
     path: Path
     source: str | None
     found: list[str]
+    without_database: str | None
 
 
 def record_test(project: Path, nodeid: str, *, force: bool) -> RecordedTest:
@@ -38,7 +42,9 @@ def record_test(project: Path, nodeid: str, *, force: bool) -> RecordedTest:
         raise UsageError(f"pytest could not run a test for {nodeid!r}", advice=f"{advice}\n\n{output}")
     if "error" in result:
         raise UsageError(**result["error"])
-    return RecordedTest(Path(result["path"]), result["source"], result["found"])
+    return RecordedTest(
+        Path(result["path"]), result["source"], result["found"], result.get("without_database")
+    )
 
 
 def verify_test(project: Path, path: Path, source: str) -> str:

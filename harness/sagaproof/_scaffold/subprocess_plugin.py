@@ -97,7 +97,11 @@ def _record(item: pytest.Function) -> dict[str, Any]:
         for failure in recording.failures_of_test()
     ]
     source = ExploredFile(item, inference).source()
-    return {"path": str(path), "source": source, "found": found}
+    result: dict[str, Any] = {"path": str(path), "source": source, "found": found}
+    if inference.tables is not None:
+        found.append("commits to a database")
+        result["without_database"] = ExploredFile(item, Inference(recording, with_database=False)).source()
+    return result
 
 
 def _write(config: pytest.Config, result: dict[str, Any]) -> None:

@@ -12,50 +12,44 @@ import sys
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from contextvars import ContextVar, copy_context
-from dataclasses import dataclass, field
 from functools import partial
 from importlib import import_module
 from types import ModuleType
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 from weakref import WeakSet
 
 from sagaproof._intercept.databases.backend import statement
 from sagaproof._intercept.databases.bookkeeping import is_bookkeeping
-from sagaproof._intercept.databases.declaration import DatabaseSpec, database
 from sagaproof._intercept.databases.django_atomic import django_connections
 from sagaproof._intercept.databases.postgresql_link import link_of, query_text
 from sagaproof._intercept.databases.sqlalchemy_sessions import driver_connection, joined_connections
 from sagaproof._sandbox.call_sites import frames_of
 from sagaproof._sandbox.patching import Around, ImportWatcher, Patches, patched_type
 
-__all__ = ["FoundDatabase", "watching_commits"]
-
 _MAY_MATTER: Final = re.compile(r"\s*(?!select\b|savepoint\b|pragma\b)\S", re.IGNORECASE)
+_WRITTEN_TABLE: Final = re.compile(
+    r"""(?:^\s*|\(\s*)(?:insert|replace|update|delete)\s+(?:or\s+\w+\s+)?(?:(?:into|from|only)\s+)*
+        (?:"?\w+"?\.)?["`]?([\w$]+)""",
+    re.IGNORECASE | re.MULTILINE | re.VERBOSE,
+)
 _SQLITE_STATEMENTS: Final = ("execute", "executemany", "executescript")
 
-_deferred: ContextVar[list[None] | None] = ContextVar("sagaproof_commits", default=None)
+_deferred: ContextVar[list[SeenCommit] | None] = ContextVar("sagaproof_commits", default=None)
 """In the thread of an aiosqlite connection, collects the commits that its caller has to report."""
 
 
-@dataclass(frozen=True, slots=True)
-class FoundDatabase:
-    """A database that a test commits to. `source` is the expression for `spec`, which needs `imports`."""
+class SeenCommit(NamedTuple):
+    """A commit that has written to `tables`. `error` is the type that the library raises if one fails."""
 
-    name: str
-    spec: DatabaseSpec = field(compare=False)
-    source: str
-    imports: tuple[str, ...]
-
-
-_FOUND: Final = FoundDatabase("db", database(), "database()", ("from sagaproof import database",))
-"""A declaration without a target finds the database again in each run, so it fits all of them."""
+    tables: frozenset[str]
+    error: Callable[[str], Exception]
 
 
 @contextmanager
-def watching_commits(on_commit: Callable[[FoundDatabase], None]) -> Iterator[None]:
+def watching_commits(on_commit: Callable[[SeenCommit], None]) -> Iterator[None]:
     """Call `on_commit`, on the stack of the committing code, after each commit that has written rows."""
     with ExitStack() as stack:
-        hooks = _Hooks(_Commits(partial(on_commit, _FOUND)), stack)
+        hooks = _Hooks(_Commits(on_commit), stack)
         stack.enter_context(ImportWatcher(list(hooks.installers), hooks.install))
         yield
 
@@ -63,11 +57,11 @@ def watching_commits(on_commit: Callable[[FoundDatabase], None]) -> Iterator[Non
 class _Commits:
     """The state of the connections. `fixture_blocks` has the atomic blocks that pytest's fixtures opened."""
 
-    def __init__(self, report: Callable[[], None]) -> None:
+    def __init__(self, report: Callable[[SeenCommit], None]) -> None:
         self.report = report
         self.fixture_blocks: WeakSet[Any] = WeakSet()
-        self._dirty: set[int] = set()
-        """Ids, because a reference would keep an abandoned connection and its locks alive."""
+        self._dirty: dict[int, set[str]] = {}
+        """The written tables by the id of a connection. A reference would keep an abandoned one alive."""
 
     def before(self, connection: Any) -> None:
         """Forget a transaction that has ended unnoticed, as when its connection was closed."""
@@ -83,7 +77,7 @@ class _Commits:
                 self.discard(connection)
             return
         if parsed.writes and has_rows:
-            self._dirty.add(id(connection))
+            self._dirty.setdefault(id(connection), set()).update(_WRITTEN_TABLE.findall(sql))
         if id(connection) not in self._dirty:
             return
         # Django releases the savepoint of a block after it has left the block, also to roll it back.
@@ -102,17 +96,19 @@ class _Commits:
     def is_of_test(self, block: Any) -> bool:
         return getattr(block, "_from_testcase", False) or block in self.fixture_blocks
 
-    def committed(self, connection: Any) -> None:
-        if id(connection) not in self._dirty:
+    def committed(self, connection: Any, error: Callable[[str], Exception] | None = None) -> None:
+        tables = self._dirty.pop(id(connection), None)
+        if tables is None:
             return
-        self.discard(connection)
+        of_driver: Any = getattr(connection, "OperationalError", OSError)
+        commit = SeenCommit(frozenset(tables), error or of_driver)
         if (deferred := _deferred.get()) is not None:
-            deferred.append(None)
+            deferred.append(commit)
         elif not is_bookkeeping():
-            self.report()
+            self.report(commit)
 
     def discard(self, connection: Any) -> None:
-        self._dirty.discard(id(connection))
+        self._dirty.pop(id(connection), None)
 
 
 def _in_transaction(connection: Any) -> bool:
@@ -194,10 +190,10 @@ class _Hooks:
                 context.run(_deferred.set, deferred)
                 return context.run(function, *args, **kwargs)
 
-            deferred: list[None] = []
+            deferred: list[SeenCommit] = []
             result = await original(connection, in_thread)
-            for _ in deferred if deferred and not is_bookkeeping() else ():
-                self._commits.report()
+            for commit in deferred if deferred and not is_bookkeeping() else ():
+                self._commits.report(commit)
             return result
 
         self._patches.wrap(library.Connection, "_execute", execute)
@@ -257,8 +253,10 @@ class _Hooks:
             wrapper = library.get_connection(block.using)
             is_commit = exc_info[0] is None and not wrapper.needs_rollback and not commits.is_of_test(block)
             result = original(block, *exc_info)
-            if commits.is_only_in_test(wrapper):
-                (commits.committed if is_commit else commits.discard)(wrapper.connection)
+            if commits.is_only_in_test(wrapper) and is_commit:
+                commits.committed(wrapper.connection, sys.modules["django.db"].OperationalError)
+            elif commits.is_only_in_test(wrapper):
+                commits.discard(wrapper.connection)
             return result
 
         self._patches.wrap(library.Atomic, "__enter__", enter)
@@ -266,11 +264,12 @@ class _Hooks:
 
     def _sqlalchemy(self, library: Any) -> None:
         commits = self._commits
+        error = partial(sys.modules["sqlalchemy.exc"].OperationalError, "COMMIT", None)
 
         def commit(original: Any, transaction: Any) -> None:
             original(transaction)  # it flushes
             for connection in joined_connections(transaction):
-                commits.committed(driver_connection(connection))
+                commits.committed(driver_connection(connection), error)
 
         def close(original: Any, transaction: Any, *args: Any, **kwargs: Any) -> None:
             for connection in joined_connections(transaction):

@@ -1,0 +1,96 @@
+"""Guess from recorded runs which failures a saga accepts on purpose."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable
+from typing import Final, NamedTuple
+
+from sagaproof._inference.outcomes import ClaimGuess, looks_successful
+from sagaproof._inference.recorder import Call, Fault, Recording, Run
+from sagaproof._wire.verbs import removals_of
+
+COMMIT: Final = "db.commit"
+
+_FAULT_NAMES: Final = {
+    Fault.REJECTION: ("422",),
+    Fault.OUTAGE: ("503",),
+    Fault.LOST_RESPONSE: ("timeout", "lost"),
+    Fault.FAILED_COMMIT: ("commit-fails",),
+}
+"""The faults of an exploration that the caller cannot tell from a fault of the recording."""
+
+
+class Accepted(NamedTuple):
+    """The failures that the saga handles without reporting them to its caller, each with the reason.
+
+    It carries on after those of the `best_effort` operations. After those in `exclude`, given as
+    `operation=fault`, it reports the failure by other means, which only the user can put into words.
+    """
+
+    best_effort: dict[str, str]
+    exclude: dict[str, str]
+
+
+def guess_accepted(
+    recording: Recording, claim: ClaimGuess | None, operation_of: Callable[[Call], str]
+) -> Accepted:
+    """Sort the runs that met a fault and still look like a success by what the code did about it."""
+    writes = Counter(call.endpoint for call in recording.fault_free.calls if call.is_write)
+    carries_on: dict[str, list[str]] = {}
+    handled: dict[str, dict[str, str]] = {}
+    for run in recording.faulted:
+        assert run.fault is not None
+        failed, fault = run.failed_call, run.fault[1]
+        if fault not in _FAULT_NAMES or (failed is None and fault is not Fault.FAILED_COMMIT):
+            continue
+        operation = COMMIT if failed is None else operation_of(failed)
+        has_gone_on = writes <= Counter(call.endpoint for call in run.calls)
+        reason = _handling(run) if looks_successful(run, claim) else None
+        if failed is not None and failed.is_write:
+            is_optional = reason is not None and has_gone_on
+            why = reason or _why_optional(failed, recording.fault_free)
+            # A loud failure in another form, such as a timeout, does not make an optional write essential.
+            if reason is not None or not why:
+                carries_on.setdefault(operation, []).append(why if is_optional else "")
+        if not reason or (has_gone_on and failed is not None and not failed.is_write):
+            continue
+        # The checks understand a job that logs an error, gives up and returns nothing.
+        if has_gone_on or not run.has_logged_error or run.returned[0] is not None:
+            handled.setdefault(operation, {}).update(dict.fromkeys(_FAULT_NAMES[fault], reason))
+    best_effort = {operation: reasons[0] for operation, reasons in carries_on.items() if all(reasons)}
+    exclude = {
+        f"{operation}={fault}": reason
+        for operation, reasons in handled.items()
+        for fault, reason in reasons.items()
+        if operation not in best_effort
+    }
+    return Accepted(best_effort, exclude)
+
+
+def _handling(run: Run) -> str:
+    """Say what became of the failure in a run. The text is empty if it was ignored."""
+    if run.reaction:
+        file, line = min(run.reaction)
+        return f"handled at {file.rpartition('/')[2]}:{line}"
+    return f"passed to {run.passed_to}" if run.passed_to else ""
+
+
+def _why_optional(call: Call, fault_free: Run) -> str:
+    """Return why the saga may do without a write, even if it does not notice the failure."""
+    others = [other for other in fault_free.calls if other.is_write and other.endpoint != call.endpoint]
+    if call.is_notification and (fault_free.commits or any(not other.is_notification for other in others)):
+        return "a notification about other work"
+    endpoints = [other.endpoint for other in fault_free.calls]
+    later = fault_free.calls[endpoints.index(call.endpoint) + 1 :] if call.endpoint in endpoints else []
+    if any(_is_removed_by(other, call) for other in later):
+        return "a removal of what is then created again"
+    return ""
+
+
+def _is_removed_by(creation: Call, removal: Call) -> bool:
+    if creation.address != removal.address:
+        return False
+    if removal.request.target.method == "DELETE":
+        return creation.request.target.method in {"POST", "PUT"} and removal.path.startswith(creation.path)
+    return removal.path in removals_of(creation.path)

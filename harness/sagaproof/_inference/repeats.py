@@ -1,0 +1,47 @@
+"""Guess which writes the code may repeat after a lost response without doing harm."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from typing import Final
+
+from sagaproof._inference.recorder import Call, Fault, Recording
+from sagaproof._inference.undos import nouns_of
+from sagaproof._wire.messages import AWS, Effect
+from sagaproof._wire.verbs import effect_of, is_repeatable, words_of
+
+_RELATIONS: Final = frozenset(
+    "assignee follower label link member permission reaction reviewer role tag watcher".split()  # noqa: SIM905
+)
+"""An object has each of these once, however often it is added."""
+
+
+def accepted_repeats(recording: Recording) -> Iterator[tuple[Call, str]]:
+    """Yield each write that is repeated after a lost response and may be, with the reason."""
+    usual = Counter(call.endpoint for call in recording.fault_free.calls)
+    for run in recording.faulted:
+        call = run.failed_call
+        if call is None or not call.is_write or run.fault is None or run.fault[1] is not Fault.LOST_RESPONSE:
+            continue
+        is_repeated = sum(other.endpoint == call.endpoint for other in run.calls) > usual[call.endpoint]
+        if is_repeated and (reason := _why_accepted(call)):
+            yield call, reason
+
+
+def _why_accepted(call: Call) -> str:
+    if call.is_notification:
+        return "a retry prefers a second message to none"
+    if call.request.target.host == AWS:
+        return "botocore repeats every operation by default"
+    route = call.endpoint[1]
+    last_words = words_of(route.rstrip("/").rpartition("/")[2])[-1:]
+    if any(word.removesuffix("s") in _RELATIONS for word in last_words):
+        return "it adds a relation, which exists only once"
+    # The path of a POST often has no verb, but the function that sends it does.
+    for _, function in call.callers if call.request.target.method else ():
+        name = function.rpartition(".")[2]
+        if effect_of(name) is not Effect.UNKNOWN and nouns_of(name) & nouns_of(route):
+            is_harmless = effect_of(name) is Effect.READ or is_repeatable(name)
+            return f"{name} is named like a read or an update" if is_harmless else ""
+    return ""
