@@ -14,7 +14,7 @@ import pytest
 from hypothesis import Phase, settings
 from tests.intercept.support import explored, findings, serving
 
-from sagaproof import AgentMachine, explore
+from sagaproof import AgentMachine, explore, observed, write
 from sagaproof._api.campaigns import campaign_of_call
 from sagaproof._api.explored_test import exploration_of
 from sagaproof._api.machine_results import RESULTS
@@ -120,6 +120,43 @@ def test_data_on_a_connection_that_is_older_than_the_test_is_a_gap():
         socket.create_connection(server.getsockname()) as cache,
     ):
         assert explored(saga, faults=0).unchecked == ["loopback traffic"]
+
+
+class Queue:
+    """A client that sends from a task or a thread of its own, in which no frame is the user's."""
+
+    def __init__(self, connection, via):
+        self.connection, self.via = connection, via
+
+    async def push(self, data):
+        if self.via == "task":
+            await asyncio.create_task(asyncio.get_running_loop().sock_sendall(self.connection, data.encode()))
+        else:
+            with self.connection.makefile("wb", buffering=0) as stream:
+                await asyncio.to_thread(stream.write, data.encode())
+
+    async def ping(self):
+        pass
+
+
+@pytest.mark.parametrize("via", ["task", "thread"])
+@pytest.mark.parametrize(("declared", "gaps"), [("push", []), ("ping", ["loopback traffic"])])
+def test_data_that_a_helper_sends_belongs_to_the_call_that_started_it(via, declared, gaps):
+    async def saga(queue):
+        await queue.ping()
+        await queue.push("job 1")
+
+    async def test():
+        await saga(Queue(connection, via))
+
+    with (
+        socket.create_server(("127.0.0.1", 0)) as server,
+        socket.create_connection(server.getsockname()) as connection,
+    ):
+        connection.setblocking(False)
+        campaign = explored(test, saga=saga, systems=[observed(Queue, writes=[write(declared)])], faults=0)
+    assert campaign.unchecked == gaps
+    assert any(f"not intercepted at {__file__}:" in note for note in campaign.notes) == bool(gaps)
 
 
 # A process that is dead only in a simulation ------------------------------------------------------------

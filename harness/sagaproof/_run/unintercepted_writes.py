@@ -15,12 +15,13 @@ from collections.abc import Callable
 from contextlib import suppress
 from types import FrameType
 from typing import Any, Final, Self
+from weakref import WeakKeyDictionary
 
 from sagaproof._intercept.databases.postgresql_link import DRIVERS
 from sagaproof._intercept.socket_addresses import is_loopback, normal
 from sagaproof._sandbox.active_run import run_of_thread
 from sagaproof._sandbox.call_sites import frames_of, is_of_user, place
-from sagaproof._sandbox.thread_pools import current_job
+from sagaproof._sandbox.thread_pools import Job, current_job
 
 __all__ = ["Bypasses", "traffic_gap"]
 
@@ -69,6 +70,8 @@ class Bypasses:
         self._is_watching = False
         self._found: set[str] = set()
         self._changes_before: dict[int, int] = {}
+        self._started_at: WeakKeyDictionary[object, str | None] = WeakKeyDictionary()
+        """For each task and each job of a pool, the result of `_site` for the code that started it."""
 
     def __enter__(self) -> Self:
         self._is_watching = sys.getprofile() is None and threading.getprofile() is None
@@ -96,12 +99,21 @@ class Bypasses:
                 self._python_statement(frame)
             elif frame.f_code.co_name in _ASYNCPG and _driver(frame.f_globals.get("__name__")) == "asyncpg":
                 self._asyncpg_statement(frame)
+        elif event == "return":
+            self._note_start(frame, function)
         elif event in {"c_call", "c_return"}:
             name = getattr(function, "__name__", "")
             if name in _STATEMENTS or name in _FETCHES:
                 self._native_statement(frame, getattr(function, "__self__", None), event)
             elif name in _SENDS and event == "c_call":
                 self._send(frame, getattr(function, "__self__", None))
+
+    def _note_start(self, frame: FrameType, result: object) -> None:
+        """Remember who started a task or a job, since its own stack will not show that."""
+        if frame.f_code.co_name == "create_task" and asyncio.isfuture(result):
+            self._started_at[result] = self._site(frame)
+        elif frame.f_code is Job.__init__.__code__:
+            self._started_at[frame.f_locals["self"]] = self._site(frame)
 
     def _python_statement(self, frame: FrameType) -> None:
         driver = _driver(frame.f_globals.get("__name__"))
@@ -148,7 +160,11 @@ class Bypasses:
             )
 
     def _report(self, frame: FrameType, gap: str, what: str, advice: str = _DECLARE_CLIENT) -> None:
-        site = "" if what in self._found or run_of_thread() is None else _site(frame)
+        if what in self._found or run_of_thread() is None:
+            return
+        site = self._site(frame)
+        if site is None and _current_work() is not None:
+            site = place(frame)
         if site:
             self._found.add(what)
             self._note(
@@ -156,6 +172,24 @@ class Bypasses:
                 f"{advice}",
                 gap,
             )
+
+    def _site(self, frame: FrameType) -> str | None:
+        """Return the user's line that leads to a frame; empty if its I/O is no bypass, None if neither.
+
+        A library may do the work of a call in a task or a job, as `asyncio.wait_for` does before Python 3.12.
+        Such work belongs to the code that started it.
+        """
+        site = ""
+        for outer in frames_of(frame):
+            module = str(outer.f_globals.get("__name__"))
+            if module in _RUN_MODULES:
+                break
+            if module.startswith(_ACCOUNTED_FOR):
+                return ""
+            if not site and is_of_user(outer):
+                site = place(outer)
+        work = _current_work()
+        return site or (None if work is None else self._started_at.get(work))
 
 
 def traffic_gap(host: str) -> str:
@@ -170,22 +204,8 @@ def _driver(module: object) -> str:
     return package if is_driver else ""
 
 
-def _site(frame: FrameType) -> str:
-    """Return the user's line that leads to a frame, else the frame's own; empty if the I/O is no bypass."""
-    site = ""
-    for outer in frames_of(frame):
-        module = str(outer.f_globals.get("__name__"))
-        if module in _RUN_MODULES:
-            break
-        if module.startswith(_ACCOUNTED_FOR):
-            return ""
-        if not site and is_of_user(outer):
-            site = place(outer)
-    return site or (place(frame) if _is_started_by_saga() else "")
-
-
-def _is_started_by_saga() -> bool:
-    """Whether the caller is a task or a pool's job, as opposed to a callback or a library's own thread."""
+def _current_work() -> object:
+    """Return the running task or job of a pool. A callback and a library's own thread have neither."""
     with suppress(RuntimeError):  # no loop runs in this thread
-        return asyncio.current_task() is not None
-    return current_job() is not None
+        return asyncio.current_task()
+    return current_job()
