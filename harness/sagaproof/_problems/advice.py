@@ -243,7 +243,11 @@ def _unknown_outcome(operation: Operation, _operations: Operations, conduct: Con
         yield "The outcome of {operations} is still unknown when its retries have run out."
     else:
         yield "Retry {operations} with the same idempotency key, also after a 409, to learn the outcome."
-    if operation.cls is EffectClass.IRREVERSIBLE:
+    if conduct.released_marker:
+        yield """Releasing the marker lets the next request repeat {operations}, and keeping it risks a loss.
+            Keep it while the outcome is unknown, or accept the repetition with
+            delivery={"{operations}": "at-least-once"} in @explore."""
+    elif operation.cls is EffectClass.IRREVERSIBLE:
         yield "While the outcome of the irreversible {operations} is unknown, do not compensate anything."
     yield "{report}"
 

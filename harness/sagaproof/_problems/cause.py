@@ -21,6 +21,7 @@ class Conduct(NamedTuple):
         returned: Whether the saga logged the failure and returned, instead of reporting an outcome.
         crashed: Whether the process crashed.
         skipped: Whether the saga completed without the call.
+        released_marker: Whether it released a marker while the outcome of the call was unknown.
     """
 
     repeat: Repeat | None = None
@@ -30,6 +31,7 @@ class Conduct(NamedTuple):
     returned: bool = False
     crashed: bool = False
     skipped: bool = False
+    released_marker: bool = False
 
 
 class Cause(NamedTuple):

@@ -16,7 +16,7 @@ from sagaproof._checks.analysis.compensations import undos_for
 from sagaproof._checks.analysis.crash import crash_after
 from sagaproof._checks.analysis.responses import POOR
 from sagaproof._checks.analysis.retries import too_soon
-from sagaproof._checks.analysis.uncertainty import is_found, pivot_calls
+from sagaproof._checks.analysis.uncertainty import is_confirmed, is_found, pivot_calls
 from sagaproof._checks.catalogue import TRAITS
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.fate.duplicates import who_repeated
@@ -342,10 +342,16 @@ class _Diagnosis:
             undo, pivot = self._call_of(slug), self._call_of(slug, 1)
             assert undo is not None
             assert pivot is not None
-            if 0 <= pivot.answered < undo.started or is_found(self._history, pivot, undo.started):
+            if is_confirmed(self._history, pivot, undo.started):
                 return self._cause(Mistake.COMPENSATION_AFTER_PIVOT, pivot)
-            return self._cause(Mistake.UNKNOWN_OUTCOME, pivot, Mistake.COMPENSATION_AFTER_PIVOT)
+            cause = self._cause(Mistake.UNKNOWN_OUTCOME, pivot, Mistake.COMPENSATION_AFTER_PIVOT)
+            return cause._replace(conduct=cause.conduct._replace(released_marker=self._releases_marker(undo)))
         return None
+
+    def _releases_marker(self, undo: Call) -> bool:
+        target = None if undo.undoes is None else undo.undoes.call
+        effects = () if target is None else self._history.calls[target].effects
+        return any(self._fates.of(effect).marker is not None for effect in effects)
 
     def _unchecked_response(self) -> Cause | None:
         """Find a 2xx response without an effect, after which the saga went on as it does after a success."""

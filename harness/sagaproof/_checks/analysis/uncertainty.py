@@ -105,6 +105,11 @@ def is_found(history: History, call: Call, at: int) -> bool:
     return 0 <= found_at(history, call) < at
 
 
+def is_confirmed(history: History, call: Call, at: int) -> bool:
+    """Return whether the saga knew before this position that a call was applied, from any response."""
+    return 0 <= call.answered < at or is_found(history, call, at)
+
+
 def found_at(history: History, call: Call) -> int:
     """Return the position of the first response that shows that a call was applied, or -1."""
     shown = (

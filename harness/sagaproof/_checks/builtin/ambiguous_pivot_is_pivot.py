@@ -6,6 +6,7 @@ from sagaproof._checks.analysis.responses import told_text
 from sagaproof._checks.analysis.uncertainty import in_doubt, pivot_calls
 from sagaproof._checks.analysis.wording import call_at, call_text, compensation_text
 from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.certainty import SILENT_FAULTS, is_silence
 from sagaproof._model.effect import Effect
@@ -20,7 +21,8 @@ class AmbiguousPivotIsPivot(Builtin):
     crash. No earlier effect may then be compensated until the outcome is known, even if the call happened not
     to be applied. It becomes known through a success, an acknowledged fence or cancellation, or a read that
     shows applied or failed. A read that finds nothing does not resolve it, because the request may still
-    arrive. Neither does the rejection of a retry. Reached when an irreversible call had an unknown outcome.
+    arrive. Neither does the rejection of a retry. A marker against repeated requests may be released, if the
+    level or `delivery=` accepts that. Reached when an irreversible call had an unknown outcome.
     """
 
     slug = "ambiguous-pivot-is-pivot"
@@ -45,7 +47,9 @@ class AmbiguousPivotIsPivot(Builtin):
             for undo in history.undo_calls:
                 effect = _taken_back(history, pivot, undo)
                 doubtful = None if effect is None else in_doubt(history, pivot, undo.started)
-                if effect is not None and doubtful is not None:
+                if effect is None or doubtful is None:
+                    continue
+                if not self.policy.may_release(fates_of(history).of(effect), pivot.operation.full):
                     return _unwound(effect, pivot, doubtful, undo)
         return HELD if reached else NOT_REACHED
 

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from sagaproof._checks.analysis.uncertainty import pivot_effects
+from sagaproof._checks.analysis.uncertainty import is_confirmed, pivot_effects
 from sagaproof._checks.analysis.wording import call_at, compensation_text, effect_text
 from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.effect import Effect
 from sagaproof._model.history import History
@@ -16,8 +17,9 @@ class NoUnwindPastPivot(Builtin):
 
     Once an irreversible effect exists, whether or not the saga knows of it, the saga does not try to
     compensate an effect that it requested earlier. Trying to cancel the irreversible call itself is allowed.
-    Reached when an irreversible call was applied and its response was lost, or when a failure or a
-    compensation followed it.
+    So is releasing a marker against repeated requests while no irreversible call is confirmed, if the level
+    or `delivery=` accepts that. Reached when an irreversible call was applied and its response was lost, or
+    when a failure or a compensation followed it.
     """
 
     slug = "no-unwind-past-pivot"
@@ -41,9 +43,21 @@ class NoUnwindPastPivot(Builtin):
                 continue
             forward = history.calls[target]
             before = next((e for e in forward.effects if history.applied_at[e.id] < undo.started), None)
-            if before is not None and forward.started < passed:
+            if before is None or forward.started >= passed:
+                continue
+            if not self._may_release(history, before, undo.started):
                 return _unwound(history, pivot, before, undo.index)
         return HELD if _is_tested(history, pivot, passed) else NOT_REACHED
+
+    def _may_release(self, history: History, effect: Effect, at: int) -> bool:
+        """Return whether the effect is a marker, and each pivot so far may have been lost for all it knew."""
+        fate = fates_of(history).of(effect)
+        pivots = (pivot for pivot in pivot_effects(history) if history.applied_at[pivot.id] < at)
+        return all(
+            self.policy.may_release(fate, pivot.full)
+            and not is_confirmed(history, history.calls[pivot.call], at)
+            for pivot in pivots
+        )
 
 
 def _is_tested(history: History, pivot: Effect, passed: int) -> bool:

@@ -12,6 +12,7 @@ from sagaproof._checks.analysis.committed_rows import rows_left
 from sagaproof._checks.analysis.crash import death_after, is_adopted
 from sagaproof._checks.analysis.human_decisions import is_known
 from sagaproof._checks.fate.duplicates import applied_again, copies_of_requests, is_forced, who_repeated
+from sagaproof._checks.fate.markers import marker_of
 from sagaproof._checks.fate.missing import missing_effects
 from sagaproof._checks.fate.reasons import why_rows_remain, why_step_remains
 from sagaproof._checks.fate.record import Fate, Fates, State, Visibility
@@ -72,7 +73,8 @@ class _Derivation:
         history = self._history
         state = State.UNDONE if history.is_undone(effect) else State.WANTED
         is_escalated = bool(history.cases) and is_known(history, effect)
-        return Fate(effect, state, visibility=Visibility.ESCALATED if is_escalated else Visibility.SILENT)
+        visibility = Visibility.ESCALATED if is_escalated else Visibility.SILENT
+        return Fate(effect, state, visibility=visibility, marker=marker_of(effect))
 
     def _if_unwanted(self, effect: Effect) -> Fate | None:
         """Return the record of a step in place, unless the outcome accounts for it."""
@@ -103,7 +105,8 @@ class _Derivation:
         has_row = evidence.has_row(history.calls[effect.call])
         why = why_step_remains(history, effect, is_temporary=self._is_temporary(effect), has_row=has_row)
         visibility = evidence.visibility_of_step(effect, why)
-        return Fate(effect, state, why.reason, why.cause, visibility, evidence.is_raised(effect, why))
+        is_raised = evidence.is_raised(effect, why)
+        return Fate(effect, state, why.reason, why.cause, visibility, is_raised, marker=marker_of(effect))
 
     def _traces(self) -> dict[int, Fate]:
         """Return the records of the last writers of changed rows that no step in place explains."""

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from fnmatch import fnmatchcase
 from typing import Final, Literal, NamedTuple, TypeAlias
 
-from sagaproof._checks.fate.record import Fate, Fates, Reason, Repeat, State, Visibility
+from sagaproof._checks.fate.record import Fate, Fates, Marker, Reason, Repeat, State, Visibility
 
 Kind: TypeAlias = Literal["unknown-outcome", "failed-compensation", "unfinished", "unrecorded", "duplicate"]
 
@@ -81,8 +81,25 @@ class Policy(NamedTuple):
             return True
         if not fate.is_forced:
             return False
-        declared = (guarantee for glob, guarantee in self.delivery if fnmatchcase(fate.effect.full, glob))
-        return next(declared, None) == ("at-most-once" if fate.state is State.MISSING else "at-least-once")
+        needed = "at-most-once" if fate.state is State.MISSING else "at-least-once"
+        return self._guarantee(fate.effect.full) == needed
+
+    def may_release(self, fate: Fate, pivot: str) -> bool:
+        """Return whether an effect may be compensated while the outcome of the operation `pivot` is unknown.
+
+        Releasing a marker leaves what a saga without one leaves: a call that may have been applied, and that
+        the next request repeats. That call has its own record, which has to be accepted too.
+        """
+        if fate.marker is None:
+            return False
+        guarantee = self._guarantee(pivot)
+        if guarantee is not None:
+            return guarantee == "at-least-once"
+        return fate.marker is Marker.EXPIRING and not self.is_strict
+
+    def _guarantee(self, operation: str) -> str | None:
+        declared = (guarantee for glob, guarantee in self.delivery if fnmatchcase(operation, glob))
+        return next(declared, None)
 
     def may_deny(self, fate: Fate) -> bool:
         """Return whether a saga may report that nothing is left, because it cannot know of this effect."""

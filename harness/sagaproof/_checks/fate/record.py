@@ -61,6 +61,13 @@ class Repeat(Enum):
     SDK = auto()  # a client's default
 
 
+class Marker(Enum):
+    """A key that is set only if it is absent, as a guard against a repeated request."""
+
+    EXPIRING = auto()  # it removes itself, so that no irreversible effect can rely on it
+    LASTING = auto()  # it may also be a reservation, such as that of a user name
+
+
 class Fate(NamedTuple):
     """The record of one effect.
 
@@ -77,6 +84,7 @@ class Fate(NamedTuple):
         repeat: For a duplicate, who repeated the request.
         is_forced: Whether the service has no key, and the saga could have avoided this duplicate only by
             risking a loss, or this loss only by risking a duplicate.
+        marker: For an effect that only guards against a repeated request, its kind.
     """
 
     effect: Effect
@@ -89,6 +97,7 @@ class Fate(NamedTuple):
     copies: tuple[Effect, ...] = ()
     repeat: Repeat | None = None
     is_forced: bool = False
+    marker: Marker | None = None
 
     @property
     def was_compensation_tried(self) -> bool:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from sagaproof._checks.fate.markers import marker_of
 from sagaproof._model.certainty import is_silence
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Applied, Called, Event, Redelivered, Restarted, StoreWrite
@@ -27,10 +28,12 @@ def is_in_window(history: History, effect: Effect, attempt: Arrival) -> bool:
     usual = next((other for other in twin.effects if twin.meaning(other) == history.meaning(effect)), None)
     if usual is None:
         return False
+    has_failed = attempt.told is None or not attempt.told.ok
     record = _first_write(twin, twin.events[twin.applied_at[usual.id] :])
     if record is None or not _is_record(twin, record, usual):
-        return False
-    if attempt.told is None or not attempt.told.ok:
+        # A marker that is released after each failure amounts to a record of each success.
+        return has_failed and _is_marker(twin, _write_before(twin, usual))
+    if has_failed:
         return True  # whatever it did next, it had no success to record
     for event in history.events[attempt.position + 1 :]:
         if isinstance(event, Restarted | Redelivered):
@@ -46,12 +49,20 @@ def is_lost_in_window(history: History, wanted: Effect) -> bool:
     twin = history.twin or history
     if not history.restarted or takes_key(twin.operations[wanted.full]):
         return False
-    record = _first_write(twin, reversed(twin.events[: twin.calls[wanted.call].started]))
-    if record is None or not _is_record(twin, record, wanted):
+    record = _write_before(twin, wanted)
+    if record is None or not (_is_record(twin, record, wanted) or _is_marker(twin, record)):
         return False
     # After an error that proves that nothing was sent, the saga could have removed the record.
     responses = (call.last_told for call in history.calls if not call.ok)
     return all(response is None or is_silence(response) for response in responses)
+
+
+def _write_before(history: History, effect: Effect) -> Called | StoreWrite | None:
+    return _first_write(history, reversed(history.events[: history.calls[effect.call].started]))
+
+
+def _is_marker(history: History, write: Called | StoreWrite | None) -> bool:
+    return isinstance(write, Called) and any(map(marker_of, history.calls[write.call].effects))
 
 
 def _first_write(history: History, events: Iterable[Event]) -> Called | StoreWrite | None:
