@@ -418,6 +418,8 @@ def test_only_notifications_and_removals_before_a_creation_may_go_unchecked(exam
         ("update_order", "charges", 1),
         ("update_order", "orders/7/transitions", 0),
         ("fetch_orders", "orders/filter", 0),
+        ("check_orders", "orders/filter", 0),
+        ("check_out_order", "orders", 1),
         ("add", "orders/7/labels", 0),
         ("tell", "sms", 0),
     ],

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Iterator
 from typing import Final
@@ -11,6 +12,7 @@ from sagaproof._inference.undos import nouns_of
 from sagaproof._wire.messages import AWS, Effect
 from sagaproof._wire.verbs import effect_of, is_repeatable, words_of
 
+_QUESTION: Final = re.compile(r"_*(can|check(?!_?out|_?in_)|has|is|validate)_")
 _RELATIONS: Final = frozenset(
     "assignee follower label link member permission reaction reviewer role tag watcher".split()  # noqa: SIM905
 )
@@ -41,7 +43,8 @@ def _why_accepted(call: Call) -> str:
     # The path of a POST often has no verb, but the function that sends it does.
     for _, function in call.callers if call.request.target.method else ():
         name = function.rpartition(".")[2]
-        if effect_of(name) is not Effect.UNKNOWN and nouns_of(name) & nouns_of(route):
-            is_harmless = effect_of(name) is Effect.READ or is_repeatable(name)
+        effect = Effect.READ if _QUESTION.match(name) else effect_of(name)
+        if effect is not Effect.UNKNOWN and nouns_of(name) & nouns_of(route):
+            is_harmless = effect is Effect.READ or is_repeatable(name)
             return f"{name} is named like a read or an update" if is_harmless else ""
     return ""
