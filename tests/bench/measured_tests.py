@@ -18,6 +18,7 @@ import pytest
 import requests
 import responses
 import sqlalchemy
+from sqlalchemy.orm import Session
 from tests.bench.databases import CONFIRM, RESERVE, create_store
 from tests.intercept.support import Shop, serving
 
@@ -28,6 +29,7 @@ ROUNDS = int(os.environ.get("BENCH_ROUNDS", "1"))
 MEMORY_RUNS = int(os.environ.get("BENCH_MEMORY_RUNS", "100"))
 PLAIN_RUNS = 16
 WRITES = [write("POST /holds", ref="data.id", undo="DELETE /holds/{id}"), write("POST /parcels")]
+SHOP = observed(URL, writes=WRITES)
 # Under these faults every run makes all calls, as the plain test does.
 WHOLE_RUNS = {"level": "strict", "durations": ["once"], "families": ["clock", "slow"], "runs": PLAIN_RUNS}
 SSL_CONTEXT = ssl.create_default_context()  # shared, because only explored runs would have it cached
@@ -151,16 +153,42 @@ def on_sqlalchemy(respx_mock, engine, round_):  # noqa: ARG001
     on_mocks(respx_mock, transaction)
 
 
-def define(name, body, saga, *systems):
-    """Define the plain and the explored test; `round_` makes them take turns."""
+@pytest.fixture(scope="module")
+def shared_engine(tmp_path_factory):
+    path = tmp_path_factory.mktemp("store") / "db"
+    create_store(path, products=10)
+    engine = sqlalchemy.create_engine(f"sqlite:///{path}")
+    yield engine
+    engine.dispose()
+
+
+@pytest.fixture
+def joined_session(shared_engine):
+    """A session inside a transaction that is rolled back after the test."""
+    with shared_engine.connect() as connection:
+        connection.exec_driver_sql("BEGIN")
+        with Session(connection, join_transaction_mode="create_savepoint") as session:
+            yield session
+
+
+def on_session(respx_mock, joined_session, round_):  # noqa: ARG001
+    @contextmanager
+    def transaction():
+        with joined_session.begin():
+            yield lambda sql: joined_session.execute(sqlalchemy.text(sql))
+
+    on_mocks(respx_mock, transaction)
+
+
+def plain_and_explored(body, saga, *systems):
+    """Return the plain and the explored test; `round_` makes them take turns."""
 
     def copy():
         return wraps(body)(lambda *args, **kwargs: body(*args, **kwargs))  # noqa: PLW0108
 
     rounds = pytest.mark.parametrize("round_", range(ROUNDS), scope="module")
     repeated = pytest.mark.usefixtures("_repeated")
-    globals()[f"test_{name}_plain"] = rounds(repeated(copy()))
-    globals()[f"test_{name}_explored"] = rounds(explore(saga=saga, systems=systems, **WHOLE_RUNS)(copy()))
+    return rounds(repeated(copy())), rounds(explore(saga=saga, systems=systems, **WHOLE_RUNS)(copy()))
 
 
 @pytest.fixture(params=range(PLAIN_RUNS))
@@ -168,12 +196,21 @@ def _repeated():
     pass
 
 
-define("respx", on_respx, order, observed(URL, writes=WRITES))
-define("responses", on_responses, order, observed(URL, writes=WRITES))
-define("fastapi", on_fastapi, checkout, observed("$SHOP_URL", writes=WRITES))
-define("object", on_object, order, observed(Stock, writes=[write("post")]))
-define("sqlite3", on_sqlite3, stored_order, observed(URL, writes=WRITES), database(fixture="db_file"))
-define("sqlalchemy", on_sqlalchemy, stored_order, observed(URL, writes=WRITES), database(fixture="engine"))
+test_respx_plain, test_respx_explored = plain_and_explored(on_respx, order, SHOP)
+test_responses_plain, test_responses_explored = plain_and_explored(on_responses, order, SHOP)
+test_fastapi_plain, test_fastapi_explored = plain_and_explored(
+    on_fastapi, checkout, observed("$SHOP_URL", writes=WRITES)
+)
+test_object_plain, test_object_explored = plain_and_explored(
+    on_object, order, observed(Stock, writes=[write("post")])
+)
+test_sqlite3_plain, test_sqlite3_explored = plain_and_explored(
+    on_sqlite3, stored_order, SHOP, database(fixture="db_file")
+)
+test_sqlalchemy_plain, test_sqlalchemy_explored = plain_and_explored(
+    on_sqlalchemy, stored_order, SHOP, database(fixture="engine")
+)
+test_session_plain, test_session_explored = plain_and_explored(on_session, stored_order, SHOP, database())
 
 
 def persistent(post):
