@@ -20,7 +20,7 @@ from sagaproof._report.build.scenario import build
 from sagaproof._report.files import write_reports
 from sagaproof._report.schema import Report
 from sagaproof._report.text.card import problem_card
-from sagaproof._report.text.console import headline
+from sagaproof._report.text.lines import headline
 
 __all__ = ["main"]
 

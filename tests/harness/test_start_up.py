@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-OPTIONAL = {"coverage", "httpx", "hypothesis", "jinja2", "respx", "sagaproof.saga.runtime", "typer"}
+OPTIONAL = {"coverage", "httpx", "hypothesis", "jinja2", "respx", "rich", "sagaproof.saga.runtime", "typer"}
 
 CAMPAIGN = """
 from tests.bench.peers.with_sagaproof import BUGS, Settings, explored
@@ -17,8 +17,9 @@ assert explored(BUGS["new-key-each-try"].saga, Settings(level="basic", fail_fast
 @pytest.mark.parametrize(
     ("code", "unwanted"),
     [
-        pytest.param(CAMPAIGN, {*OPTIONAL, "pydantic", "pydantic_core", "rich"}, id="campaign"),
+        pytest.param(CAMPAIGN, {*OPTIONAL, "pydantic", "pydantic_core"}, id="campaign"),
         pytest.param("import sagaproof._plugin.session", OPTIONAL, id="plugin"),
+        pytest.param("import sagaproof._audit.plugin", OPTIONAL, id="audit"),
     ],
 )
 def test_unused_libraries_are_not_imported(code, unwanted, pytestconfig):

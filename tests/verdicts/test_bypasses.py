@@ -20,7 +20,7 @@ from sagaproof._api.explored_test import exploration_of
 from sagaproof._api.machine_results import RESULTS
 from sagaproof._plugin.machines import machine_lines
 from sagaproof._report.build.scenario import build_scenario
-from sagaproof._report.text.console import headline
+from sagaproof._report.text.lines import headline
 from sagaproof._search.expected_findings import Outcome
 from sagaproof.saga import Runtime, tool
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from sagaproof._printable import printable
 from sagaproof._report.check_docs import explain_command
 from sagaproof._report.schema import ScenarioPart
-from sagaproof._report.text.console import count_text, gaps_text, headline, problems_text, tally_line
+from sagaproof._report.text.lines import count_text, gaps_text, headline, problems_text, tally_line
 from sagaproof._search.campaign import Campaign
 
 __all__ = ["CampaignFailed", "failure_text", "first_line"]

@@ -17,7 +17,7 @@ from sagaproof._report.json_file import from_json
 from sagaproof._report.problems import problems_of
 from sagaproof._report.schema import CodePart, GatePart, Report, ScenarioPart
 from sagaproof._report.text.card import replay_lines
-from sagaproof._report.text.console import level_line, sometimes_lines, warning_lines
+from sagaproof._report.text.lines import level_line, sometimes_lines, warning_lines
 from sagaproof._report.text.undo_coverage import code_lines
 
 __all__ = ["CampaignSummary", "ReportFolder", "SessionReport", "summarize_campaign", "summary_lines"]

@@ -13,7 +13,6 @@ from sagaproof._input import REPORT_BYTES_MAX, read_text
 from sagaproof._report.html.page import as_html
 from sagaproof._report.json_file import as_json, from_json
 from sagaproof._report.schema import Report
-from sagaproof._report.text.console import as_text
 from sagaproof.errors import UsageError, suggest
 
 __all__ = [
@@ -27,10 +26,16 @@ __all__ = [
 ]
 
 
+def _as_text(report: Report) -> str:
+    from sagaproof._report.text.console import as_text  # noqa: PLC0415  # rich is slow to import
+
+    return as_text(report)
+
+
 _RENDERERS: Final[Mapping[str, tuple[str, Callable[[Report], str]]]] = {
     "json": ("report.json", as_json),
     "html": ("report.html", as_html),
-    "text": ("console.txt", as_text),
+    "text": ("console.txt", _as_text),
 }
 FORMATS: Final = tuple(_RENDERERS)
 

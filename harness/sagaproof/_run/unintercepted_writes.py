@@ -95,9 +95,10 @@ class Bypasses:
         if not self._is_watching:
             sys.setprofile(None)  # a thread that outlives the run
         elif event == "call":
-            if frame.f_code.co_name in _STATEMENTS:
+            name = frame.f_code.co_name  # read once, because each access to `f_code` is an audit event
+            if name in _STATEMENTS:
                 self._python_statement(frame)
-            elif frame.f_code.co_name in _ASYNCPG and _driver(frame.f_globals.get("__name__")) == "asyncpg":
+            elif name in _ASYNCPG and _driver(frame.f_globals.get("__name__")) == "asyncpg":
                 self._asyncpg_statement(frame)
         elif event == "return":
             self._note_start(frame, function)
@@ -110,9 +111,10 @@ class Bypasses:
 
     def _note_start(self, frame: FrameType, result: object) -> None:
         """Remember who started a task or a job, since its own stack will not show that."""
-        if frame.f_code.co_name == "create_task" and asyncio.isfuture(result):
+        code = frame.f_code
+        if code.co_name == "create_task" and asyncio.isfuture(result):
             self._started_at[result] = self._site(frame)
-        elif frame.f_code is Job.__init__.__code__:
+        elif code is Job.__init__.__code__:
             self._started_at[frame.f_locals["self"]] = self._site(frame)
 
     def _python_statement(self, frame: FrameType) -> None:

@@ -11,7 +11,8 @@ from rich.console import Console
 from sagaproof._report.build.scenario import build
 from sagaproof._report.html.page import as_html
 from sagaproof._report.schema import Report, ScenarioPart
-from sagaproof._report.text.console import as_text, headline, print_summary, problems_text, tally_line
+from sagaproof._report.text.console import as_text, print_summary
+from sagaproof._report.text.lines import headline, problems_text, tally_line
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.expected_findings import Outcome
 from sagaproof._search.settings import Settings

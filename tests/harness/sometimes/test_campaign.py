@@ -18,7 +18,7 @@ from sagaproof._report.build.scenario import build_scenario
 from sagaproof._report.html.page import as_html
 from sagaproof._report.json_file import as_json, from_json
 from sagaproof._report.schema import Report
-from sagaproof._report.text.console import sometimes_lines
+from sagaproof._report.text.lines import sometimes_lines
 from sagaproof._search.campaign import Campaign, Status
 from sagaproof._search.expected_findings import Outcome
 from sagaproof._search.explorer import explore, replay

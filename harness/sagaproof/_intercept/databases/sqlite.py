@@ -9,9 +9,9 @@ from __future__ import annotations
 
 import asyncio
 import sqlite3
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, suppress
-from functools import partial
+from functools import lru_cache, partial
 from types import ModuleType
 from typing import Any, Final, TypeVar
 
@@ -332,7 +332,7 @@ class _Connection(Watched):
             self._drop_triggers()
         for name in self.backend.affected(connection, sql):
             if name not in self._installed:
-                triggers = dict(_triggers(name, self.backend.table(connection, name)))
+                triggers = _triggers(name, self.backend.table(connection, name))
                 for trigger, definition in triggers.items():
                     run(connection, f"CREATE TEMP TRIGGER IF NOT EXISTS {trigger} {definition}")
                 self._triggers[name] = list(triggers)
@@ -412,8 +412,9 @@ class _Connection(Watched):
         self._in_own_thread(clean_up)
 
 
-def _triggers(name: str, table: SqliteTable) -> Iterator[tuple[str, str]]:
-    """Yield the name and the definition of each trigger that reports rows of a table."""
+@lru_cache(maxsize=1024)
+def _triggers(name: str, table: SqliteTable) -> Mapping[str, str]:
+    """Return the definition of each trigger that reports rows of a table, by its name."""
     literal, target = "'" + name.replace("'", "''") + "'", f"main.{quoted(name)}"
 
     def report(row: str, *, existed: bool) -> str:
@@ -435,8 +436,10 @@ def _triggers(name: str, table: SqliteTable) -> Iterator[tuple[str, str]]:
         "BEFORE UPDATE": f"{old}; {replaced}; {new}",
         "BEFORE DELETE": old,
     }
-    for event, body in bodies.items():
-        yield quoted(f"sagaproof {event} {name}"), f"{event} ON {target} BEGIN {body}; END"
+    return {
+        quoted(f"sagaproof {event} {name}"): f"{event} ON {target} BEGIN {body}; END"
+        for event, body in bodies.items()
+    }
 
 
 def _split(script: str) -> Iterator[str]:

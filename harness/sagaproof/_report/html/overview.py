@@ -10,7 +10,7 @@ from sagaproof._report.formatting import plural
 from sagaproof._report.html.problem import classification
 from sagaproof._report.problems import problems_of
 from sagaproof._report.schema import CellsPart, Report, ScenarioPart
-from sagaproof._report.text.console import effort_text
+from sagaproof._report.text.lines import effort_text
 
 __all__ = ["overview", "verdict"]
 

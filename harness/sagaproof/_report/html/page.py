@@ -21,7 +21,7 @@ from sagaproof._report.html.overview import overview, verdict
 from sagaproof._report.html.problem import ProblemView, by_harm, problem_views
 from sagaproof._report.html.state import value_text
 from sagaproof._report.schema import CheckPart, CodePart, FindingPart, Report, ScenarioPart, UndoCodePart
-from sagaproof._report.text.console import gaps_text, headline, level_line, tally_line
+from sagaproof._report.text.lines import gaps_text, headline, level_line, tally_line
 from sagaproof._report.text.undo_coverage import code_lines, ranges
 from sagaproof._report.timeline.faults import meaning_of
 

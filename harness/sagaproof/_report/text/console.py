@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from io import StringIO
 from typing import Final
 
@@ -12,30 +12,22 @@ from rich.table import Table
 from rich.text import Text
 
 from sagaproof._printable import printable
-from sagaproof._report.build.tally import skip_reason
-from sagaproof._report.findings import group_by_run
-from sagaproof._report.formatting import group_by_message, plural
+from sagaproof._report.formatting import group_by_message
 from sagaproof._report.problems import problems_of
 from sagaproof._report.schema import Report, ScenarioPart
-from sagaproof._report.text.card import card, problem_card, replay_lines
+from sagaproof._report.text.card import replay_lines
+from sagaproof._report.text.lines import (
+    gaps_text,
+    headline,
+    level_line,
+    problems_text,
+    sometimes_lines,
+    tally_line,
+    warning_lines,
+)
 from sagaproof._report.text.undo_coverage import code_lines
-from sagaproof._search.levels import next_level
 
-__all__ = [
-    "EscapingConsole",
-    "as_text",
-    "count_text",
-    "effort_text",
-    "gaps_text",
-    "headline",
-    "level_line",
-    "print_scenario",
-    "print_summary",
-    "problems_text",
-    "sometimes_lines",
-    "tally_line",
-    "warning_lines",
-]
+__all__ = ["EscapingConsole", "as_text", "print_scenario", "print_summary"]
 
 _COLOURS: Final = {
     "clean": "green",
@@ -56,133 +48,12 @@ class EscapingConsole(Console):
             yield segment if segment.control else segment._replace(text=escaped)
 
 
-def headline(scenario: ScenarioPart) -> str:
-    """Return a line like `1 problem from 2 findings in 281 runs`, followed by the tally and the gaps."""
-    if scenario.status == "empty":
-        return f"nothing to run: {tally_line(scenario)}"
-    found, effort = count_text(scenario), effort_text([scenario])
-    result = f"{'incomplete: ' if scenario.status == 'incomplete' else ''}{found} in {effort}"
-    if scenario.status == "error":
-        result = f"harness error after {effort}" + (f", with {found}" if scenario.findings else "")
-    return f"{result} ({tally_line(scenario)}){gaps_text(scenario)}"
-
-
-def effort_text(scenarios: Sequence[ScenarioPart]) -> str:
-    """Return a phrase like `281 runs`, `200 generated examples`, or both."""
-    runs = [one.runs for one in scenarios if one.examples is None]
-    examples = [one.examples for one in scenarios if one.examples is not None]
-    parts = [plural(sum(runs), "run")] if runs or not examples else []
-    return " and ".join([*parts, *([plural(sum(examples), "generated example")] if examples else [])])
-
-
-def count_text(scenario: ScenarioPart) -> str:
-    """Return a phrase like `2 problems (1 known) from 9 findings`."""
-    problems = problems_of(scenario)
-    if not problems:
-        return "no problems"
-    known = sum(problem.known is not None for problem in problems)
-    count = plural(len(problems), "problem") + (f" ({known} known)" if known else "")
-    return f"{count} from {plural(len(scenario.findings), 'finding')}"
-
-
-def gaps_text(scenario: ScenarioPart) -> str:
-    """Return a suffix like `; gaps: database writes`, or "" if nothing went unchecked."""
-    return f"; gaps: {', '.join(scenario.unchecked)}" if scenario.unchecked else ""
-
-
-def level_line(scenario: ScenarioPart) -> str:
-    """Name the level that a campaign passed and what the next one adds, or return "" if there is none."""
-    above = next_level(scenario.level)
-    if above is None or scenario.status != "clean" or scenario.replayed is not None:
-        return ""
-    flag = "--saga-level=" if "::" in scenario.name else "--level "
-    return f"passed at level {scenario.level}. Level {above.name} adds {above.adds}: {flag}{above.name}"
-
-
-def warning_lines(scenario: ScenarioPart) -> list[str]:
-    """Return a line for each warning, with the plan that shows it."""
-    return [f"warning: {one.text} ({one.plan or 'no fault'})" for one in scenario.warnings]
-
-
-def tally_line(scenario: ScenarioPart) -> str:
-    """Sum the tally into a line like `all 412 plans with up to 2 faults: 281 run, 131 pruned`."""
-    tried = [row for row in scenario.tally if row.attempted]
-    if not tried:
-        return "nothing was attempted"
-    depth = f"with up to {plural(tried[-1].k, 'fault')}" if tried[-1].k else "without faults"
-    if scenario.examples is not None:
-        return f"a random sample of the plans {depth}"
-    if scenario.status == "empty":
-        return f"{_shard_prefix(scenario)}empty: all plans {depth} belong to other shards"
-    reachable, run, pruned, skipped = (
-        sum(getattr(row, name) for row in tried) for name in ("reachable", "run", "pruned", "skipped")
-    )
-    parts = [f"{run} run"]
-    parts += [f"{pruned} pruned"] if pruned else []
-    parts += (
-        [f"{skipped} skipped{skip_reason(skipped, sum(row.after_failure for row in tried))}"]
-        if skipped
-        else []
-    )
-    plans = plural(reachable, "plan")
-    if any(row.bound == "lower" for row in tried):
-        plans = f"at least {plans}"
-    if not all(row.complete for row in tried):
-        plans = f"not complete, {plans}"
-    elif reachable > 1:
-        plans = f"all {plans}"
-    differ = sum(row.mismatched for row in tried)
-    audit = f", audit: {differ} of {sum(row.audited for row in tried)} differ" if differ else ""
-    return f"{_shard_prefix(scenario)}{plans} {depth}: {', '.join(parts)}{audit}"
-
-
-def _shard_prefix(scenario: ScenarioPart) -> str:
-    if scenario.shard is None:
-        return ""
-    numbers = ", ".join(map(str, scenario.shard.parts))
-    return f"shard {numbers} of {scenario.shard.of}, "
-
-
 def _in_red(line: str, *, from_: str) -> Text:
     """Colour the rest of the line after the separator that starts `from_`."""
     text = Text(line)
     if from_ in line:
         text.stylize("bold red", line.index(from_) + 2)
     return text
-
-
-def sometimes_lines(scenario: ScenarioPart) -> list[str]:
-    """Return a line like `sometimes 14 of 17 reached; not reached: ...`, or none if no assertion applies."""
-    missed = [one for one in scenario.sometimes if one.state == "not reached"]
-    reached = sum(one.state == "reached" for one in scenario.sometimes)
-    if not missed and not reached:
-        return []
-    line = f"sometimes {reached} of {reached + len(missed)} reached"
-    if missed:
-        line += "; not reached: " + ", ".join(
-            f"{one.sometimes} ({one.best}/{len(one.stages)})" for one in missed
-        )
-    return [line]
-
-
-def problems_text(scenario: ScenarioPart, *, width: int = 100, in_full: bool = False) -> list[str]:
-    """Render each problem as a card, or as a line if the baseline accepts it. `in_full` adds all findings."""
-    problems = problems_of(scenario)
-    lines: list[str] = []
-    for problem in problems:
-        if problem.known is None:
-            lines += ["", *problem_card(problem, width=width)]
-    if known := [problem for problem in problems if problem.known is not None]:
-        lines += ["", " accepted by the baseline:"]
-        lines += [f"   {problem.title} [{problem.id}]  ({problem.known})" for problem in known]
-    if lines and any(row.after_failure for row in scenario.tally):
-        lines += ["", " A failing plan gets no second fault, so a fix may reveal another problem."]
-    groups = group_by_run(finding for finding in scenario.findings if finding.known is None)
-    if in_full and groups:
-        lines += ["", " all findings:"]
-        for group in groups:
-            lines += ["", *card(group.lead, group.also, width=width)]
-    return lines
 
 
 def print_summary(report: Report, console: Console) -> None:

@@ -11,14 +11,14 @@ from sagaproof._report.findings import is_new, unmet_expectations
 from sagaproof._report.problems import new_problems
 from sagaproof._report.schema import CheckPart, FindingPart, ProblemPart, Report, ScenarioPart
 from sagaproof._report.text.card import card, problem_card
-from sagaproof._report.text.console import headline
+from sagaproof._report.text.lines import headline
 
 __all__ = ["as_junit"]
 
 _WIDTH: Final = 100
 _CARDS_MAX: Final = 5
 # Characters that XML 1.0 forbids even when escaped.
-_ILLEGAL: Final = re.compile(r"[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
+_ILLEGAL: Final = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
 
 
 def as_junit(report: Report) -> str:

@@ -12,7 +12,7 @@ from sagaproof._report.formatting import plural
 from sagaproof._report.problems import new_problems, problems_of
 from sagaproof._report.schema import ProblemPart, Report, ScenarioPart
 from sagaproof._report.text.card import place_of
-from sagaproof._report.text.console import effort_text, gaps_text, tally_line
+from sagaproof._report.text.lines import effort_text, gaps_text, tally_line
 
 __all__ = ["BYTES_MAX", "as_markdown"]
 
