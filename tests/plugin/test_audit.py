@@ -244,6 +244,27 @@ def test_sites_that_the_time_does_not_reach_are_counted(example):
 
 
 @pytest.mark.integration
+def test_a_slow_test_gets_the_faults_that_fit_into_its_time(example):
+    # This clock moves only when a run begins, so that the speed of the machine does not matter.
+    conftest = """
+        import pytest
+        from sagaproof._sandbox import real_time
+
+        NOW = [0.0]
+
+        @pytest.fixture(autouse=True)
+        def slow():
+            NOW[0] += 10
+
+        def pytest_configure(config):
+            patch = pytest.MonkeyPatch()
+            patch.setattr(real_time, "monotonic", lambda: NOW[0])
+            config.add_cleanup(patch.undo)
+    """
+    ran = example({**DISKS, "conftest": conftest}).run(*AUDIT, "--saga-seconds=100").came_to(1, passed=1)
+    ran.says("of its faults were not tried", "[missing-compensation]", "2 call sites explored")
+
+
 def test_workers_share_the_call_sites(example):
     ran = example({**NEWS, **DISKS, "test_news": TEN_TESTS}).run("--saga-audit", "-v", "-n2", apart=True)
     ran.came_to(1, passed=11).says("2 problems, of which 1 rests on a guess", "3 call sites explored")

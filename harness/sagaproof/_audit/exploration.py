@@ -56,6 +56,7 @@ def explore_test(
     result: TestResult = {
         "nodeid": relative_nodeid(item.config, item.nodeid),
         "sites": [],
+        "is_explored": False,
         "runs": 0,
         "reason": "",
         "problems": [],
@@ -77,6 +78,7 @@ def explore_test(
             inference = Inference(recording, with_database=False)
             is_explored = _explore(item, inference, session, deadline, result, helpers)
         if is_explored:
+            result["is_explored"] = True
             return Explored(result, sites_of(inference.saga.writes), Obstacle.OUTSIDE_SAGA)
         if real_time.monotonic() > deadline:
             return Explored(result, frozenset(), Obstacle.TIME)
@@ -151,6 +153,8 @@ def _conclude(
         return False
     if part.replayed is not None and part.errors:
         return False
+    if inference.unrecorded:
+        result["reason"] = f"its time ran out, so {len(inference.unrecorded)} of its faults were not tried"
     problems = tuple(_with_guesses(problem, part, inference, result["nodeid"]) for problem in part.problems)
     problems = tuple(_at_callers(problem, inference, helpers) for problem in problems)
     part = part.model_copy(update={"problems": problems})

@@ -32,6 +32,7 @@ class TestResult(TypedDict):
 
     nodeid: str
     sites: list[str]
+    is_explored: bool
     runs: int
     reason: str
     problems: list[str]

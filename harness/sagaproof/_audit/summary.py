@@ -80,7 +80,7 @@ def _test_lines(test: TestResult, results: Results, *, verbose: bool) -> Iterato
     has_cost = any(
         results["sites"][key]["obstacle"] not in {"", Obstacle.ONLY_FAILURES} for key in test["sites"]
     )
-    if test["reason"] and (verbose or has_cost or test["notes"] or test["problems"]):
+    if test["reason"] and (verbose or has_cost or test["is_explored"]):
         reason = test["reason"] if verbose else shorten(test["reason"], _REASON_MAX)
         yield f"{test['nodeid']}: {reason}"
     elif verbose:

@@ -68,6 +68,17 @@ def guess_accepted(
     return Accepted(best_effort, exclude)
 
 
+def unrecorded_faults(recording: Recording, operation_of: Callable[[Call], str]) -> set[str]:
+    """Return the faults, as `operation=fault`, of which it is not known whether the saga accepts them."""
+    cells: set[str] = set()
+    for index, fault in recording.skipped:
+        operation = (
+            COMMIT if fault is Fault.FAILED_COMMIT else operation_of(recording.fault_free.calls[index])
+        )
+        cells.update(f"{operation}={name}" for name in _FAULT_NAMES.get(fault, ()))
+    return cells
+
+
 def _handling(run: Run) -> str:
     """Say what became of the failure in a run. The text is empty if it was ignored."""
     if run.reaction:

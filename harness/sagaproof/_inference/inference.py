@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from sagaproof._checks.mistakes import Mistake
-from sagaproof._inference.accepted import COMMIT, guess_accepted
+from sagaproof._inference.accepted import COMMIT, guess_accepted, unrecorded_faults
 from sagaproof._inference.outcomes import guess_claim
 from sagaproof._inference.recorder import Call, Recording
 from sagaproof._inference.repeats import accepted_repeats
@@ -56,6 +56,8 @@ class Inference:
         }
         self.claim = guess_claim(recording)
         self.best_effort, self.exclude = guess_accepted(recording, self.claim, self._operation_of)
+        self.unrecorded = unrecorded_faults(recording, self._operation_of)
+        self.exclude |= dict.fromkeys(sorted(self.unrecorded), "left out when the time ran out")
         self.at_least_once = {
             self._operation_of(call): reason
             for call, reason in accepted_repeats(recording)
@@ -93,7 +95,8 @@ class Inference:
         for operation, reason in self.at_least_once.items():
             yield f"{operation} may be applied twice, because {reason}"
         for cell, reason in self.exclude.items():
-            yield f"{cell} is not injected, because it is {reason}"
+            if cell not in self.unrecorded:
+                yield f"{cell} is not injected, because it is {reason}"
 
     def guesses_behind(self, problem: ProblemPart) -> Iterator[str]:
         """Yield what was not observed, and would make a problem a false alarm if it were wrong."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import inspect
 import re
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, field
 from enum import Enum, auto
@@ -124,12 +124,16 @@ class Run:
 
 
 class Recording(NamedTuple):
-    """The recorded runs of a test. `is_request` says that the saga returns a test client's response."""
+    """The recorded runs of a test. `is_request` says that the saga returns a test client's response.
+
+    `skipped` are the faults for which there was no time.
+    """
 
     saga: Saga
     is_request: bool
     fault_free: Run
     faulted: list[Run]
+    skipped: list[tuple[int, Fault]]
 
     def failures_of_test(self) -> list[str]:
         """Describe what goes wrong without any fault. The happy path has nothing to list."""
@@ -195,13 +199,28 @@ class Recorder:
                         "explored",
                         advice="Choose a test that calls it once, or move the earlier calls into a fixture.",
                     )
-                recording = Recording(saga, entry.is_request, fault_free.run, [])
+                recording = Recording(saga, entry.is_request, fault_free.run, [], [])
                 if not (happy_path_only and recording.failures_of_test()):
-                    for fault in _faults_for(fault_free.run):
-                        faulted = _SagaRun(entry, self._time, watcher, fault, fault_free.reactions.seen)
-                        self._run(faulted.recording())
-                        recording.faulted.append(faulted.run)
+                    self._record_faults(recording, entry, watcher, fault_free.reactions.seen)
                 return recording
+
+    def _record_faults(
+        self, recording: Recording, entry: EntryPoint, watcher: WriteWatcher, usual: set[Place]
+    ) -> None:
+        """Add a run for each fault, until half of the time is left for the exploration."""
+        end = (real_time.monotonic() + self._deadline) / 2
+        ends_saga: set[int] = set()
+        for index, fault in _faults_for(recording.fault_free):
+            if fault is Fault.FAILING_COMPENSATIONS and index in ends_saga:
+                continue
+            if recording.faulted and real_time.monotonic() > end:
+                recording.skipped.append((index, fault))
+                continue
+            faulted = _SagaRun(entry, self._time, watcher, (index, fault), usual)
+            self._run(faulted.recording())
+            recording.faulted.append(faulted.run)
+            if fault is Fault.REJECTION and len(faulted.run.calls) <= index + 1:
+                ends_saga.add(index)
 
     @contextmanager
     def _discovering(self, entry: EntryPoint) -> Iterator[None]:
@@ -249,22 +268,30 @@ class Recorder:
 
 
 def _faults_for(run: Run) -> Iterator[tuple[int, Fault]]:
-    """Yield the faults of commits, and of each call to a service that is written to or read before that."""
-    commits = range(len(run.commits))
-    yield from ((index, Fault.FAILED_COMMIT) for index in sorted({*commits[:2], *commits[-1:]}))
+    """Yield the faults of commits, and of each call to a service that is written to or read before that.
+
+    Those that show the most come first, in case the time runs out.
+    """
     calls = run.calls
-    last_write = max(index for index, call in enumerate(calls) if call.is_write)
-    services = {call.address for call in calls[: last_write + 1]}
-    endpoints = [call.endpoint for call in calls]
+    writes = [index for index, call in enumerate(calls) if call.is_write]
+    services = {call.address for call in calls[: writes[-1] + 1]}
+    by_endpoint: dict[tuple[str, str], list[int]] = {}
     for index, call in enumerate(calls):
-        # Of the repeated calls of a loop, the first two and the last are enough.
-        same = [other for other, endpoint in enumerate(endpoints) if endpoint == endpoints[index]]
-        if call.address not in services or index not in {*same[:2], same[-1]}:
-            continue
-        yield from ((index, fault) for fault in (Fault.REJECTION, Fault.OUTAGE, Fault.LOST_RESPONSE))
-        # Before the first write there is nothing to compensate.
-        if any(other.is_write for other in calls[:index]):
-            yield index, Fault.FAILING_COMPENSATIONS
+        if call.address in services:
+            by_endpoint.setdefault(call.endpoint, []).append(index)
+    indices = [index for same in by_endpoint.values() for index in _first_and_last(same)]
+    indices.sort(key=lambda index: (not calls[index].is_write, index))
+    yield from ((index, Fault.REJECTION) for index in indices)
+    yield from ((index, Fault.FAILED_COMMIT) for index in _first_and_last(range(len(run.commits))))
+    for fault in (Fault.OUTAGE, Fault.LOST_RESPONSE):
+        yield from ((index, fault) for index in indices)
+    # Before the first write there is nothing to compensate.
+    yield from ((index, Fault.FAILING_COMPENSATIONS) for index in indices if index > writes[0])
+
+
+def _first_and_last(indices: Sequence[int]) -> list[int]:
+    """Of the repeated calls of a loop, the first two and the last are enough."""
+    return sorted({*indices[:2], *indices[-1:]})
 
 
 class _SagaRun:
