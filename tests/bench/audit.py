@@ -60,8 +60,8 @@ class Suite(NamedTuple):
 
 SMALLEST = Suite(tests=1, functions=1)
 SHAPES = {
-    "More tests of the same call sites": (Suite(200, 1), Suite(2_000, 1)),
-    "More call sites": (Suite(6, 6), Suite(60, 60)),
+    "More tests of the same call sites": (Suite(100, 1), Suite(1_000, 1)),
+    "More call sites": (Suite(4, 4), Suite(40, 40)),
 }
 
 
@@ -141,10 +141,9 @@ def filled(page, found):
         rows += [_row(shape, small), _row("", large)]
         whole = large["audit"]["seconds"] / small["audit"]["seconds"]
         per_test = _seconds_per_test(large, smallest) / _seconds_per_test(small, smallest)
-        kilobytes = 1024 * (_added_megabytes(large) - _added_megabytes(small))
-        more_tests = large["tests"] - small["tests"]
-        ratios.append([shape, f"**{whole:.1f}**", f"{per_test:.2f}", f"{kilobytes / more_tests:.1f}"])
-    ratio_head = ["ten times the tests", "time", "time per test", "added kB per further test"]
+        memory = _added_megabytes(large) / _added_megabytes(small)
+        ratios.append([shape, f"**{whole:.1f}**", f"{per_test:.2f}", f"**{memory:.2f}**"])
+    ratio_head = ["ten times the tests", "time", "time per test", "added memory"]
     return with_part(page, "audit", f"{table_of(head, rows)}\n\n{table_of(ratio_head, ratios)}")
 
 

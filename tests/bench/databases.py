@@ -14,7 +14,7 @@ from statistics import median
 from tempfile import TemporaryDirectory
 
 import httpx
-from tests.bench import existing_tests, ours
+from tests.bench import ours
 from tests.bench.markdown import PAGE, table_of, with_part
 from tests.bench.provenance import stamp
 from tests.bench.rounds import Benchmark, measure
@@ -24,7 +24,6 @@ from tests.campaigns import explored
 from sagaproof import database, explore
 
 RESULTS = Path(__file__).with_name("results") / "databases.json"
-STACKS = {"sqlite3": "sqlite3", "sqlalchemy": "SQLAlchemy"}
 SIZES = (1_000, 20_000)
 SCHEDULES = 70
 RESERVE = ("UPDATE products SET stock = stock - 1 WHERE id = 1", "INSERT INTO orders VALUES (7, 'open')")
@@ -131,22 +130,13 @@ def interleaving(rounds):
 
 
 def measured(rounds):
-    tests = existing_tests.costs(rounds, STACKS)
-    return {
-        "tests": {stack: {"plain": a / 1000, "explored": b / 1000} for stack, (a, b) in tests.items()},
-        "capture": capture(rounds * 10),
-        "interleaving": interleaving(rounds),
-    }
+    return {"capture": capture(rounds * 10), "interleaving": interleaving(rounds)}
 
 
 def filled(page, found):
     small, large = (found["capture"][str(size)] for size in SIZES)
     sizes = f"{SIZES[1]:,} rows against {SIZES[0]:,}"
     compared = [
-        *(
-            (f"Explored run against the plain test, {name}", one["explored"], one["plain"], "2.5")
-            for name, one in zip(STACKS.values(), found["tests"].values(), strict=True)
-        ),
         (f"Two commits with capture, {sizes}", large["saga"], small["saga"], "about 1"),
         (f"The whole run with its reset, {sizes}", large["run"], small["run"], "-"),
         *(

@@ -1,8 +1,10 @@
 """The cost of an explored run over that of the same test run plainly, and memory over many runs.
 
-Run it with `./dev exec python -m tests.bench.existing_tests`.
+`./dev exec python -m tests.bench.existing_tests` stores the costs and updates the benchmark page. With
+`--memory` it prints the memory instead.
 """
 
+import argparse
 import json
 import os
 import subprocess
@@ -13,11 +15,23 @@ from itertools import pairwise
 from pathlib import Path
 from statistics import median
 
-REPO = Path(__file__).parents[2]
+from tests.bench.markdown import PAGE, table_of, with_part
+from tests.bench.provenance import REPO, stamp
+
+RESULTS = Path(__file__).with_name("results") / "existing_tests.json"
 TESTS = Path(__file__).with_name("measured_tests.py")
 DJANGO_TESTS = Path(__file__).with_name("measured_django_tests.py")
 DJANGO_OPTIONS = ("-p", "pytest_django.plugin", "--ds=tests.bench.django_settings")
-STACKS = ("respx", "responses", "fastapi", "object")
+STACKS = {
+    "object": "A fake object",
+    "respx": "httpx and respx",
+    "responses": "requests and responses",
+    "fastapi": "FastAPI, requests and a server on loopback",
+    "sqlite3": "sqlite3, new database",
+    "sqlalchemy": "SQLAlchemy, new database",
+    "session": "SQLAlchemy session, rolled back",
+    "django": "Django's `db` fixture, rolled back",
+}
 SET_UP_RUNS = 3
 """The first runs of a campaign are not judged: the plain run and the two that find varying fields."""
 
@@ -42,7 +56,7 @@ def samples(selection, module=TESTS, options=(), **settings):
         return json.loads(file.read_text(encoding="utf-8"))
 
 
-def costs(rounds, stacks=STACKS, module=TESTS, options=()):
+def costs(rounds, stacks, module=TESTS, options=()):
     """Return the median CPU milliseconds of a plain and of an explored run, for each stack."""
     intervals = defaultdict(list)
     selection = " or ".join(f"test_{stack}_" for stack in stacks)
@@ -54,12 +68,13 @@ def costs(rounds, stacks=STACKS, module=TESTS, options=()):
     def cost(name):
         return median(one for round_ in range(rounds) for one in intervals[name, round_][SET_UP_RUNS:])
 
-    return {stack: (cost(f"test_{stack}_plain"), cost(f"test_{stack}_explored")) for stack in stacks}
+    return {stack: {way: cost(f"test_{stack}_{way}") for way in ("plain", "explored")} for stack in stacks}
 
 
-def django_costs(rounds):
-    """The same for Django, in a session of its own: pytest-django adds fixtures to every test."""
-    return costs(rounds, ("django",), DJANGO_TESTS, DJANGO_OPTIONS)
+def measured(rounds):
+    """Django gets a session of its own, because pytest-django adds fixtures to every test."""
+    others = [stack for stack in STACKS if stack != "django"]
+    return costs(rounds, others) | costs(rounds, ["django"], DJANGO_TESTS, DJANGO_OPTIONS)
 
 
 def memory(runs):
@@ -67,7 +82,29 @@ def memory(runs):
     return {run: megabytes for _, run, megabytes in samples("memory", BENCH_MEMORY_RUNS=str(runs))}
 
 
+def filled(page, found):
+    rows = []
+    for stack, name in STACKS.items():
+        plain, explored = found[stack]["plain"], found[stack]["explored"]
+        milliseconds = [f"{value:.1f}" for value in (plain, explored, explored - plain)]
+        rows.append([name, *milliseconds, f"**{explored / plain:.2f}**"])
+    head = ["test", "plain, ms", "explored, ms", "added, ms", "ratio"]
+    return with_part(page, "existing tests", table_of(head, rows))
+
+
+def main():
+    parser = argparse.ArgumentParser(description="The cost of exploring an existing test.")
+    parser.add_argument("--memory", action="store_true", help="print the memory during 10,000 runs")
+    if parser.parse_args().memory:
+        for run, megabytes in memory(10_000).items():
+            print(f"{megabytes:.1f} MB after {run:,} runs")
+        return
+    results = measured(rounds=9)
+    RESULTS.write_text(json.dumps(results, indent=1) + "\n", encoding="utf-8")
+    PAGE.write_text(filled(PAGE.read_text(encoding="utf-8"), results), encoding="utf-8")
+    stamp(PAGE, "existing tests")
+    print(f"{PAGE} is up to date again")
+
+
 if __name__ == "__main__":
-    for stack, (plain, explored) in costs(rounds=9).items():
-        print(f"{stack:10} plain {plain:6.2f} ms  explored {explored:6.2f} ms  ratio {explored / plain:.2f}")
-    print("MB after runs:", ", ".join(f"{run}: {megabytes:.1f}" for run, megabytes in memory(10_000).items()))
+    main()

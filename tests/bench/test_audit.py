@@ -27,4 +27,4 @@ def test_the_time_per_test_leaves_out_the_start_up():
 
     found = {"Shape": [suite(1, 5, 30), suite(11, 10, 30), suite(111, 115, 80)]}
 
-    assert "| Shape | **11.5** | 2.00 | 512.0 |" in audit.filled(PAGE, found)
+    assert "| Shape | **11.5** | 2.00 | **2.67** |" in audit.filled(PAGE, found)

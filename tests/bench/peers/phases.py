@@ -1,4 +1,4 @@
-"""Split sagaproof's time to the first problem by phase. Prints the CPU seconds as JSON, without imports."""
+"""Split sagaproof's time to the first problem by phase. Prints the CPU seconds as JSON."""
 
 from __future__ import annotations
 
@@ -45,7 +45,9 @@ def main(bug, level):
         setattr(owner, name, timed(label, getattr(owner, name)))
     began = clock()
     with_sagaproof.explored(BUGS[bug].saga, Settings(level=level, fail_fast=True))
-    json.dump({**seconds, "Other": clock() - began - seconds.total()}, sys.stdout)
+    searching = clock() - began
+    start_up = {"Starting Python, and all imports": process_time() - searching}
+    json.dump({**start_up, **seconds, "Other": searching - seconds.total()}, sys.stdout)
 
 
 if __name__ == "__main__":
