@@ -1,10 +1,11 @@
 """How the time and memory of `pytest --saga-audit` grow with a suite: `python -m tests.bench.audit`.
 
-It stores the results and updates the benchmark page.
+It stores the results and updates the benchmark page. Needs Linux.
 """
 
 import json
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -20,7 +21,15 @@ MODES = {"plain": [], "audit": ["--saga-audit", "--saga-seconds=3600"]}
 FUNCTIONS_PER_MODULE = 5
 TESTS_PER_FILE = 50
 SITES_PER_FUNCTION = 3
-MAXRSS_PER_MB = 2**20 if sys.platform == "darwin" else 2**10
+
+# `ru_maxrss` would not do for the peak, because a child starts with that of its parent.
+CONFTEST = """\
+from pathlib import Path
+
+
+def pytest_unconfigure():
+    print(Path("/proc/self/status").read_text())
+"""
 
 CLIENT = """\
 class CloudClient:
@@ -68,6 +77,7 @@ SHAPES = {
 def write_project(folder, suite):
     """Write the application, and its tests in files of a fixed size."""
     (folder / "pytest.ini").write_text("[pytest]\n", encoding="utf-8")
+    (folder / "conftest.py").write_text(CONFTEST, encoding="utf-8")
     (folder / "cloud.py").write_text(CLIENT, encoding="utf-8")
     for first in range(0, suite.functions, FUNCTIONS_PER_MODULE):
         source = "import requests\n"
@@ -94,8 +104,10 @@ def session(folder, *arguments):
         command, cwd=folder, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
     ) as process:
         output = process.stdout.read()
-        _, _, usage = os.wait4(process.pid, 0)  # unlike getrusage, it has the peak of this child alone
-    return output, usage.ru_utime + usage.ru_stime, usage.ru_maxrss / MAXRSS_PER_MB
+        _, _, usage = os.wait4(process.pid, 0)
+    peak = re.search(r"^VmHWM:\s+(\d+) kB", output, re.MULTILINE)
+    assert peak, output
+    return output, usage.ru_utime + usage.ru_stime, int(peak[1]) / 1024
 
 
 def cost(folder, suite, mode):
