@@ -46,6 +46,14 @@ def test_only_commits_that_wrote_rows_are_reported(shop):
     assert names == ["run"]
 
 
+def test_the_tables_of_an_open_transaction_are_known(shop):
+    with watching_commits(lambda _: None) as uncommitted:
+        with shop.transaction() as execute:
+            execute(TAKE)
+            assert uncommitted() == {"products"}
+        assert uncommitted() == set()
+
+
 def test_an_async_commit_is_reported_in_its_task(async_shop):
     async def run(sql):
         async with async_shop.transaction() as execute:
@@ -73,7 +81,7 @@ def test_the_commit_of_a_joined_session_is_reported(sqlite_file, mode):
     assert names == ["take"]
 
 
-def test_a_commit_names_its_tables_and_a_campaign_does_not_end_the_watch(sqlite_file):
+def test_a_commit_names_its_error_and_a_campaign_does_not_end_the_watch(sqlite_file):
     def take():
         with closing(sqlite3.connect(sqlite_file, isolation_level=None)) as connection:
             connection.execute(TAKE)
@@ -85,7 +93,7 @@ def test_a_commit_names_its_tables_and_a_campaign_does_not_end_the_watch(sqlite_
         found.clear()
         take()
     assert len(campaign.baseline.commits) == len(found) == 1
-    assert found == [({"products"}, sqlite3.OperationalError)]
+    assert found == [sqlite3.OperationalError]
 
 
 @pytest.mark.integration

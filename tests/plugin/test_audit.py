@@ -265,6 +265,10 @@ def test_a_slow_test_gets_the_faults_that_fit_into_its_time(example):
     ran.says("of its faults were not tried", "[missing-compensation]", "2 call sites explored")
 
 
+def test_an_audit_that_explores_nothing_does_not_pass(example):
+    example({"test_sum": "def test_sum(): assert 1 + 1 == 2"}).run(*AUDIT).came_to(5, passed=1)
+
+
 def test_workers_share_the_call_sites(example):
     ran = example({**NEWS, **DISKS, "test_news": TEN_TESTS}).run("--saga-audit", "-v", "-n2", apart=True)
     ran.came_to(1, passed=11).says("2 problems, of which 1 rests on a guess", "3 call sites explored")
@@ -441,6 +445,7 @@ def test_only_notifications_and_removals_before_a_creation_may_go_unchecked(exam
         ("fetch_orders", "orders/filter", 0),
         ("check_orders", "orders/filter", 0),
         ("check_out_order", "orders", 1),
+        ("run", "api/users.list", 5),
         ("add", "orders/7/labels", 0),
         ("tell", "sms", 0),
     ],
@@ -454,7 +459,23 @@ def test_a_retry_is_a_duplicate_only_if_it_creates_something(example, function, 
                 requests.post(f"{{URL}}/{path}", timeout=5).raise_for_status()
     """
     ran = with_responses(example, body, f"app.{function}()").run(*AUDIT).came_to(status, passed=1)
-    ran.says("[duplicate-write]" if status else "0 problems")
+    ran.says({0: "0 problems", 1: "[duplicate-write]", 5: "No test makes an external write"}[status])
+
+
+@pytest.mark.parametrize(("comment", "status"), [("See {key}", 1), ("Done", 0)])
+def test_an_object_is_orphaned_if_storing_its_id_elsewhere_fails(example, comment, status):
+    body = f"""
+        def run():
+            response = requests.post(f"{{URL}}/issues", timeout=5)
+            response.raise_for_status()
+            key = response.json()["key"]
+            requests.post("https://hub.test/comments", json={{"body": f"{comment}"}}, timeout=5).raise_for_status()
+    """
+    project = with_responses(
+        example, body, "post.return_value.json.return_value = {'key': 'A-17'}; app.run()"
+    )
+    ran = project.run(*AUDIT).came_to(status, passed=1)
+    ran.says("[missing-compensation]" if status else "0 problems")
 
 
 # Databases ----------------------------------------------------------------------------------------------
@@ -514,19 +535,20 @@ def test_a_call_inside_a_transaction_is_a_problem_that_init_keeps(example):
     "body",
     [
         IN_TRANSACTION.replace("orders", "audit_log"),
-        f"store(db, 'INSERT INTO orders VALUES (0)')\n{IN_TRANSACTION}",
+        "store(db, 'INSERT INTO orders VALUES (1)'); store(db, 'INSERT INTO orders VALUES (2)'); ship()",
         "ship()\ntry: store(db, 'INSERT INTO orders VALUES (1)')\nexcept Exception:\n  print('not stored')",
     ],
-    ids=["a log", "an attempt", "a handled commit"],
+    ids=["a log", "earlier commits", "a handled commit"],
 )
-def test_rows_that_record_an_attempt_and_handled_commits_are_no_problem(example, body):
+def test_rows_that_may_stay_and_handled_commits_are_no_problem(example, body):
     ran = with_database(example, body).run("--saga-audit", "-v").came_to(0, passed=2)
     ran.says("1 call site explored").does_not_say("left out")
 
 
 def test_a_database_that_cannot_be_declared_is_left_out(example):
     project = with_database(
-        example, "db.execute('CREATE TEMP TABLE t (x)'); store(db, 'INSERT INTO t VALUES (1)'); ship()"
+        example,
+        "db.execute('CREATE TEMP TABLE t (x)')\nwith db: db.execute('INSERT INTO t VALUES (1)'); ship()",
     )
     project.run("--saga-audit", "-v").came_to(0, passed=2).says(
         "its database is left out", "1 call site explored"
@@ -538,6 +560,116 @@ def test_a_database_that_cannot_be_declared_is_left_out(example):
 def test_the_scan_counts_commits_beside_an_external_write(example):
     ran = with_database(example, IN_TRANSACTION).run("--saga-scan", "-q").came_to(0, passed=2)
     ran.says("test_order: 2 writes", "database commit", "1 test makes several")
+
+
+# Ways to replace a client -------------------------------------------------------------------------------
+
+
+def swallowing(call, definitions):
+    """Return a module whose `run(api)` ignores the failure of a call."""
+    return f"{textwrap.dedent(definitions)}\ndef run(api):\n    try: {call}\n    except Exception: pass\n"
+
+
+def test_a_request_function_of_the_application_is_known_by_its_arguments(example):
+    definitions = """
+        class Zones:
+            def _request(self, method, path, data=None):
+                raise NotImplementedError
+    """
+    app = swallowing('api._request("GET", "/zones"); api._request("POST", "/zones", data={})', definitions)
+    test = """
+        from unittest.mock import Mock
+        import app
+
+        def test_run():
+            zones = app.Zones()
+            zones._request = Mock(return_value={"id": "zone_1"})
+            app.run(zones)
+    """
+    ran = example({"app": app, "test_app": test}).run(*AUDIT).came_to(1, passed=1)
+    ran.says("zones.post_zones", "[ignored-failure]", "1 call site explored")
+
+
+def test_a_patched_function_that_posts_with_a_given_client_writes(example):
+    definitions = """
+        def comment_on_issue(api):
+            api.post("/issues/7/comments")
+    """
+    app = swallowing("comment_on_issue(api)", definitions)
+    test = """
+        from unittest.mock import patch
+        import app
+
+        def test_run():
+            with patch("app.comment_on_issue"):
+                app.run(None)
+    """
+    example({"app": app, "test_app": test}).run(*AUDIT).came_to(1, passed=1).says("[ignored-failure]")
+
+
+@pytest.mark.integration
+def test_a_patched_method_of_a_celery_task_writes(example):
+    definitions = """
+        import celery
+
+        @celery.Celery().task
+        def refresh(): ...
+    """
+    app = swallowing("refresh.delay()", definitions)
+    test = """
+        from unittest.mock import patch
+        import app
+
+        def test_run():
+            with patch.object(app.refresh, "delay"):
+                app.run(None)
+    """
+    ran = example({"app": app, "test_app": test}).run(*AUDIT, apart=True).came_to(1, passed=1)
+    ran.says("[ignored-failure]")
+
+
+def test_fake_sockets_respond_to_requests(example):
+    definitions = "from urllib.request import urlopen"
+    app = swallowing('urlopen("http://shop.test/orders", b"", 5)', definitions)
+    test = """
+        import io, socket
+        from unittest.mock import MagicMock
+        import app
+
+        def test_run(monkeypatch):
+            fake = MagicMock()
+            fake.makefile.return_value = io.BytesIO(b"HTTP/1.1 201 Created\\r\\n\\r\\n")
+            monkeypatch.setattr(socket, "socket", fake)
+            monkeypatch.setattr(socket, "create_connection", lambda *_: fake)
+            app.run(None)
+            assert b"POST /orders" in fake.sendall.call_args_list[0].args[0]
+    """
+    ran = example({"app": app, "test_app": test}).run(*AUDIT).came_to(1, passed=1)
+    ran.says("shop.post_orders", "[ignored-failure]")
+
+
+def test_a_test_and_its_saga_read_the_same_clock(example):
+    body = """
+        import time
+
+        def run(due):
+            if abs(time.time() - due) < 60:
+                requests.post(f"{URL}/orders", timeout=5).raise_for_status()
+    """
+    project = with_responses(example, body, "import time; app.run(time.time())")
+    project.run(*AUDIT).came_to(0, passed=1).says("1 call site explored")
+
+
+@pytest.mark.parametrize(("unchecked", "status"), [("mutation { close }", 1), ("query { orders }", 0)])
+def test_graphql_queries_are_reads(example, unchecked, status):
+    body = f"""
+        def run():
+            requests.post(f"{{URL}}/graphql", json={{"query": "{unchecked}"}}, timeout=5)
+            for _ in range(2):
+                requests.post(f"{{URL}}/graphql", json={{"query": "{{ me }}"}}, timeout=5).raise_for_status()
+            requests.post(f"{{URL}}/orders", timeout=5).raise_for_status()
+    """
+    with_responses(example, body).run(*AUDIT).came_to(status, passed=1).says("0 not explored")
 
 
 # The scan -----------------------------------------------------------------------------------------------

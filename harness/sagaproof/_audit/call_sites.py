@@ -113,9 +113,19 @@ class CallSites:
         return bool(self._candidates[site])
 
     def candidates(self) -> list[Candidate]:
-        """Return the tests that may be needed, the most promising first."""
-        unique = {candidate.number: candidate for known in self._candidates.values() for candidate in known}
-        return sorted(unique.values(), key=lambda candidate: candidate.order)
+        """Return the tests that may be needed, the most promising first.
+
+        Tests that only reach known sites again, or after other writes, come last.
+        """
+        unique = {candidate.number: candidate for best in self._candidates.values() for candidate in best}
+        reached: set[str] = set()
+        new: list[Candidate] = []
+        known: list[Candidate] = []
+        for candidate in sorted(unique.values(), key=lambda candidate: candidate.order):
+            keys = {site.key for site in candidate.sites}
+            (known if keys <= reached else new).append(candidate)
+            reached |= keys
+        return [*new, *known]
 
     def take(self, candidate: Candidate) -> list[Site]:
         """Reserve and return the sites of a test that no process has taken, if it is among their best."""

@@ -147,7 +147,7 @@ def _conclude(
     result["reason"] = next(iter((*part.errors, *part.incomplete)), "").partition("\n")[0]
     if wrong := next((finding for finding in part.findings if not finding.plan), None):
         # The test passes, so the guesses are more likely to be wrong than the code.
-        result["reason"] = f"the inferred declarations do not fit it: without any fault, {wrong.says}"
+        result["reason"] = f"the inferred declarations do not fit its fault-free run: {wrong.says}"
         return False
     if part.replayed is None and not any(level.run for level in campaign.levels if level.k > 0):
         return False

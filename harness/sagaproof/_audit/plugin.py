@@ -196,7 +196,14 @@ class Audit:
             session.exitstatus = pytest.ExitCode.TESTS_FAILED
         elif has_failed_replay and session.exitstatus in COMPLETED:
             session.exitstatus = pytest.ExitCode.USAGE_ERROR
+        elif session.exitstatus == pytest.ExitCode.OK and self._is_without_verdict():
+            session.exitstatus = pytest.ExitCode.NO_TESTS_COLLECTED
         return (yield)
+
+    def _is_without_verdict(self) -> bool:
+        """Whether ordinary tests have run, and the audit could explore none of them."""
+        is_explored = any(test["is_explored"] for test in self._results["tests"])
+        return self._results["watched"] > 0 and not is_explored
 
     def _text_of(self, site: Site) -> str:
         folder = self._config.invocation_params.dir

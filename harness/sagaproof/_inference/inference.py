@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
+from itertools import filterfalse
 from typing import Any, Final
 
 from sagaproof._checks.mistakes import Mistake
@@ -11,7 +13,6 @@ from sagaproof._inference.outcomes import guess_claim
 from sagaproof._inference.recorder import Call, Recording
 from sagaproof._inference.repeats import accepted_repeats
 from sagaproof._inference.services import guess_services
-from sagaproof._inference.tables import business_tables
 from sagaproof._intercept.databases.declaration import database
 from sagaproof._model.claim import Claim
 from sagaproof._report.schema import ProblemPart
@@ -27,6 +28,12 @@ _ABOUT_PIVOTS: Final = frozenset(
     }
 )
 _NOT_ABOUT_UNDOS: Final = frozenset({Mistake.IGNORED_FAILURE, Mistake.DUPLICATE_WRITE})
+_RECORDS: Final = re.compile(
+    r"audit|histor|logentr|(^|_)(attempt|cache|event|job|lock|log|outbox|queue|session|task|token)s?($|_)",
+    re.IGNORECASE,
+)
+"""The names of tables that hold no business state."""
+
 _ABOUT_ROWS: Final = frozenset({"rows-match-outcome", "commit-before-pivot"})
 
 
@@ -65,7 +72,8 @@ class Inference:
         }
         self.tables: list[str] | None = None
         if with_database and recording.fault_free.commits:
-            self.tables = business_tables(recording.fault_free)
+            # Rows that were committed earlier may well be meant to stay, and only the user knows.
+            self.tables = sorted(filterfalse(_RECORDS.search, recording.fault_free.open_tables))
         else:
             self.exclude = {cell: why for cell, why in self.exclude.items() if not cell.startswith(COMMIT)}
 

@@ -20,7 +20,7 @@ from sagaproof._drivers.saga_call import EntryPoint
 from sagaproof._inference.reactions import INJECTED, Place, Reactions, shows_failure, states_of
 from sagaproof._inference.saga_choice import Saga, choose_saga
 from sagaproof._inference.write_watcher import WriteWatcher, looks_like_read, safe_route
-from sagaproof._intercept.databases.discovery import SeenCommit, watching_commits
+from sagaproof._intercept.databases.discovery import CommitError, watching_commits
 from sagaproof._intercept.failures import Client
 from sagaproof._intercept.forwarding import forward
 from sagaproof._intercept.interceptors import Result, intercepting
@@ -41,6 +41,7 @@ _MAX_FAILURES: Final = 25
 
 _MAX_CALLS: Final = 500
 _NOT_CALLS: Final = frozenset({Effect.LOCAL, Effect.UNKNOWN})
+_MUTATION: Final = re.compile(r"(^|})\s*mutation\b", re.MULTILINE)
 _NOTIFICATION: Final = re.compile(r"mail|smtp|sms|notif|slack|twilio|telegram|discord|\bses\b", re.IGNORECASE)
 
 
@@ -53,6 +54,7 @@ class Call(NamedTuple):
 
     address: str
     path: str
+    route: str
     request: Request
     callers: tuple[tuple[str, str], ...] = ()
     response: Response | None = None
@@ -62,12 +64,15 @@ class Call(NamedTuple):
     @property
     def endpoint(self) -> tuple[str, str]:
         """The address and the route."""
-        return self.address, safe_route(self.request.target.method, self.path)
+        return self.address, self.route
 
     @property
     def is_write(self) -> bool:
         """Whether the call probably changes something."""
-        return not looks_like_read(self.request.target)
+        target = self.request.target
+        if "graphql" in target.path.lower() and isinstance(query := self.request.fields().get("query"), str):
+            return _MUTATION.search(query) is not None
+        return not looks_like_read(target)
 
     @property
     def is_notification(self) -> bool:
@@ -96,17 +101,17 @@ class Fault(Enum):
 class Run:
     """The calls of one run, and the return value of the saga unless it raised.
 
-    `fault` applies from the call, or to the commit, with that index. Each of the `commits` is the number of
-    calls before it and the tables that it wrote to. `reaction` has the lines of the application that ran
-    after its last failure, and that do something about it. `passed_to` names what was given the failed
-    response instead: a mock, or the caller. `states` are expressions such as `order.status == "paid"` that
-    hold for the arguments of the saga when it ends. `earlier_states` held at its last failure, or else at
-    its start.
+    `fault` applies from the call, or to the commit, with that index. `open_tables` had uncommitted changes
+    during a write. `reaction` has the lines of the application that ran after its last failure, and that do
+    something about it. `passed_to` names what was given the failed response instead: a mock, or the caller.
+    `states` are expressions such as `order.status == "paid"` that hold for the arguments of the saga when it
+    ends. `earlier_states` held at its last failure, or else at its start.
     """
 
     fault: tuple[int, Fault] | None = None
     calls: list[Call] = field(default_factory=list)
-    commits: list[tuple[int, frozenset[str]]] = field(default_factory=list)
+    commits: int = 0
+    open_tables: set[str] = field(default_factory=set)
     returned: list[Any] = field(default_factory=list)
     raised: str = ""
     reaction: frozenset[Place] = frozenset()
@@ -192,7 +197,7 @@ class Recorder:
             self._require_pass(self._discovering(entry), is_repeat=True)
             with self._time:
                 fault_free = _SagaRun(entry, self._time, watcher)
-                self._require_pass(fault_free.recording(), is_repeat=True)
+                self._require_pass(fault_free.recording(), is_repeat=True, clock=fault_free.clock)
                 if not any(call.is_write for call in fault_free.run.calls):
                     raise UsageError(
                         f"the first call of {entry.name} in the test makes no writes, and only that one is "
@@ -217,7 +222,7 @@ class Recorder:
                 recording.skipped.append((index, fault))
                 continue
             faulted = _SagaRun(entry, self._time, watcher, (index, fault), usual)
-            self._run(faulted.recording())
+            self._run(faulted.recording(), faulted.clock)
             recording.faulted.append(faulted.run)
             if fault is Fault.REJECTION and len(faulted.run.calls) <= index + 1:
                 ends_saga.add(index)
@@ -228,8 +233,8 @@ class Recorder:
         with WriteWatcher(self._item).watching(), entry.discovering():
             yield
 
-    def _run(self, around_body: AbstractContextManager[None]) -> BaseException | None:
-        """Run the test once, and return why it failed, if it did."""
+    def _run(self, around_body: AbstractContextManager[None], clock: Clock | None) -> BaseException | None:
+        """Run the test once, and return why it failed, if it did. All of it reads the saga's `clock`."""
         if real_time.monotonic() > self._deadline:
             raise OutOfTime("its time ran out", advice="Raise --saga-seconds, or choose a faster test.")
 
@@ -240,10 +245,18 @@ class Recorder:
                 if inspect.isawaitable(result):
                     complete(result, self._runs.loop())
 
+        if clock is not None:
+            self._time.prepare(clock)
         return failure_of(partial(self._runs.run, call))
 
-    def _require_pass(self, around_body: AbstractContextManager[None], *, is_repeat: bool = False) -> None:
-        failure = self._run(around_body)
+    def _require_pass(
+        self,
+        around_body: AbstractContextManager[None],
+        *,
+        is_repeat: bool = False,
+        clock: Clock | None = None,
+    ) -> None:
+        failure = self._run(around_body, clock)
         for leak in self._guard.leaks:
             raise UsageError(
                 f"the test tried to connect to {leak.host}, which was blocked",
@@ -282,7 +295,7 @@ def _faults_for(run: Run) -> Iterator[tuple[int, Fault]]:
     indices = [index for same in by_endpoint.values() for index in _first_and_last(same)]
     indices.sort(key=lambda index: (not calls[index].is_write, index))
     yield from ((index, Fault.REJECTION) for index in indices)
-    yield from ((index, Fault.FAILED_COMMIT) for index in _first_and_last(range(len(run.commits))))
+    yield from ((index, Fault.FAILED_COMMIT) for index in _first_and_last(range(run.commits)))
     for fault in (Fault.OUTAGE, Fault.LOST_RESPONSE):
         yield from ((index, fault) for index in indices)
     # Before the first write there is nothing to compensate.
@@ -306,17 +319,20 @@ class _SagaRun:
         usual: frozenset[Place] | set[Place] = frozenset(),
     ) -> None:
         self.run = Run(fault)
+        self.clock = Clock()
         self.reactions = Reactions(watcher.is_application, usual)
         self._entry = entry
         self._time = time
         self._watcher = watcher
         self._failures = 0
         self._failed_status = 0
+        self._uncommitted: Callable[[], set[str]] = set
         self._in_saga = False
 
     @contextmanager
     def recording(self) -> Iterator[None]:
-        with intercepting(self), watching_commits(self._on_commit), self._entry.entering(self):
+        with intercepting(self), self._entry.entering(self), watching_commits(self._on_commit) as uncommitted:
+            self._uncommitted = uncommitted
             yield
 
     def enter(self, call: Callable[[], Any]) -> Any:
@@ -337,7 +353,7 @@ class _SagaRun:
     def _saga(self) -> Iterator[None]:
         self._in_saga = True
         self.run.earlier_states = states_of(self._entry.arguments)
-        self._time.begin(Clock(), lambda _: None)
+        self._time.begin(self.clock, lambda _: None)
         try:
             with self.reactions.watching():
                 yield
@@ -348,7 +364,7 @@ class _SagaRun:
                 self.run.raised = type(error).__name__
             raise
         finally:
-            self._time.pause()
+            self._time.prepare(self.clock)
             self._in_saga = False
             self.run.states = states_of(self._entry.arguments)
             self.run.reaction, self.run.has_logged_error = (
@@ -360,13 +376,13 @@ class _SagaRun:
         if self.run.fault is not None:
             raise _SagaFinished
 
-    def _on_commit(self, commit: SeenCommit) -> None:
+    def _on_commit(self, error: CommitError) -> None:
         if not self._in_saga:
             return
-        self.run.commits.append((len(self.run.calls), commit.tables))
-        if self.run.fault == (len(self.run.commits) - 1, Fault.FAILED_COMMIT):
+        self.run.commits += 1
+        if self.run.fault == (self.run.commits - 1, Fault.FAILED_COMMIT):
             self._begin_failure()
-            raise commit.error(INJECTED)
+            raise error(INJECTED)
 
     def _begin_failure(self) -> None:
         self.reactions.forget()
@@ -402,9 +418,14 @@ class _SagaRun:
         if len(calls) >= _MAX_CALLS:
             raise _TooManyCalls
         address, prefix = address_for(target, is_loopback=is_loopback(target.host))
-        call = Call(address, target.path.removeprefix(prefix), request, self._watcher.application_callers())
+        path = target.path.removeprefix(prefix)
+        call = Call(
+            address, path, safe_route(target.method, path), request, self._watcher.application_callers()
+        )
         index = len(calls)
         calls.append(call)
+        if call.is_write:
+            self.run.open_tables |= self._uncommitted()
         failure = self._failure(index)
         if failure is None:
             self.reactions.keep()

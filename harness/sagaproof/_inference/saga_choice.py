@@ -6,7 +6,6 @@ import inspect
 import sys
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
-from types import CodeType
 from typing import Any, Final
 
 from sagaproof._drivers.saga_call import WRAPPED_AS, saga_of
@@ -14,7 +13,6 @@ from sagaproof._inference.write_watcher import Caller, SeenWrite
 from sagaproof._wire.declarations import Route
 from sagaproof.errors import UsageError
 
-_MIDDLEWARE_NAMES: Final = frozenset({"call_next", "get_response", "receive", "start_response"})
 _MAX_WRAPPERS: Final = 20
 
 
@@ -40,7 +38,7 @@ def choose_saga(writes: Sequence[SeenWrite], loaded: Collection[str]) -> Saga:
     first = chosen[0]
     common = [caller for caller in first.callers if all(caller.call in _calls_of(write) for write in chosen)]
     if first.request is not None:
-        handler = next((caller for caller in common if not _is_wrapper(caller.code)), None)
+        handler = next((caller for caller in common if not caller.is_wrapper), None)
         saga = _importable(handler) if handler and handler.module in loaded else None
         if saga is None and (route := first.request.route):
             saga = Saga(route, Route.parse(route), "", route)
@@ -115,10 +113,3 @@ def _importable(caller: Caller) -> Saga | None:
                 return None
         inner = next(filter(callable, (getattr(inner, name, None) for name in WRAPPED_AS)), None)
     return None
-
-
-def _is_wrapper(code: CodeType) -> bool:
-    """Whether a function is middleware, or the inner function of a decorator."""
-    is_decorator = bool(code.co_freevars and code.co_flags & inspect.CO_VARKEYWORDS)
-    names = {*code.co_varnames, *code.co_freevars, *code.co_names}
-    return is_decorator or not _MIDDLEWARE_NAMES.isdisjoint(names)

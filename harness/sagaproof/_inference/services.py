@@ -40,15 +40,27 @@ def guess_services(recording: Recording) -> dict[str, ServiceGuess]:
         elif route not in service.reads:
             service.reads.append(route)
     _guess_from_faults(recording, services)
+    _allow_usual_repeats(calls, services)
     last = services[calls[last_index].address].write_of(calls[last_index])
     for index, call in enumerate(calls):
         if call.is_write:
-            guess_missing_undo(calls, index, services[call.address])
+            guess_missing_undo(recording, index, services[call.address])
     for call in calls:
         write = services[call.address].write_of(call) if call.is_write else None
         if write is not None and not write.comment:
             _guess_pivot(call, write, is_last=write is last)
     return services
+
+
+def _allow_usual_repeats(calls: Sequence[Call], services: dict[str, ServiceGuess]) -> None:
+    """A write is safe to repeat if that happens without a fault, or if reads share its route (GraphQL)."""
+    requests = [(call.request.target, call.request.query, plain(call.request.fields())) for call in calls]
+    for call, request in zip(calls, requests, strict=True):
+        write = services[call.address].write_of(call) if call.address in services else None
+        if write is not None and (not call.is_write or requests.count(request) > 1):
+            write.options["upsert"] = True
+    for service in services.values():
+        service.reads = [route for route in service.reads if route not in service.writes]
 
 
 def _guess_from_faults(recording: Recording, services: dict[str, ServiceGuess]) -> None:

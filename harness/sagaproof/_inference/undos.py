@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 from sagaproof._inference.guesses import ServiceGuess, WriteGuess
-from sagaproof._inference.recorder import Call
+from sagaproof._inference.recorder import Call, Fault, Recording
 from sagaproof._inference.write_watcher import is_secret, safe_route
 from sagaproof._intercept.mocks.origins import real_attribute
 from sagaproof._wire.aws import aws_operation
@@ -25,6 +25,8 @@ NAMED_AS_UNDO: Final = re.compile(
 _ID_FIELD: Final = re.compile(
     r"(?i:(^|[._])(id|uuid|ref|reference|key|name|number|sku|code|token|sid))($|\.)|[a-z](Id|ID|Arn|Url|Name)$"
 )
+_ID_MIN: Final = 3
+"""A shorter id may occur in a request by chance."""
 
 
 class _Link(NamedTuple):
@@ -103,8 +105,9 @@ def nouns_of(route: str) -> set[str]:
 # Never called -----------------------------------------------------------------------------------------------
 
 
-def guess_missing_undo(calls: Sequence[Call], index: int, service: ServiceGuess) -> None:
+def guess_missing_undo(recording: Recording, index: int, service: ServiceGuess) -> None:
     """Give a write of the fault-free run the undo that its API offers, if a later write can still fail."""
+    calls = recording.fault_free.calls
     call = calls[index]
     route, write = service.route_of(call) or "", service.write_of(call)
     later = [other for other in calls[index + 1 :] if other.is_write and other.endpoint != call.endpoint]
@@ -125,6 +128,8 @@ def guess_missing_undo(calls: Sequence[Call], index: int, service: ServiceGuess)
         return  # another attempt finds what this one has left, and carries on
     if call.request.target.method:
         _guess_deletion(call, route, own, write)
+        if not write.is_undo_unseen:
+            _guess_orphan(recording, index, route, write)
     elif undo := next((name for name in removals_of(route) if _offers(call, name)), None):
         _set_undo(write, {"undo": undo}, f"the client has {undo}")
 
@@ -163,9 +168,38 @@ def _guess_deletion(call: Call, route: str, later: Sequence[Call], write: WriteG
     for other in later:
         name = other.path.removeprefix(collection).partition("/")[0]
         if other.path.startswith(collection) and name in values:
-            undo = f"DELETE {route.removeprefix('POST ').rstrip('/')}/{{object_id}}"
-            _set_undo(write, {"ref": values[name], "undo": undo}, f"the code has {counterpart}")
+            _set_undo(write, _deletion(route, values[name]), f"the code has {counterpart}")
             return
+
+
+def _guess_orphan(recording: Recording, index: int, route: str, write: WriteGuess) -> None:
+    """Guess `DELETE /things/{id}` if the saga stores the new id in another service, and raises if that fails.
+
+    Nothing refers to the object then, and whoever tries again creates a second one.
+    """
+    call = recording.fault_free.calls[index]
+    if call.request.target.method != "POST":
+        return
+    sent = {value for _, value in _sent_values(call, route)}
+    ids = [
+        (path, re.compile(rf"(?<![\w-]){re.escape(value)}(?![\w-])"))
+        for path, value in returned_values(call)
+        if _ID_FIELD.search(path) and "." not in path and value not in sent and len(value) >= _ID_MIN
+    ]
+    for run in recording.faulted:
+        link = run.failed_call
+        if link is None or run.fault is None or run.fault[1] is not Fault.REJECTION or not run.raised:
+            continue
+        if run.fault[0] < index or link.address == call.address or not link.is_write or link.is_notification:
+            continue
+        text = f"{link.path} {plain(link.request.fields())}"
+        if ref := next((path for path, pattern in ids if pattern.search(text)), None):
+            _set_undo(write, _deletion(route, ref), f"only {link.route} refers to the new object")
+            return
+
+
+def _deletion(route: str, ref: str) -> dict[str, str]:
+    return {"ref": ref, "undo": f"DELETE {route.removeprefix('POST ').rstrip('/')}/{{object_id}}"}
 
 
 def _counterpart(call: Call) -> str | None:

@@ -26,11 +26,17 @@ from sagaproof._intercept.socket_addresses import is_loopback
 from sagaproof._sandbox.call_sites import is_foreign, stacks
 from sagaproof._wire.messages import Effect, Request, Target
 from sagaproof._wire.suggestions import address_for, route_for
+from sagaproof._wire.verbs import effect_of
 
 _FIXTURE_CALLS: Final = frozenset({fixture_caller_name(), "_callSetUp", "_callTearDown", "_callCleanup"})
 _READ_PATH: Final = re.compile(
     r"[/:_](search|query|lookup|token|validate|quotes?|preview|estimate|completions|embeddings)/?$"
 )
+_METHOD_IN_PATH: Final = re.compile(r"/(\w+\.\w+|[a-z]+[A-Z]\w+)$")
+"""The end of a path such as `/api/users.list` or `/getUpdates`."""
+
+_READ_METHOD: Final = re.compile(r"\.(history|info|members|replies|test)$")
+_MIDDLEWARE_NAMES: Final = frozenset({"call_next", "get_response", "receive", "start_response"})
 _SECRET_NAME: Final = re.compile(r"secret|token|passw|key|credential|auth", re.IGNORECASE)
 _RANDOM_TEXT: Final = re.compile(r"(?=.*[A-Z].*[A-Z].*[A-Z].*[A-Z]).{16,}|[a-z]{24,}")
 _CAMEL_CASE: Final = re.compile(r"([A-Z][a-z]{2,})+")
@@ -46,6 +52,15 @@ class Caller(NamedTuple):
     code: CodeType
     line: int
     call: object
+
+    @property
+    def is_wrapper(self) -> bool:
+        """Whether the function is middleware, or the inner function of a decorator."""
+        code = self.code
+        is_decorator = bool(code.co_freevars and code.co_flags & inspect.CO_VARKEYWORDS)
+        return is_decorator or not _MIDDLEWARE_NAMES.isdisjoint(
+            (*code.co_varnames, *code.co_freevars, *code.co_names)
+        )
 
 
 @dataclass(eq=False)
@@ -79,13 +94,18 @@ class SeenWrite(NamedTuple):
 
     @property
     def places(self) -> tuple[tuple[str, int], ...]:
-        """The files and lines that led to the write, outermost first."""
-        return tuple((caller.code.co_filename, caller.line) for caller in self.callers)
+        """The files and lines that led to the write, outermost first, without wrappers on the way."""
+        callers = [*(caller for caller in self.callers[:-1] if not caller.is_wrapper), *self.callers[-1:]]
+        return tuple((caller.code.co_filename, caller.line) for caller in callers)
 
 
 def looks_like_read(target: Target) -> bool:
     """Whether a request probably changes nothing, like `POST /search`."""
-    return target.is_read or (target.method == "POST" and _READ_PATH.search(target.path) is not None)
+    if target.method != "POST":
+        return target.is_read
+    if method := _METHOD_IN_PATH.search(target.path):
+        return effect_of(method[1]) is Effect.READ or _READ_METHOD.search(method[1]) is not None
+    return _READ_PATH.search(target.path) is not None
 
 
 def is_secret(text: str) -> bool:

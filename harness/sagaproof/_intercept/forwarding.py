@@ -5,6 +5,7 @@ from __future__ import annotations
 import http.client
 import inspect
 import io
+import socket
 import ssl
 from collections.abc import Callable
 from contextlib import closing
@@ -35,6 +36,7 @@ Send: TypeAlias = Callable[[Request], Response | Failure]
 
 _UNMOCKED_TYPES: Final = frozenset(
     {"AllMockedAssertionError", "NoMockAddress", "StopIteration", "StopAsyncIteration"}
+    | {"StrictMocketException", "UnmockedError"}
 )
 _UNMOCKED_TEXTS: Final = ("Connection refused by Responses", "No response can be found")
 _NOT_FORWARDED: Final = frozenset(
@@ -74,7 +76,7 @@ def forward(send: Send, request: Request) -> Response | Failure:
 
 
 def _means_unmocked(error: BaseException | None) -> bool:
-    """Whether respx, pytest-httpx, responses or requests-mock has no response, or none left."""
+    """Whether a library of HTTP mocks has no response, or none left."""
     return type(error).__name__ in _UNMOCKED_TYPES or str(error).startswith(_UNMOCKED_TEXTS)
 
 
@@ -106,13 +108,17 @@ def _refuse(state: _Forward, host: str) -> NoReturn:
 
 
 def send_over_socket(request: Request) -> Response | Failure:
-    """Send a request to a loopback server on a new connection, unless a cassette has its response."""
+    """Send a request to a loopback server or a fake socket, unless a cassette has its response."""
     if (recorded := played(request)) is not None:
         return recorded
     target = request.target
-    require_local(target)
+    # HTTPretty and Mocket replace the sockets. If they make a real connection, the leak guard refuses it.
+    is_faked = getattr(socket.create_connection, "__module__", None) != "socket"
+    if not is_faked:
+        require_local(target)
+    context = _any_certificate.__wrapped__ if is_faked else _any_certificate
     connection = (
-        http.client.HTTPSConnection(target.host, target.port, context=_any_certificate())
+        http.client.HTTPSConnection(target.host, target.port, context=context())
         if target.scheme == "https"
         else http.client.HTTPConnection(target.host, target.port)
     )
@@ -176,8 +182,8 @@ def serialized(outcome: Response | Truncated) -> bytes:
 
 def parsed_by_http_client(outcome: Response | Truncated, method: str) -> http.client.HTTPResponse:
     """Return the standard library's response object, on which urllib and urllib3 build theirs."""
-    socket: Any = _Received(serialized(outcome))
-    response = http.client.HTTPResponse(socket, method=method)
+    received: Any = _Received(serialized(outcome))
+    response = http.client.HTTPResponse(received, method=method)
     response.begin()
     return response
 

@@ -25,6 +25,9 @@ from sagaproof._sandbox.thread_pools import Job, current_job
 
 __all__ = ["Bypasses", "traffic_gap"]
 
+_SOCKET: Final = socket.SocketType
+"""The class of all real sockets. A test may replace `socket.socket` with a mock."""
+
 _STATEMENTS: Final = frozenset({"execute", "executemany", "executescript"})
 _FETCHES: Final = frozenset({"fetchone", "fetchmany", "fetchall"})
 """SQLite counts the changes of a statement with RETURNING only when its rows have been fetched."""
@@ -150,7 +153,7 @@ class Bypasses:
             self._report(frame, "database writes", f"writes to a database with {driver}", advice)
 
     def _send(self, frame: FrameType, owner: object) -> None:
-        if not isinstance(owner, socket.socket) or owner.family not in {socket.AF_INET, socket.AF_INET6}:
+        if not isinstance(owner, _SOCKET) or owner.family not in {socket.AF_INET, socket.AF_INET6}:
             return
         # A database driver's own traffic is reported by its statements.
         if any(_driver(one.f_globals.get("__name__")) for one in frames_of(frame)):

@@ -15,7 +15,7 @@ from contextvars import ContextVar, copy_context
 from functools import partial
 from importlib import import_module
 from types import ModuleType
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, TypeAlias
 from weakref import WeakSet
 
 from sagaproof._intercept.databases.backend import statement
@@ -26,6 +26,9 @@ from sagaproof._intercept.databases.sqlalchemy_sessions import driver_connection
 from sagaproof._sandbox.call_sites import frames_of
 from sagaproof._sandbox.patching import Around, ImportWatcher, Patches, patched_type
 
+CommitError: TypeAlias = Callable[[str], Exception]
+"""Builds the exception that a library raises if its commit fails."""
+
 _MAY_MATTER: Final = re.compile(r"\s*(?!select\b|savepoint\b|pragma\b)\S", re.IGNORECASE)
 _WRITTEN_TABLE: Final = re.compile(
     r"""(?:^\s*|\(\s*)(?:insert|replace|update|delete)\s+(?:or\s+\w+\s+)?(?:(?:into|from|only)\s+)*
@@ -34,30 +37,27 @@ _WRITTEN_TABLE: Final = re.compile(
 )
 _SQLITE_STATEMENTS: Final = ("execute", "executemany", "executescript")
 
-_deferred: ContextVar[list[SeenCommit] | None] = ContextVar("sagaproof_commits", default=None)
+_deferred: ContextVar[list[CommitError] | None] = ContextVar("sagaproof_commits", default=None)
 """In the thread of an aiosqlite connection, collects the commits that its caller has to report."""
 
 
-class SeenCommit(NamedTuple):
-    """A commit that has written to `tables`. `error` is the type that the library raises if one fails."""
-
-    tables: frozenset[str]
-    error: Callable[[str], Exception]
-
-
 @contextmanager
-def watching_commits(on_commit: Callable[[SeenCommit], None]) -> Iterator[None]:
-    """Call `on_commit`, on the stack of the committing code, after each commit that has written rows."""
+def watching_commits(on_commit: Callable[[CommitError], None]) -> Iterator[Callable[[], set[str]]]:
+    """Call `on_commit`, on the stack of the committing code, after each commit that has written rows.
+
+    It yields a function that returns the tables with uncommitted changes.
+    """
+    commits = _Commits(on_commit)
     with ExitStack() as stack:
-        hooks = _Hooks(_Commits(on_commit), stack)
+        hooks = _Hooks(commits, stack)
         stack.enter_context(ImportWatcher(list(hooks.installers), hooks.install))
-        yield
+        yield commits.uncommitted_tables
 
 
 class _Commits:
     """The state of the connections. `fixture_blocks` has the atomic blocks that pytest's fixtures opened."""
 
-    def __init__(self, report: Callable[[SeenCommit], None]) -> None:
+    def __init__(self, report: Callable[[CommitError], None]) -> None:
         self.report = report
         self.fixture_blocks: WeakSet[Any] = WeakSet()
         self._dirty: dict[int, set[str]] = {}
@@ -96,16 +96,17 @@ class _Commits:
     def is_of_test(self, block: Any) -> bool:
         return getattr(block, "_from_testcase", False) or block in self.fixture_blocks
 
-    def committed(self, connection: Any, error: Callable[[str], Exception] | None = None) -> None:
-        tables = self._dirty.pop(id(connection), None)
-        if tables is None:
+    def uncommitted_tables(self) -> set[str]:
+        return {table for tables in self._dirty.values() for table in tables}
+
+    def committed(self, connection: Any, error: CommitError | None = None) -> None:
+        if self._dirty.pop(id(connection), None) is None:
             return
         of_driver: Any = getattr(connection, "OperationalError", OSError)
-        commit = SeenCommit(frozenset(tables), error or of_driver)
         if (deferred := _deferred.get()) is not None:
-            deferred.append(commit)
+            deferred.append(error or of_driver)
         elif not is_bookkeeping():
-            self.report(commit)
+            self.report(error or of_driver)
 
     def discard(self, connection: Any) -> None:
         self._dirty.pop(id(connection), None)
@@ -190,10 +191,10 @@ class _Hooks:
                 context.run(_deferred.set, deferred)
                 return context.run(function, *args, **kwargs)
 
-            deferred: list[SeenCommit] = []
+            deferred: list[CommitError] = []
             result = await original(connection, in_thread)
-            for commit in deferred if deferred and not is_bookkeeping() else ():
-                self._commits.report(commit)
+            for error in deferred if deferred and not is_bookkeeping() else ():
+                self._commits.report(error)
             return result
 
         self._patches.wrap(library.Connection, "_execute", execute)

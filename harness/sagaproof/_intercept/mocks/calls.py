@@ -102,7 +102,7 @@ def _offer(origin: Origin, call: FunctionCall) -> Any:
     if http is None:
         request = Request(target, call.send, params=call.named_arguments(), owner=origin.owner)
     else:
-        call = call._replace(real=http.real, describe=response_of)
+        call = call if http.is_wrapper else call._replace(real=http.real, describe=response_of)
         request = Request(target, call.send, http.query, http.headers, http.body, http.timeout_s)
     if call.is_awaited:
         return _handle_async(handler, request, call)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import re
 import sys
 from collections.abc import Iterator
 from functools import lru_cache
@@ -45,6 +46,8 @@ _SETTINGS_WORDS: Final = frozenset(
 )
 """A method whose name ends with one of these configures a client, as `set_timeout` does."""
 
+_HTTP_WRITES: Final = frozenset({"delete", "patch", "post", "put"})
+_PATH: Final = re.compile(r"/\w|https?://")
 _SENDING_NAMES: Final = frozenset({"call", "execute", "invoke", "request", "urlopen"})
 _FRAMEWORKS: Final = frozenset({"ddtrace", "django", "flask", "opentelemetry", "sentry_sdk", "sqlalchemy"})
 _LOCAL_PACKAGES: Final = sys.stdlib_module_names | _FRAMEWORKS
@@ -56,15 +59,18 @@ _DEPTH_MAX: Final = 5
 
 def effect_of_call(origin: Origin) -> Effect:
     """Return what a call of the mock with this origin would do in production."""
-    if is_accessor(origin) or inspect.isclass(origin.real):
-        return Effect.LOCAL
-    if any(_LOCAL_WORDS.intersection(words_of(name)) for name in (origin.service, *origin.steps[:-1])):
+    if is_accessor(origin) or inspect.isclass(origin.real) or is_monitoring(origin):
         return Effect.LOCAL
     effect = effect_of(origin.path)
     if _is_remote(origin):
         return effect
     is_doubtful = effect is Effect.WRITE and _package_of(origin.nearest) not in _LOCAL_PACKAGES
     return Effect.UNKNOWN if is_doubtful else Effect.LOCAL
+
+
+def is_monitoring(origin: Origin) -> bool:
+    """Whether a mock stands for a logger, metrics or the like."""
+    return any(_LOCAL_WORDS.intersection(words_of(name)) for name in (origin.service, *origin.steps[:-1]))
 
 
 def is_accessor(origin: Origin) -> bool:
@@ -132,6 +138,8 @@ def _is_transport(module: str) -> bool:
 @lru_cache(maxsize=1024)
 def _reaches_transport(start: object, owner: type | None) -> bool:
     """Whether the code of a function, or of what it refers to, uses a library that talks to other systems."""
+    if _sends_requests(start):
+        return True
     level, seen = [(start, owner)], {id(start)}
     for _ in range(_DEPTH_MAX):
         following = []
@@ -140,12 +148,20 @@ def _reaches_transport(start: object, owner: type | None) -> bool:
                 if id(used) in seen or is_mock(used):
                     continue
                 seen.add(id(used))
-                if _is_transport(_module_name(used)):
+                if _is_transport(_module_name(used)) or _sends_requests(used):
                     return True
                 if _package_of(used) not in _LOCAL_PACKAGES:
                     following.append((used, used_in))
         level = following[:_OBJECTS_MAX]
     return False
+
+
+def _sends_requests(value: object) -> bool:
+    """Whether a function has a call such as `api.post("/orders")`, on a client that it may be given."""
+    if not isinstance(value, FunctionType) or _HTTP_WRITES.isdisjoint(value.__code__.co_names):
+        return False
+    texts = (constant for constant in value.__code__.co_consts if isinstance(constant, str))
+    return any(_PATH.match(text) for text in texts)
 
 
 def _uses(value: object, cls: type | None) -> Iterator[tuple[object, type | None]]:

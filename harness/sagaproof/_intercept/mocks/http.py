@@ -11,6 +11,7 @@ from typing import Any, Final, NamedTuple
 from urllib.parse import quote, urlencode, urlsplit
 from urllib.request import Request as UrllibRequest
 
+from sagaproof._intercept.mocks.effects import is_monitoring
 from sagaproof._intercept.mocks.origins import Origin
 from sagaproof._wire.messages import Headers, Response, Returned, Target
 from sagaproof._wire.normalize import is_mock, plain
@@ -22,7 +23,10 @@ _NO_HOST: Final = "unknown.invalid"
 
 
 class HttpCall(NamedTuple):
-    """The parts of a request, and the real function or library that would have sent it."""
+    """The parts of a request, and the real function or library that would have sent it.
+
+    A wrapper is a function of the application or of an SDK. It may return the decoded body.
+    """
 
     target: Target
     query: str
@@ -30,12 +34,32 @@ class HttpCall(NamedTuple):
     body: bytes
     timeout_s: float | None
     real: object
+    is_wrapper: bool = False
 
 
 def as_http(
     origin: Origin, args: tuple[Any, ...], kwargs: Mapping[str, Any], caller: FrameType | None
 ) -> HttpCall | None:
     """Return the request that a call stands for, or None if it is not one of an HTTP client."""
+    return _of_library(origin, args, kwargs, caller) or _of_wrapper(origin, args, kwargs)
+
+
+def _of_wrapper(origin: Origin, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> HttpCall | None:
+    """Recognize a function such as `_request("POST", "/orders")` by its arguments."""
+    given = [value for value in args[:3] if type(value) is str]
+    method = kwargs.get("method") or (given.pop(0) if given else None)
+    url = kwargs.get("url") or kwargs.get("path") or (given[0] if given else None)
+    if type(method) is not str or type(url) is not str or method.lower() not in _METHODS:
+        return None
+    if not url.startswith(("/", "http://", "https://")) or is_monitoring(origin):
+        return None
+    host = "" if "://" in url else f"https://{origin.service.replace('_', '-')}.invalid"
+    return _call(method, host + url, kwargs, origin.nearest)._replace(is_wrapper=True)
+
+
+def _of_library(
+    origin: Origin, args: tuple[Any, ...], kwargs: Mapping[str, Any], caller: FrameType | None
+) -> HttpCall | None:
     name = origin.steps[-1] if origin.steps else ""
     if name not in _METHODS and name not in {"request", "send", "urlopen"}:
         return None

@@ -97,6 +97,7 @@ def _set_attribute(original: Callable[..., Any], patcher: Any, /, *args: Any, **
 
 def _record(holder: object, attribute: str, real: object) -> None:
     replacements[:] = [known for known in replacements if known.is_in_place]
+    holder = _behind_proxy(holder, attribute)
     value = inspect.getattr_static(holder, attribute, None)
     new = value.__func__ if type(value) in {staticmethod, classmethod} else value
     if isinstance(new, FunctionType) and is_mock(vars(new).get("mock")):
@@ -112,6 +113,14 @@ def _record(holder: object, attribute: str, real: object) -> None:
                     replacements.append(Replacement(function, its_origin, holder, attribute, value))
     for callback in on_change:
         callback()
+
+
+def _behind_proxy(holder: object, attribute: str) -> object:
+    """Return the object that got an attribute which was set on a proxy, such as a Celery task."""
+    if inspect.getattr_static(holder, attribute, None) is None and not is_mock(holder):
+        current = getattr(type(holder), "_get_current_object", None)  # Celery's and Werkzeug's name
+        return holder if current is None else current(holder)
+    return holder
 
 
 def _functions_of(new: object, origin: Origin) -> Iterator[tuple[FunctionType, Origin]]:
