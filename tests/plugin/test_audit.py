@@ -239,7 +239,7 @@ def test_the_totals_say_why_sites_were_not_explored(example):
 
 
 def test_sites_that_the_time_does_not_reach_are_counted(example):
-    ran = example({**NEWS, **DISKS}).run(*AUDIT, "--saga-seconds=0.000001").came_to(0, passed=2)
+    ran = example({**NEWS, **DISKS}).run(*AUDIT, "--saga-seconds=0.000001").came_to(5, passed=2)
     ran.says("0 call sites explored", "3 left when the time ran out; raise it with --saga-seconds")
 
 
@@ -469,7 +469,7 @@ def test_an_object_is_orphaned_if_storing_its_id_elsewhere_fails(example, commen
             response = requests.post(f"{{URL}}/issues", timeout=5)
             response.raise_for_status()
             key = response.json()["key"]
-            requests.post("https://hub.test/comments", json={{"body": f"{comment}"}}, timeout=5).raise_for_status()
+            requests.post("https://hub.test/c", json={{"body": f"{comment}"}}, timeout=5).raise_for_status()
     """
     project = with_responses(
         example, body, "post.return_value.json.return_value = {'key': 'A-17'}; app.run()"
