@@ -590,6 +590,31 @@ def test_a_request_function_of_the_application_is_known_by_its_arguments(example
     ran.says("zones.post_zones", "[ignored-failure]", "1 call site explored")
 
 
+def test_an_exception_for_server_errors_is_not_raised_for_a_timeout(example):
+    app = """
+        import requests
+
+        class Api5xxError(Exception): ...
+
+        def call(method, path):
+            return requests.request(method, f"https://zones.test{path}", timeout=5)
+
+        def run():
+            try:
+                call("POST", "/zones")
+            except Api5xxError:
+                call("POST", "/zones")
+    """
+    test = "import app\ndef test_run(monkeypatch): monkeypatch.setattr(app, 'call', lambda *_: {}); app.run()"
+    example({"app": app, "test_app": test}).run(*AUDIT).came_to(0, passed=1).says("1 call site explored")
+
+
+def test_an_error_in_a_successful_response_marks_a_test_of_a_failure(example):
+    body = "def run(): requests.post(f'{URL}/orders', timeout=5)"
+    project = with_responses(example, body, "post.return_value.json.return_value = {'ok': False}; app.run()")
+    project.run(*AUDIT).came_to(5, passed=1).says("1 reached only by tests of failures")
+
+
 def test_a_patched_function_that_posts_with_a_given_client_writes(example):
     definitions = """
         def comment_on_issue(api):

@@ -84,7 +84,9 @@ class Call(NamedTuple):
         """How the backend failed the call, if it did."""
         if self.response is not None and self.response.status >= 400:
             return f"status {self.response.status}"
-        return self.error
+        body = None if self.response is None else self.response.decoded()
+        is_refusal = type(body) is dict and (body.get("ok") is False or body.get("success") is False)
+        return "an error in the response" if is_refusal else self.error
 
 
 class Fault(Enum):

@@ -1,4 +1,4 @@
-"""Guess which writes the code may repeat after a lost response without doing harm."""
+"""Guess which writes the code may repeat after a failure without doing harm."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Final
 
-from sagaproof._inference.recorder import Call, Fault, Recording
+from sagaproof._inference.recorder import Call, Recording
 from sagaproof._inference.undos import nouns_of
 from sagaproof._wire.messages import AWS, Effect
 from sagaproof._wire.verbs import effect_of, is_repeatable, words_of
@@ -20,15 +20,13 @@ _RELATIONS: Final = frozenset(
 
 
 def accepted_repeats(recording: Recording) -> Iterator[tuple[Call, str]]:
-    """Yield each write that is repeated after a lost response and may be, with the reason."""
+    """Yield each write that is repeated after a failure and may be, with the reason."""
     usual = Counter(call.endpoint for call in recording.fault_free.calls)
     for run in recording.faulted:
-        call = run.failed_call
-        if call is None or not call.is_write or run.fault is None or run.fault[1] is not Fault.LOST_RESPONSE:
-            continue
-        is_repeated = sum(other.endpoint == call.endpoint for other in run.calls) > usual[call.endpoint]
-        if is_repeated and (reason := _why_accepted(call)):
-            yield call, reason
+        repeated = Counter(call.endpoint for call in run.calls) - usual
+        for call in recording.fault_free.calls:
+            if call.is_write and call.endpoint in repeated and (reason := _why_accepted(call)):
+                yield call, reason
 
 
 def _why_accepted(call: Call) -> str:

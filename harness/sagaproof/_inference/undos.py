@@ -180,12 +180,6 @@ def _guess_orphan(recording: Recording, index: int, route: str, write: WriteGues
     call = recording.fault_free.calls[index]
     if call.request.target.method != "POST":
         return
-    sent = {value for _, value in _sent_values(call, route)}
-    ids = [
-        (path, re.compile(rf"(?<![\w-]){re.escape(value)}(?![\w-])"))
-        for path, value in returned_values(call)
-        if _ID_FIELD.search(path) and "." not in path and value not in sent and len(value) >= _ID_MIN
-    ]
     for run in recording.faulted:
         link = run.failed_call
         if link is None or run.fault is None or run.fault[1] is not Fault.REJECTION or not run.raised:
@@ -193,9 +187,19 @@ def _guess_orphan(recording: Recording, index: int, route: str, write: WriteGues
         if run.fault[0] < index or link.address == call.address or not link.is_write or link.is_notification:
             continue
         text = f"{link.path} {plain(link.request.fields())}"
-        if ref := next((path for path, pattern in ids if pattern.search(text)), None):
-            _set_undo(write, _deletion(route, ref), f"only {link.route} refers to the new object")
-            return
+        # A fake may give the object another id in each run.
+        for ref, value in _new_ids(run.calls[index], route):
+            if re.search(rf"(?<![\w-]){re.escape(value)}(?![\w-])", text):
+                _set_undo(write, _deletion(route, ref), f"only {link.route} refers to the new object")
+                return
+
+
+def _new_ids(call: Call, route: str) -> Iterator[tuple[str, str]]:
+    """Yield the ids at the top of a response that the request did not have."""
+    sent = {value for _, value in _sent_values(call, route)}
+    for ref, value in returned_values(call):
+        if _ID_FIELD.search(ref) and "." not in ref and value not in sent and len(value) >= _ID_MIN:
+            yield ref, value
 
 
 def _deletion(route: str, ref: str) -> dict[str, str]:

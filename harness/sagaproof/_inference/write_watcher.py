@@ -39,7 +39,7 @@ _READ_METHOD: Final = re.compile(r"\.(history|info|members|replies|test)$")
 _MIDDLEWARE_NAMES: Final = frozenset({"call_next", "get_response", "receive", "start_response"})
 _SECRET_NAME: Final = re.compile(r"secret|token|passw|key|credential|auth", re.IGNORECASE)
 _RANDOM_TEXT: Final = re.compile(r"(?=.*[A-Z].*[A-Z].*[A-Z].*[A-Z]).{16,}|[a-z]{24,}")
-_CAMEL_CASE: Final = re.compile(r"([A-Z][a-z]{2,})+")
+_CAMEL_CASE: Final = re.compile(r"([A-Z][a-z]{2,})+|[a-z]+\.[a-z]+([A-Z]++[a-z]{2,}+)+")
 _SECRET_MIN: Final = 6
 _TEST_FILE: Final = re.compile(r"(conftest|tests|test_.*|.*_tests?)\.py")
 _LITERAL_DEPTH: Final = 5

@@ -31,6 +31,7 @@ _MEANINGS: Final = {
     "conflict": r"Conflict|Exists|Duplicate",
     "auth": r"Auth(?!or[A-Z])|Unauth|Forbidden|Permission|Denied|Credential",
     "rejection": r"Invalid|Validation|BadRequest|Unprocessable|Declin|Reject|Insufficient|Card|Permanent",
+    "server status": r"5(\d\d|xx|XX)",
     "outage": r"Unavailable|Server|Internal|Gateway(Error)?$",
     "temporary": r"Transient|Temporar|Retry?able",
     "status": r"HTTP|Http|Status|Response",
@@ -151,7 +152,7 @@ def _fitting_meanings(failed: FailedCall) -> tuple[str, ...]:
         return ("rate limit", "temporary", "status", "general")
     if 400 <= failed.status < 500:
         return (_OF_STATUS.get(failed.status, "rejection"), "status", "general", "rejection")
-    return ("outage", "temporary", "status", "general")
+    return ("outage", "server status", "temporary", "status", "general")
 
 
 def _default(failed: FailedCall) -> Exception:
