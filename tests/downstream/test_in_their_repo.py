@@ -173,6 +173,35 @@ def test_their_tests_pass_with_the_oldest_that_we_allow(
 
 
 @pytest.mark.integration
+def test_requests_get_faults_with_urllib3_1(theirs):
+    repo = theirs(next(iter(PYTHONS.values())), "")
+    repo.install("urllib3==1.26.20", "requests", "responses")
+    (repo.folder / "news.py").write_text(
+        "import requests\n"
+        "def subscribe(): requests.post('https://news.test/members', timeout=5)\n"
+        "def invite(): return requests.post('https://news.test/invitations', timeout=5).json()['id']\n",
+        encoding="utf-8",
+    )
+    (repo.folder / "test_news.py").write_text(
+        "import news, responses\n"
+        "def test_subscribe():\n"
+        "    with responses.RequestsMock() as mock:\n"
+        "        mock.post('https://news.test/members')\n"
+        "        news.subscribe()\n"
+        "def test_invite():\n"
+        "    with responses.RequestsMock() as mock:\n"
+        "        mock.post('https://news.test/invitations', json={'id': 7})\n"
+        "        assert news.invite() == 7\n",
+        encoding="utf-8",
+    )
+
+    said = repo.run("python", "-m", "pytest", "--no-cov", "--saga-audit", "test_news.py").stdout
+
+    assert "news.post_members.1=503" in said, said
+    assert "1 problem\n2 call sites explored" in said, said
+
+
+@pytest.mark.integration
 def test_their_tests_pass_with_the_last_pytest_8(theirs: Callable[..., Any]) -> None:
     repo = theirs(next(iter(PYTHONS.values())), "pytest<9\n")
 

@@ -401,6 +401,39 @@ def test_a_failed_response_that_a_mock_parses_is_not_judged(example, argument, s
     ran.came_to(status, passed=1).says("passed to the mock of" if status == 0 else "[ignored-failure]")
 
 
+def test_a_job_that_marks_an_item_as_failed_and_goes_on_has_handled_it(example):
+    body = """
+        def mark(item, status):
+            requests.post(f"{URL}/states", json=[item, status], timeout=5).raise_for_status()
+
+        def run():
+            for item in "ab":
+                try:
+                    requests.post(f"{URL}/parcels", json=[item], timeout=5).raise_for_status()
+                    mark(item, "sent")
+                except requests.RequestException:
+                    logging.exception("not sent")
+                    mark(item, "failed")
+    """
+    ran = with_responses(example, body).run(*AUDIT).says("2 call sites explored")
+    ran.does_not_say("[ignored-failure]").does_not_say("[false-outcome]")
+
+
+def test_raising_after_a_successful_retry_is_blamed_on_that_call(example):
+    body = """
+        def run():
+            requests.post(f"{URL}/drafts/7/update", timeout=5).raise_for_status()
+            try:
+                requests.post(f"{URL}/reports/7/close", timeout=5).raise_for_status()
+            except requests.HTTPError:
+                requests.post(f"{URL}/reports/7/close", timeout=5).raise_for_status()
+                raise
+            requests.post(f"{URL}/mail", timeout=5).raise_for_status()
+    """
+    ran = with_responses(example, body).run(*AUDIT).came_to(1, passed=1).shows(r"(?m)^1 problem$")
+    ran.says("reports a failure although shop.post_reports_close succeeded")
+
+
 def test_a_later_exception_does_not_hide_that_a_failure_was_handled(example):
     body = """
         def run():
@@ -651,6 +684,51 @@ def test_a_patched_method_of_a_celery_task_writes(example):
     """
     ran = example({"app": app, "test_app": test}).run(*AUDIT, apart=True).came_to(1, passed=1)
     ran.says("[ignored-failure]")
+
+
+def test_registering_a_hook_of_a_client_is_no_write(example):
+    app = "def run(client): client.meta.events.register('before-send', print); client.events.create('sale')"
+    test = "import app\nfrom unittest.mock import Mock\ndef test_run(): app.run(Mock())"
+    example({"app": app, "test_app": test}).run(*AUDIT).came_to(0, passed=1).says("1 call site explored")
+
+
+def test_uploads_of_different_files_are_no_retries(example):
+    app = """
+        import requests
+
+        def run():
+            files = [{"file": (name, b"text")} for name in ("a.txt", "b.txt")]
+            responses = [requests.put("https://shop.test/files", files=file, timeout=5) for file in files]
+            for response in responses:
+                response.raise_for_status()
+    """
+    test = """
+        import responses, app
+
+        @responses.activate
+        def test_run():
+            responses.put("https://shop.test/files")
+            app.run()
+    """
+    example({"app": app, "test_app": test}).run(*AUDIT).came_to(0, passed=1).says("1 call site explored")
+
+
+@pytest.mark.integration
+def test_mail_that_flask_mail_suppresses_gets_faults(example):
+    app = swallowing("api.send_message('Hi', sender='shop@app.test', recipients=['ada@app.test'])", "")
+    test = """
+        import flask, flask_mail, app
+
+        def test_run():
+            web = flask.Flask("web")
+            web.testing = True
+            mail = flask_mail.Mail(web)
+            with web.app_context(), mail.record_messages() as outbox:
+                app.run(mail)
+            assert len(outbox) == 1
+    """
+    ran = example({"app": app, "test_app": test}).run(*AUDIT).came_to(1, passed=1)
+    ran.says("reports success although smtp.send failed")
 
 
 def test_fake_sockets_respond_to_requests(example):

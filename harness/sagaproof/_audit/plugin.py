@@ -203,7 +203,7 @@ class Audit:
     def _is_without_verdict(self) -> bool:
         """Whether ordinary tests have run, and the audit could explore none of them."""
         is_explored = any(test["is_explored"] for test in self._results["tests"])
-        return self._results["watched"] > 0 and not is_explored
+        return bool(self._results["watched"] or self._results["errors"]) and not is_explored
 
     def _text_of(self, site: Site) -> str:
         folder = self._config.invocation_params.dir

@@ -91,6 +91,9 @@ def _test_lines(test: TestResult, results: Results, *, verbose: bool) -> Iterato
 
 def _totals(results: Results, problems: list[ProblemPart]) -> Iterator[str]:
     sites = results["sites"].values()
+    if not sites and results["errors"]:
+        yield f"No call site was found ({results['watched']} watched)."
+        return
     if not sites:
         yield f"No test makes an external write from your code ({results['watched']} watched)."
         yield from NOTHING_FOUND

@@ -56,7 +56,11 @@ def guess_accepted(
         if not reason or (has_gone_on and failed is not None and not failed.is_write):
             continue
         # The checks understand a job that logs an error, gives up and returns nothing.
-        if has_gone_on or not run.has_logged_error or run.returned[0] is not None:
+        later = run.calls[run.fault[0] + 1 :] if failed is not None else []
+        has_given_up = not has_gone_on and not any(
+            call.endpoint in writes and call.response for call in later
+        )
+        if not (has_given_up and run.has_logged_error and run.returned[0] is None):
             handled.setdefault(operation, {}).update(dict.fromkeys(_FAULT_NAMES[fault], reason))
     best_effort = {operation: reasons[0] for operation, reasons in carries_on.items() if all(reasons)}
     exclude = {

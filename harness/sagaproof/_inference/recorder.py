@@ -19,7 +19,7 @@ from sagaproof._drivers.reported_outcome import is_result
 from sagaproof._drivers.saga_call import EntryPoint
 from sagaproof._inference.reactions import INJECTED, Place, Reactions, shows_failure, states_of
 from sagaproof._inference.saga_choice import Saga, choose_saga
-from sagaproof._inference.write_watcher import WriteWatcher, looks_like_read, safe_route
+from sagaproof._inference.write_watcher import Caller, WriteWatcher, looks_like_read, safe_route
 from sagaproof._intercept.databases.discovery import CommitError, watching_commits
 from sagaproof._intercept.failures import Client
 from sagaproof._intercept.forwarding import forward
@@ -31,6 +31,7 @@ from sagaproof._sandbox.greenlet_bridge import bridged
 from sagaproof._sandbox.virtual_time import VirtualTime
 from sagaproof._wire.dialect import json_response
 from sagaproof._wire.messages import Effect, Failure, Request, Response, Target
+from sagaproof._wire.normalize import plain
 from sagaproof._wire.observed import CANNED, NotMocked
 from sagaproof._wire.suggestions import address_for
 from sagaproof._world.clock import Clock
@@ -49,14 +50,14 @@ class Call(NamedTuple):
     """A request of the saga. `address` is the target for `observed`, and `path` is relative to it.
 
     `response` is that of the backend; None if the request did not reach it, or if that raised an `error`.
-    `callers` are the modules and qualified names of the application's functions that made it.
+    `callers` are the application's functions that made it, innermost first.
     """
 
     address: str
     path: str
     route: str
     request: Request
-    callers: tuple[tuple[str, str], ...] = ()
+    callers: tuple[Caller, ...] = ()
     response: Response | None = None
     is_mocked: bool = True
     error: str = ""
@@ -454,7 +455,11 @@ class _SagaRun:
         first = self.run.failed_call
         if self.run.fault is None or first is None or self._failures >= _MAX_FAILURES:
             return None
-        fault, is_retry = self.run.fault[1], self.run.calls[index].endpoint == first.endpoint
+        fault, call = self.run.fault[1], self.run.calls[index]
+        # A handler may use the same route to store the failure, from another line and with other values.
+        is_retry = call.endpoint == first.endpoint and (
+            call.callers == first.callers or plain(call.request.fields()) == plain(first.request.fields())
+        )
         if not is_retry and fault is not Fault.FAILING_COMPENSATIONS:
             return None
         self._failures += 1

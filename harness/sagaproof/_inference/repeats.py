@@ -39,8 +39,8 @@ def _why_accepted(call: Call) -> str:
     if any(word.removesuffix("s") in _RELATIONS for word in last_words):
         return "it adds a relation, which exists only once"
     # The path of a POST often has no verb, but the function that sends it does.
-    for _, function in call.callers if call.request.target.method else ():
-        name = function.rpartition(".")[2]
+    for caller in call.callers if call.request.target.method else ():
+        name = caller.code.co_name
         effect = Effect.READ if _QUESTION.match(name) else effect_of(name)
         if effect is not Effect.UNKNOWN and nouns_of(name) & nouns_of(route):
             is_harmless = effect is Effect.READ or is_repeatable(name)

@@ -208,9 +208,9 @@ def _deletion(route: str, ref: str) -> dict[str, str]:
 
 def _counterpart(call: Call) -> str | None:
     """Return a function such as `Site.delete`, if `Site.create` has made a call."""
-    for module, function in call.callers:
-        for name in removals_of(function):
-            found: object = sys.modules.get(module)
+    for caller in call.callers:
+        for name in removals_of(caller.code.co_qualname):
+            found: object = sys.modules.get(caller.module)
             for part in name.split("."):
                 found = real_attribute(found, part)
             if callable(found):

@@ -24,7 +24,7 @@ from sagaproof._intercept.failures import Client
 from sagaproof._intercept.interceptors import intercepting
 from sagaproof._intercept.socket_addresses import is_loopback
 from sagaproof._sandbox.call_sites import is_foreign, stacks
-from sagaproof._wire.messages import Effect, Request, Target
+from sagaproof._wire.messages import AWS, Effect, Request, Target
 from sagaproof._wire.suggestions import address_for, route_for
 from sagaproof._wire.verbs import effect_of
 
@@ -36,6 +36,9 @@ _METHOD_IN_PATH: Final = re.compile(r"/(\w+\.\w+|[a-z]+[A-Z]\w+)$")
 """The end of a path such as `/api/users.list` or `/getUpdates`."""
 
 _READ_METHOD: Final = re.compile(r"\.(history|info|members|replies|test)$")
+_AWS_READS: Final = ("kms.Decrypt", "kms.Encrypt", "kms.GenerateDataKey", "sqs.ReceiveMessage", "sts.")
+"""Operations that leave nothing behind, although they are not named like reads."""
+
 _MIDDLEWARE_NAMES: Final = frozenset({"call_next", "get_response", "receive", "start_response"})
 _SECRET_NAME: Final = re.compile(r"secret|token|passw|key|credential|auth", re.IGNORECASE)
 _RANDOM_TEXT: Final = re.compile(r"(?=.*[A-Z].*[A-Z].*[A-Z].*[A-Z]).{16,}|[a-z]{24,}")
@@ -102,7 +105,7 @@ class SeenWrite(NamedTuple):
 def looks_like_read(target: Target) -> bool:
     """Whether a request probably changes nothing, like `POST /search`."""
     if target.method != "POST":
-        return target.is_read
+        return target.is_read or (target.host == AWS and target.path.startswith(_AWS_READS))
     if method := _METHOD_IN_PATH.search(target.path):
         return effect_of(method[1]) is Effect.READ or _READ_METHOD.search(method[1]) is not None
     return _READ_PATH.search(target.path) is not None
@@ -205,10 +208,13 @@ class WriteWatcher:
         writes.append(SeenWrite(target, callers, request, test_line, arguments))
         self._targets[id(target)] = target
 
-    def application_callers(self) -> tuple[tuple[str, str], ...]:
-        """Return the module and name of each function of the application on the stack, innermost first."""
+    def application_callers(self) -> tuple[Caller, ...]:
+        """Return the functions of the application on the stack, innermost first."""
         frames = filter(self.is_application, reversed(_frames(inspect.currentframe())))
-        return tuple((frame.f_globals.get("__name__", ""), frame.f_code.co_qualname) for frame in frames)
+        return tuple(
+            Caller(frame.f_globals.get("__name__", ""), frame.f_code, frame.f_lineno, None)
+            for frame in frames
+        )
 
     def failing(self, target: Target, client: Client) -> NoReturn:
         """Never called, because `wants` is always false."""

@@ -44,6 +44,7 @@ _INTERCEPTORS: Final = {
     "smtplib": "smtplib",
     "aiosmtplib": "aiosmtplib",
     "django.core.mail.backends.locmem": "django_mail",
+    "flask_mail": "flask_mail",
 }
 """For each library, the module of `clients` whose `install(library, stack)` intercepts it."""
 

@@ -6,6 +6,7 @@ that opens sockets without CPython's socket module (native clients, uvloop), and
 
 from __future__ import annotations
 
+import errno
 import socket
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
@@ -103,6 +104,9 @@ class LeakGuard:
         leak = Leak(*target, caller_site() or self._sites.get(target.host, ""))
         if leak not in self.leaks:
             self.leaks.append(leak)
+        if self.is_outer:
+            # Ordinary tests should behave as on a machine that is offline, without retrying for long.
+            raise OSError(errno.ENETUNREACH, f"sagaproof has blocked a connection to {leak.host}")
         raise _error(leak, self.advice(leak))
 
     def advice(self, leak: Leak) -> str:

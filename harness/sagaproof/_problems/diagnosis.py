@@ -434,8 +434,10 @@ class _Diagnosis:
             return self._cause(Mistake.FALSE_OUTCOME, call, *_NOTHING_REPORTED)
         is_done = history.net == (history.twin or history).net and history.script.give_up_after is None
         has_raised = history.claim is Claim.RAISED and bool(history.plan)
-        if fate.reason is Reason.NOTHING_FAILED and is_done and has_raised:
-            return self._cause(Mistake.FALSE_FAILURE, fate.cause)
+        # Whatever was written before it is only left because the saga took that call for failed.
+        retried = next((other for other in reversed(history.calls) if other.ok and other.arrivals[1:]), None)
+        if fate.reason is Reason.NOTHING_FAILED and has_raised and (is_done or retried):
+            return self._cause(Mistake.FALSE_FAILURE, retried or fate.cause)
         return None
 
     def _tried_compensation(self, fate: Fate) -> Cause | None:

@@ -228,8 +228,11 @@ class Request(NamedTuple):
         try:
             body = json.loads(self.body)
         except (ValueError, RecursionError):
-            is_form = "x-www-form-urlencoded" in (header(self.headers, "content-type") or "")
-            body = _form(self.body.decode("utf-8", "replace")) if is_form else self.body
+            kind, body = header(self.headers, "content-type") or "", self.body
+            if "x-www-form-urlencoded" in kind:
+                body = _form(self.body.decode("utf-8", "replace"))
+            elif kind.startswith("multipart/form-data"):
+                body = _multipart_form(kind, self.body) or body
         return found | (body if isinstance(body, dict) else {"body": body})
 
 
@@ -237,6 +240,20 @@ def header(headers: Headers, name: str) -> str | None:
     """Return the value of a header, or None."""
     name = name.lower()
     return next((value for given, value in headers if given.lower() == name), None)
+
+
+def _multipart_form(content_type: str, body: bytes) -> dict[str, Any]:
+    """Return the fields of a form. Its random boundary would make all such requests look alike."""
+    from email.parser import BytesParser  # noqa: PLC0415  # slow to import
+
+    form = BytesParser().parsebytes(f"content-type: {content_type}\r\n\r\n".encode() + body)
+    values: dict[str, list[Any]] = {}
+    for part in form.walk():
+        if name := part.get_param("name", header="content-disposition"):
+            content, filename = part.get_payload(decode=True), part.get_filename()
+            value = content if filename is None else {"filename": filename, "content": content}
+            values.setdefault(str(name), []).append(value)
+    return {name: found[0] if len(found) == 1 else found for name, found in values.items()}
 
 
 def _form(text: str) -> dict[str, Any]:

@@ -78,6 +78,8 @@ def is_accessor(origin: Origin) -> bool:
     name = origin.steps[-1] if origin.steps else ""
     if not name.isidentifier() or name.startswith("__") or _is_factory(name):
         return True
+    if verb_of(name) in {"register", "unregister"} and origin.steps[-2:-1] in {("events",), ("hooks",)}:
+        return True
     if verb_of(name) in {"add", "get", "register", "set"} and words_of(name)[-1] in _SETTINGS_WORDS:
         return True
     return effect_of(name) is not Effect.WRITE and _is_on_result(origin.steps)
