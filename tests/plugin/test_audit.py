@@ -317,6 +317,19 @@ def test_a_connection_off_loopback_is_blocked(example):
     ran.says("FAILED test_hosts.py::test_remote", "connections to real.test were blocked")
 
 
+def test_a_test_that_does_without_a_blocked_host_is_explored(example):
+    body = """
+        import contextlib, sys
+
+        def run():
+            with contextlib.suppress(OSError):
+                sys.audit("socket.getaddrinfo", "real.test", 443, 0, 0, 0)
+            requests.post(f"{URL}/orders", timeout=5)
+    """
+    ran = with_responses(example, body).run(*AUDIT).came_to(1, passed=1)
+    ran.says("[ignored-failure]", "connections to real.test were blocked")
+
+
 def test_mail_for_a_real_server_is_dropped_and_gets_faults(example):
     # Like the `emails` package, this client sends the commands itself.
     welcome = """

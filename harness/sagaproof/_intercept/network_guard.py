@@ -45,8 +45,9 @@ class LeakGuard:
     a connection to one of them comes from a client that is not intercepted.
 
     `leaks` keeps each attempt, so that one whose error was swallowed is not lost. Entering a second guard
-    raises `UsageError`, unless the first one `is_outer`: that one leaves the judging to the second. With
-    `discards_mail`, an intercepted SMTP client that would be blocked sends its messages to nothing instead.
+    raises `UsageError`, unless the first one `is_outer`: that one leaves the judging to the second, and itself
+    raises the `OSError` of a machine that is offline. With `discards_mail`, an intercepted SMTP client that
+    would be blocked sends its messages to nothing instead.
     """
 
     def __init__(
@@ -101,11 +102,14 @@ class LeakGuard:
             refuse_remote(target.host)
         if target is None or self._stays(target.host):
             return
+        # What the ordinary tests do without, such as a name server, is just as unreachable in later runs.
+        is_offline = any(
+            leak.host == target.host for guard in _active if guard.is_outer for leak in guard.leaks
+        )
         leak = Leak(*target, caller_site() or self._sites.get(target.host, ""))
-        if leak not in self.leaks:
+        if leak not in self.leaks and not is_offline:
             self.leaks.append(leak)
-        if self.is_outer:
-            # Ordinary tests should behave as on a machine that is offline, without retrying for long.
+        if self.is_outer or is_offline:
             raise OSError(errno.ENETUNREACH, f"sagaproof has blocked a connection to {leak.host}")
         raise _error(leak, self.advice(leak))
 
