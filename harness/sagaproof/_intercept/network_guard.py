@@ -45,9 +45,9 @@ class LeakGuard:
     a connection to one of them comes from a client that is not intercepted.
 
     `leaks` keeps each attempt, so that one whose error was swallowed is not lost. Entering a second guard
-    raises `UsageError`, unless the first one `is_outer`: that one leaves the judging to the second, and itself
-    raises the `OSError` of a machine that is offline. With `discards_mail`, an intercepted SMTP client that
-    would be blocked sends its messages to nothing instead.
+    raises `UsageError`, unless the first one `is_outer`: that one leaves the judging to the second, and
+    itself raises the `OSError` of a machine that is offline. With `discards_mail`, an intercepted SMTP client
+    that would be blocked sends its messages to nothing instead.
     """
 
     def __init__(
