@@ -591,6 +591,15 @@ def test_rows_that_may_stay_and_handled_commits_are_no_problem(example, body):
     ran.says("1 call site explored").does_not_say("left out")
 
 
+@pytest.mark.integration
+def test_an_eager_task_is_not_inside_the_transaction_that_enqueues_it(example):
+    body = "import celery\ntask = celery.Celery().task(ship)\n" + IN_TRANSACTION.replace(
+        "ship()", "task.apply().get()"
+    )
+    ran = with_database(example, body).run(*AUDIT, apart=True).came_to(0, passed=2)
+    ran.says("1 call site explored")
+
+
 def test_a_database_that_cannot_be_declared_is_left_out(example):
     project = with_database(
         example,
@@ -742,6 +751,26 @@ def test_mail_that_flask_mail_suppresses_gets_faults(example):
     """
     ran = example({"app": app, "test_app": test}).run(*AUDIT).came_to(1, passed=1)
     ran.says("reports success although smtp.send failed")
+
+
+def test_a_subclass_of_stubber_responds(example):
+    test = """
+        import botocore.session, botocore.stub, app
+
+        class Stubber(botocore.stub.Stubber):
+            def _get_response_handler(self, model, params, **event):
+                return super()._get_response_handler(model, params, **event)
+
+        def test_run():
+            keys = {"aws_access_key_id": "made-up", "aws_secret_access_key": "made-up"}
+            client = botocore.session.Session().create_client("sqs", "us-east-1", **keys)
+            with Stubber(client) as stubber:
+                stubber.add_response("create_queue", {})
+                app.run(client)
+                stubber.assert_no_pending_responses()
+    """
+    project = example({"app": swallowing("api.create_queue(QueueName='orders')", ""), "test_app": test})
+    project.run(*AUDIT, apart=True).came_to(1, passed=1).says("[ignored-failure]")
 
 
 def test_fake_sockets_respond_to_requests(example):

@@ -19,7 +19,13 @@ from sagaproof._drivers.reported_outcome import is_result
 from sagaproof._drivers.saga_call import EntryPoint
 from sagaproof._inference.reactions import INJECTED, Place, Reactions, shows_failure, states_of
 from sagaproof._inference.saga_choice import Saga, choose_saga
-from sagaproof._inference.write_watcher import Caller, WriteWatcher, looks_like_read, safe_route
+from sagaproof._inference.write_watcher import (
+    Caller,
+    WriteWatcher,
+    is_in_queued_task,
+    looks_like_read,
+    safe_route,
+)
 from sagaproof._intercept.databases.discovery import CommitError, watching_commits
 from sagaproof._intercept.failures import Client
 from sagaproof._intercept.forwarding import forward
@@ -427,7 +433,8 @@ class _SagaRun:
         )
         index = len(calls)
         calls.append(call)
-        if call.is_write:
+        # In production, a worker runs a task outside the transaction of the code that has enqueued it.
+        if call.is_write and not is_in_queued_task():
             self.run.open_tables |= self._uncommitted()
         failure = self._failure(index)
         if failure is None:

@@ -39,6 +39,13 @@ _READ_METHOD: Final = re.compile(r"\.(history|info|members|replies|test)$")
 _AWS_READS: Final = ("kms.Decrypt", "kms.Encrypt", "kms.GenerateDataKey", "sqs.ReceiveMessage", "sts.")
 """Operations that leave nothing behind, although they are not named like reads."""
 
+_TASK_RUNNERS: Final = (
+    "celery.app.trace",
+    "django.tasks.backends.immediate",
+    "django_q.",
+    "huey.api",
+    "rq.job",
+)
 _MIDDLEWARE_NAMES: Final = frozenset({"call_next", "get_response", "receive", "start_response"})
 _SECRET_NAME: Final = re.compile(r"secret|token|passw|key|credential|auth", re.IGNORECASE)
 _RANDOM_TEXT: Final = re.compile(r"(?=.*[A-Z].*[A-Z].*[A-Z].*[A-Z]).{16,}|[a-z]{24,}")
@@ -109,6 +116,13 @@ def looks_like_read(target: Target) -> bool:
     if method := _METHOD_IN_PATH.search(target.path):
         return effect_of(method[1]) is Effect.READ or _READ_METHOD.search(method[1]) is not None
     return _READ_PATH.search(target.path) is not None
+
+
+def is_in_queued_task() -> bool:
+    """Whether the caller runs in the task of a queue. Tests often run one at once, where it is enqueued."""
+    frames = _frames(inspect.currentframe())
+    modules = [str(frame.f_globals.get("__name__")) for frame in frames]
+    return any(module.startswith(_TASK_RUNNERS) for module in modules)
 
 
 def is_secret(text: str) -> bool:

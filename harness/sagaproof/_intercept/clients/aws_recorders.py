@@ -58,16 +58,16 @@ def _is_presigning(context: Any) -> bool:
     return bool(context and context.get("is_presign_request"))
 
 
-def _take_stub(original: Callable[..., Any], stubber: Any, **event: Any) -> Any:
+def _take_stub(original: Callable[..., Any], stubber: Any, model: Any, *args: Any, **event: Any) -> Any:
     call = attempts.CALL.get()
     if call is None or call.handler is None:
-        return original(stubber, **event)
+        return original(stubber, model, *args, **event)
     queue = require(stubber, "_queue")
     for index, stub in enumerate(queue):
         if stub is call.stub:
             del queue[index]
             return stub["response"]
-    raise NotMocked(event["model"].name)
+    raise NotMocked(model.name)
 
 
 def _emit(original: Callable[..., Any], emitter: Any, event_name: str, **event: Any) -> Any:
