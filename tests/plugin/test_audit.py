@@ -107,6 +107,11 @@ def test_an_unseen_undo_is_a_stated_guess_and_ranks_last(example):
     assert ran.output.index("news.py:4") < ran.output.index(" disks.py:5")
 
 
+def test_a_draft_that_cannot_be_confirmed_may_stay(example):
+    files = {name: text.replace("attach_disk", "confirm_disk") for name, text in DISKS.items()}
+    example(files).run(*AUDIT).came_to(0, passed=1).says("2 call sites explored")
+
+
 def test_an_undo_that_is_called_is_no_problem(example):
     ran = example({**DISKS, "disks": DELETES_DISK}).run(*AUDIT).came_to(0, passed=1)
     ran.says("0 problems", "2 call sites explored")

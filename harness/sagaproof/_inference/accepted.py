@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from sagaproof._inference.outcomes import ClaimGuess, looks_successful
-from sagaproof._inference.recorder import Call, Fault, Recording, Run
+from sagaproof._inference.recording import Call, Fault, Recording, Run
 from sagaproof._wire.verbs import removals_of
 
 COMMIT: Final = "db.commit"
@@ -36,40 +36,51 @@ def guess_accepted(
     recording: Recording, claim: ClaimGuess | None, operation_of: Callable[[Call], str]
 ) -> Accepted:
     """Sort the runs that met a fault and still look like a success by what the code did about it."""
-    writes = Counter(call.endpoint for call in recording.fault_free.calls if call.is_write)
+    fault_free = recording.fault_free
     carries_on: dict[str, list[str]] = {}
-    handled: dict[str, dict[str, str]] = {}
+    exclude: dict[str, str] = {}
     for run in recording.faulted:
         assert run.fault is not None
         failed, fault = run.failed_call, run.fault[1]
         if fault not in _FAULT_NAMES or (failed is None and fault is not Fault.FAILED_COMMIT):
             continue
         operation = COMMIT if failed is None else operation_of(failed)
-        has_gone_on = writes <= Counter(call.endpoint for call in run.calls)
-        reason = _handling(run) if looks_successful(run, claim) else None
+        is_success = looks_successful(run, claim)
+        handling = _handling(run) if is_success else ""
         if failed is not None and failed.is_write:
-            is_optional = reason is not None and has_gone_on
-            why = reason or _why_optional(failed, recording.fault_free)
-            # A loud failure in another form, such as a timeout, does not make an optional write essential.
-            if reason is not None or not why:
-                carries_on.setdefault(operation, []).append(why if is_optional else "")
-        if not reason or (has_gone_on and failed is not None and not failed.is_write):
-            continue
-        # The checks understand a job that logs an error, gives up and returns nothing.
-        later = run.calls[run.fault[0] + 1 :] if failed is not None else []
-        has_given_up = not has_gone_on and not any(
-            call.endpoint in writes and call.response for call in later
-        )
-        if not (has_given_up and run.has_logged_error and run.returned[0] is None):
-            handled.setdefault(operation, {}).update(dict.fromkeys(_FAULT_NAMES[fault], reason))
+            optional = _why_optional(failed, fault_free)
+            if is_success and _has_made_all_writes(run, fault_free):
+                carries_on.setdefault(operation, []).append(handling or optional)
+            # An optional write stays so if another form of failure, such as a timeout, ends the saga.
+            elif is_success or not optional:
+                carries_on.setdefault(operation, []).append("")
+        if handling and not _is_understood(run, fault_free):
+            exclude |= {f"{operation}={name}": handling for name in _FAULT_NAMES[fault]}
     best_effort = {operation: reasons[0] for operation, reasons in carries_on.items() if all(reasons)}
-    exclude = {
-        f"{operation}={fault}": reason
-        for operation, reasons in handled.items()
-        for fault, reason in reasons.items()
-        if operation not in best_effort
-    }
+    exclude = {cell: why for cell, why in exclude.items() if cell.partition("=")[0] not in best_effort}
     return Accepted(best_effort, exclude)
+
+
+def _writes_of(run: Run) -> Counter[tuple[str, str]]:
+    return Counter(call.endpoint for call in run.calls if call.is_write)
+
+
+def _has_made_all_writes(run: Run, fault_free: Run) -> bool:
+    return _writes_of(fault_free) <= _writes_of(run)
+
+
+def _is_understood(run: Run, fault_free: Run) -> bool:
+    """Whether the checks find no fault with a handled failure, so that it need not be excluded.
+
+    That holds for a read that no write depends on, and for a job that logs an error and gives up.
+    """
+    failed = run.failed_call
+    if _has_made_all_writes(run, fault_free):
+        return failed is not None and not failed.is_write
+    usual = _writes_of(fault_free)
+    later = run.calls[run.fault[0] + 1 :] if run.fault and failed else []
+    has_given_up = not any(call.endpoint in usual and call.response for call in later)
+    return has_given_up and run.has_logged_error and run.returned[0] is None
 
 
 def unrecorded_faults(recording: Recording, operation_of: Callable[[Call], str]) -> set[str]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any
 
-from sagaproof._inference.recorder import Call
+from sagaproof._inference.recording import Call
 from sagaproof._wire.declarations import ObservedService, Route, observed, write
 
 

@@ -10,7 +10,7 @@ from typing import Any, Final
 from sagaproof._checks.mistakes import Mistake
 from sagaproof._inference.accepted import COMMIT, guess_accepted, unrecorded_faults
 from sagaproof._inference.outcomes import guess_claim
-from sagaproof._inference.recorder import Call, Recording
+from sagaproof._inference.recording import Call, Recording
 from sagaproof._inference.repeats import accepted_repeats
 from sagaproof._inference.services import guess_services
 from sagaproof._intercept.databases.declaration import database

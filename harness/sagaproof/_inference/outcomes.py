@@ -8,7 +8,7 @@ from contextlib import suppress
 from enum import Enum
 from typing import Any, Final, NamedTuple
 
-from sagaproof._inference.recorder import Fault, Recording, Run
+from sagaproof._inference.recording import Fault, Recording, Run
 from sagaproof._inference.write_watcher import is_secret
 from sagaproof._model.claim import Claim
 from sagaproof._wire.suggestions import quoted

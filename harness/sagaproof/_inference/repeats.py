@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Final
 
-from sagaproof._inference.recorder import Call, Recording
+from sagaproof._inference.recording import Call, Recording
 from sagaproof._inference.undos import nouns_of
 from sagaproof._wire.messages import AWS, Effect
 from sagaproof._wire.verbs import effect_of, is_repeatable, words_of

@@ -9,7 +9,7 @@ from contextlib import suppress
 from typing import Final
 
 from sagaproof._inference.guesses import ServiceGuess, WriteGuess
-from sagaproof._inference.recorder import Call, Recording, Run
+from sagaproof._inference.recording import Call, Recording, Run
 from sagaproof._inference.undos import NAMED_AS_UNDO, guess_missing_undo, guess_seen_undo, returned_values
 from sagaproof._inference.write_watcher import safe_route
 from sagaproof._wire.messages import AWS

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 from sagaproof._inference.guesses import ServiceGuess, WriteGuess
-from sagaproof._inference.recorder import Call, Fault, Recording
+from sagaproof._inference.recording import Call, Fault, Recording
 from sagaproof._inference.write_watcher import is_secret, safe_route
 from sagaproof._intercept.mocks.origins import real_attribute
 from sagaproof._wire.aws import aws_operation
@@ -25,6 +25,7 @@ NAMED_AS_UNDO: Final = re.compile(
 _ID_FIELD: Final = re.compile(
     r"(?i:(^|[._])(id|uuid|ref|reference|key|name|number|sku|code|token|sid))($|\.)|[a-z](Id|ID|Arn|Url|Name)$"
 )
+_COMPLETIONS: Final = frozenset({"confirm", "finalize", "pay"})
 _ID_MIN: Final = 3
 """A shorter id may occur in a request by chance."""
 
@@ -126,6 +127,8 @@ def guess_missing_undo(recording: Recording, index: int, service: ServiceGuess) 
         or _is_looked_up(call, calls[:index])
     ):
         return  # another attempt finds what this one has left, and carries on
+    if verb_of(call.path) == "create" and any(verb_of(other.path) in _COMPLETIONS for other in own):
+        return  # a draft, such as an unpaid invoice, is a state that the service expects
     if call.request.target.method:
         _guess_deletion(call, route, own, write)
         if not write.is_undo_unseen:
