@@ -143,7 +143,8 @@ class Audit:
         """Rewrite one line on a terminal, and else print one every few seconds. An empty id ends it."""
         total = len({site.key for site in self._sites.all})
         problems = sum(len(test["problems"]) for test in self._results["tests"])
-        line = f"audit: {len(self._obstacles)} of {plural(total, 'call site')}, {problems} found; {nodeid}"
+        explored = sum(not obstacle for obstacle in self._obstacles.values())
+        line = f"audit: {explored} of {plural(total, 'call site')}, {problems} found; {nodeid}"
         terminal: Any = self._config.pluginmanager.get_plugin("terminalreporter")
         worker = getattr(self._config, "workerinput", {}).get("workerid")
         is_first = self._shown_at < 0

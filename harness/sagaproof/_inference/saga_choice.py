@@ -34,7 +34,8 @@ class Saga:
 
 def choose_saga(writes: Sequence[SeenWrite], loaded: Collection[str]) -> Saga:
     """Return the call that makes the most writes. `loaded` are the modules imported during collection."""
-    chosen = max(_first_calls(writes), key=len)
+    # Of equal calls the last is chosen, because a test often uses the earlier ones for its set-up.
+    chosen = max(reversed(_first_calls(writes)), key=len)
     first = chosen[0]
     common = [caller for caller in first.callers if all(caller.call in _calls_of(write) for write in chosen)]
     if first.request is not None:

@@ -19,9 +19,9 @@ _READS: Final = frozenset(
 _REPEATABLE: Final = frozenset(
     """
     acknowledge activate archive assign attach cancel close deactivate delete deregister destroy detach
-    disable edit enable expire hdel hset lock mark modify patch purge put release remove rename replace
-    resume revoke sadd set setex setnx srem start stop suspend tag terminate unassign unlock unregister
-    unsubscribe untag update upsert void
+    disable edit enable expire hdel hset lock mark modify patch purge put putfo release remove rename replace
+    resume revoke sadd set setex setnx srem start stop suspend tag terminate transition unassign unlock
+    unregister unsubscribe untag update upgrade upsert void
     """.split()  # noqa: SIM905
 )
 """Writes that bring something into a given state, so that a repetition changes nothing more."""

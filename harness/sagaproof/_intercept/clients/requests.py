@@ -13,7 +13,7 @@ from contextlib import ExitStack
 from contextvars import ContextVar
 from functools import partial
 from types import ModuleType
-from typing import Any
+from typing import Any, Final
 from urllib.parse import urlsplit
 
 import requests
@@ -27,6 +27,7 @@ from sagaproof._wire.messages import Failure, Request, Response, Target
 
 __all__ = ["install"]
 
+_OF_MOCK: Final = "sagaproof_of_mock"
 _session: ContextVar[requests.Session | None] = ContextVar("sagaproof_session", default=None)
 
 
@@ -72,6 +73,13 @@ def _send_by_adapter(
         if is_real:
             return _real_send()(adapter, request, *args, **options)
         return _mounted_adapter(request.url).send(request, *args, **options)
+    except requests.RequestException as error:
+        # urllib3 takes any `OSError` for a broken connection, also one that the mock is meant to raise.
+        wrapped = error.args[0] if error.args else None
+        for cause in getattr(getattr(wrapped, "reason", wrapped), "args", ()):
+            if getattr(cause, _OF_MOCK, False):
+                raise cause from None
+        raise
     finally:
         BACKEND.reset(token)
 
@@ -98,5 +106,9 @@ def _forward(
     copy = prepared.copy()
     if not isinstance(copy.body, str | None):
         copy.body = request.body  # a stream has been read by now
-    response = mock(copy, *args, **options)
+    try:
+        response = mock(copy, *args, **options)
+    except OSError as error:
+        setattr(error, _OF_MOCK, True)
+        raise
     return Response.of_backend(response.status_code, response.raw.headers.items(), response.content)

@@ -48,6 +48,7 @@ _SETTINGS_WORDS: Final = frozenset(
 
 _HTTP_WRITES: Final = frozenset({"delete", "patch", "post", "put"})
 _PATH: Final = re.compile(r"/\w|https?://")
+_CONNECTION_NAMES: Final = frozenset({"aclose", "close", "set_missing_host_key_policy"})
 _SENDING_NAMES: Final = frozenset({"call", "execute", "invoke", "request", "urlopen"})
 _FRAMEWORKS: Final = frozenset({"ddtrace", "django", "flask", "opentelemetry", "sentry_sdk", "sqlalchemy"})
 _LOCAL_PACKAGES: Final = sys.stdlib_module_names | _FRAMEWORKS
@@ -74,9 +75,9 @@ def is_monitoring(origin: Origin) -> bool:
 
 
 def is_accessor(origin: Origin) -> bool:
-    """Whether a call only gets or configures a client, or looks at a result as `response.json()` does."""
+    """Whether a call only gets, configures or closes a client, or is one like `response.json()`."""
     name = origin.steps[-1] if origin.steps else ""
-    if not name.isidentifier() or name.startswith("__") or _is_factory(name):
+    if not name.isidentifier() or name.startswith("__") or _is_factory(name) or name in _CONNECTION_NAMES:
         return True
     if verb_of(name) in {"register", "unregister"} and origin.steps[-2:-1] in {("events",), ("hooks",)}:
         return True

@@ -1,0 +1,237 @@
+"""The failures that the audit takes to be accepted on purpose, and its guesses about databases."""
+
+import textwrap
+
+import pytest
+from tests.plugin.audited import AUDIT, printed_command, with_responses
+
+# What the code accepts ----------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("result", "status"),
+    [("response.status_code", 0), ("[('order', response.text)]", 0), ("'order'", 1)],
+)
+def test_a_failure_that_is_passed_on_in_the_result_is_reported(example, result, status):
+    body = f"""
+        def run():
+            response = requests.post(f"{{URL}}/orders", timeout=5)
+            return {result}
+    """
+    with_responses(example, body).run(*AUDIT).came_to(status, passed=1).says("1 call site explored")
+
+
+@pytest.mark.parametrize(("argument", "status"), [("response.content", 0), ("b'<order/>'", 1)])
+def test_a_failed_response_that_a_mock_parses_is_not_judged(example, argument, status):
+    body = f"""
+        from xml.etree.ElementTree import fromstring
+
+        def run():
+            response = requests.post(f"{{URL}}/orders", timeout=5)
+            fromstring({argument})
+    """
+    ran = with_responses(example, body, "with patch('app.fromstring'): app.run()").run("--saga-audit", "-v")
+    ran.came_to(status, passed=1).says("passed to the mock of" if status == 0 else "[ignored-failure]")
+
+
+def test_a_job_that_marks_an_item_as_failed_and_goes_on_has_handled_it(example):
+    body = """
+        def mark(item, status):
+            requests.post(f"{URL}/states", json=[item, status], timeout=5).raise_for_status()
+
+        def run():
+            for item in "ab":
+                try:
+                    requests.post(f"{URL}/parcels", json=[item], timeout=5).raise_for_status()
+                    mark(item, "sent")
+                except requests.RequestException:
+                    logging.exception("not sent")
+                    mark(item, "failed")
+    """
+    ran = with_responses(example, body).run(*AUDIT).says("2 call sites explored")
+    ran.does_not_say("[ignored-failure]").does_not_say("[false-outcome]")
+
+
+def test_raising_after_a_successful_retry_is_blamed_on_that_call(example):
+    body = """
+        def run():
+            requests.post(f"{URL}/drafts/7/update", timeout=5).raise_for_status()
+            try:
+                requests.post(f"{URL}/reports/7/close", timeout=5).raise_for_status()
+            except requests.HTTPError:
+                requests.post(f"{URL}/reports/7/close", timeout=5).raise_for_status()
+                raise
+            requests.post(f"{URL}/mail", timeout=5).raise_for_status()
+    """
+    ran = with_responses(example, body).run(*AUDIT).came_to(1, passed=1).shows(r"(?m)^1 problem$")
+    ran.says("reports a failure although shop.post_reports_close succeeded")
+
+
+def test_a_later_exception_does_not_hide_that_a_failure_was_handled(example):
+    body = """
+        def run():
+            try:
+                requests.post(f"{URL}/orders", timeout=5).raise_for_status()
+            except requests.RequestException:
+                print("no order")
+            requests.post(f"{URL}/visits", timeout=5).raise_for_status()
+            try:
+                int("one")
+            except ValueError:
+                return
+    """
+    with_responses(example, body).run(*AUDIT).came_to(0, passed=1).says("failures of 1 operation on purpose")
+
+
+@pytest.mark.parametrize(
+    ("unchecked", "status"),
+    [
+        ('post(f"{URL}/mail"', 0),
+        ('delete(f"{URL}/orders/draft"', 0),
+        ('delete(f"{URL}/carts/draft"', 1),
+        ('post(f"{URL}/carts"', 1),
+    ],
+)
+def test_only_notifications_and_removals_before_a_creation_may_go_unchecked(example, unchecked, status):
+    body = f"""
+        def run():
+            requests.{unchecked}, timeout=5)
+            requests.post(f"{{URL}}/orders", timeout=5).raise_for_status()
+    """
+    ran = with_responses(example, body).run(*AUDIT).says("2 call sites explored")
+    assert ("[ignored-failure]" in ran.output) == bool(status), ran.output
+
+
+@pytest.mark.parametrize(
+    ("function", "path", "status"),
+    [
+        ("create_order", "orders", 1),
+        ("update_order", "charges", 1),
+        ("update_order", "orders/7/transitions", 0),
+        ("fetch_orders", "orders/filter", 0),
+        ("check_orders", "orders/filter", 0),
+        ("check_out_order", "orders", 1),
+        ("run", "api/users.list", 5),
+        ("add", "orders/7/labels", 0),
+        ("tell", "sms", 0),
+    ],
+)
+def test_a_retry_is_a_duplicate_only_if_it_creates_something(example, function, path, status):
+    body = f"""
+        def {function}():
+            try:
+                requests.post(f"{{URL}}/{path}", timeout=5).raise_for_status()
+            except requests.Timeout:
+                requests.post(f"{{URL}}/{path}", timeout=5).raise_for_status()
+    """
+    ran = with_responses(example, body, f"app.{function}()").run(*AUDIT).came_to(status, passed=1)
+    ran.says({0: "0 problems", 1: "[duplicate-write]", 5: "No test makes an external write"}[status])
+
+
+@pytest.mark.parametrize(("comment", "status"), [("See {key}", 1), ("Done", 0)])
+def test_an_object_is_orphaned_if_storing_its_id_elsewhere_fails(example, comment, status):
+    body = f"""
+        def run():
+            response = requests.post(f"{{URL}}/issues", timeout=5)
+            response.raise_for_status()
+            key = response.json()["key"]
+            requests.post("https://hub.test/c", json={{"body": f"{comment}"}}, timeout=5).raise_for_status()
+    """
+    project = with_responses(
+        example, body, "post.return_value.json.return_value = {'key': 'A-17'}; app.run()"
+    )
+    ran = project.run(*AUDIT).came_to(status, passed=1)
+    ran.says("[missing-compensation]" if status else "0 problems")
+
+
+# Databases ----------------------------------------------------------------------------------------------
+
+STORE = """
+    import logging
+    import requests
+
+    def store(db, sql):
+        with db:
+            db.execute(sql)
+
+    def ship():
+        requests.post("https://post.test/parcels", timeout=5).raise_for_status()
+
+    def order(db):
+"""
+TEST_STORE = """
+    import sqlite3
+    from unittest.mock import patch
+    import pytest
+    import store
+
+    @pytest.fixture
+    def db(tmp_path):
+        db = sqlite3.connect(tmp_path / "shop.db")
+        db.executescript("CREATE TABLE orders (status); CREATE TABLE audit_log (status)")
+        yield db
+        db.close()
+
+    def test_order(db):
+        with patch("requests.post"):
+            store.order(db)
+
+    def test_only_commits(db):
+        store.store(db, "INSERT INTO orders VALUES ('new')")
+        store.store(db, "INSERT INTO orders VALUES ('old')")
+"""
+IN_TRANSACTION = "with db: db.execute('INSERT INTO orders VALUES (1)'); ship()"
+
+
+def with_database(example, body):
+    return example(
+        {"store": textwrap.dedent(STORE) + textwrap.indent(body, "    "), "test_store": TEST_STORE}
+    )
+
+
+def test_a_call_inside_a_transaction_is_a_problem_that_init_keeps(example):
+    project = with_database(example, IN_TRANSACTION)
+    ran = project.run(*AUDIT).came_to(1, passed=2).says("the rows of orders are business state")
+    project.command(*printed_command(ran, "sagaproof"))
+    assert 'database(business=["orders"])' in (project.path / "test_store_saga_order.py").read_text()
+    project.run("test_store_saga_order.py", apart=True).came_to(1, failed=1)
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        IN_TRANSACTION.replace("orders", "audit_log"),
+        "store(db, 'INSERT INTO orders VALUES (1)'); store(db, 'INSERT INTO orders VALUES (2)'); ship()",
+        "ship()\ntry: store(db, 'INSERT INTO orders VALUES (1)')\nexcept Exception:\n  print('not stored')",
+    ],
+    ids=["a log", "earlier commits", "a handled commit"],
+)
+def test_rows_that_may_stay_and_handled_commits_are_no_problem(example, body):
+    ran = with_database(example, body).run("--saga-audit", "-v").came_to(0, passed=2)
+    ran.says("1 call site explored").does_not_say("left out")
+
+
+@pytest.mark.integration
+def test_an_eager_task_is_not_inside_the_transaction_that_enqueues_it(example):
+    body = "import celery\ntask = celery.Celery().task(ship)\n" + IN_TRANSACTION.replace(
+        "ship()", "task.apply().get()"
+    )
+    ran = with_database(example, body).run(*AUDIT, apart=True).came_to(0, passed=2)
+    ran.says("1 call site explored")
+
+
+def test_a_database_that_cannot_be_declared_is_left_out(example):
+    project = with_database(
+        example,
+        "db.execute('CREATE TEMP TABLE t (x)')\nwith db: db.execute('INSERT INTO t VALUES (1)'); ship()",
+    )
+    project.run("--saga-audit", "-v").came_to(0, passed=2).says(
+        "its database is left out", "1 call site explored"
+    )
+    project.command("init", "--from-test", "test_store.py::test_order")
+    project.run("test_store_saga_order.py", apart=True).came_to(0, passed=1)
+
+
+def test_the_scan_counts_commits_beside_an_external_write(example):
+    ran = with_database(example, IN_TRANSACTION).run("--saga-scan", "-q").came_to(0, passed=2)
+    ran.says("test_order: 2 writes", "database commit", "1 test makes several")
