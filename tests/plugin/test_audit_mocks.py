@@ -94,11 +94,11 @@ def test_a_patched_method_of_a_celery_task_writes(example):
     ran.says("[ignored-failure]")
 
 
-def test_registering_a_hook_and_closing_a_client_are_no_writes(example):
+def test_registering_a_hook_copying_a_result_and_closing_are_no_writes(example):
     app = """
         def run(client):
             client.meta.events.register("send", print)
-            client.events.create("sale")
+            client.events.create("sale").model_copy()
             client.close()
     """
     test = "import app\nfrom unittest.mock import Mock\ndef test_run(): app.run(Mock())"

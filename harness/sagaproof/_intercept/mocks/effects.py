@@ -83,7 +83,8 @@ def is_accessor(origin: Origin) -> bool:
         return True
     if verb_of(name) in {"add", "get", "register", "set"} and words_of(name)[-1] in _SETTINGS_WORDS:
         return True
-    return effect_of(name) is not Effect.WRITE and _is_on_result(origin.steps)
+    is_local = effect_of(name) is not Effect.WRITE or name in {"copy", "model_copy"}
+    return is_local and _is_on_result(origin.steps)
 
 
 def _is_factory(name: str) -> bool:
