@@ -34,7 +34,7 @@ _RECORDS: Final = re.compile(
 )
 """The names of tables that hold no business state."""
 
-_ABOUT_ROWS: Final = frozenset({"rows-match-outcome", "commit-before-pivot"})
+_ABOUT_ROWS: Final = frozenset({Mistake.PIVOT_BEFORE_COMMIT, Mistake.ROWS_LEFT_BEHIND})
 
 
 class Inference:
@@ -121,7 +121,7 @@ class Inference:
                     yield f"{route} is irreversible: {write.comment}"
                 if problem.id == Mistake.DUPLICATE_WRITE:
                     yield f"the real service applies {route} again if it is repeated"
-        if self.tables and problem.example.check in _ABOUT_ROWS:
+        if self.tables and (problem.id in _ABOUT_ROWS or COMMIT in named):
             yield f"the rows of {', '.join(self.tables)} are business state, and no record of an attempt"
         is_completed = problem.example.claim == Claim.COMPLETED
         if self.claim is not None and self.claim.argument and is_completed:
