@@ -34,7 +34,7 @@ _RECORDS: Final = re.compile(
 )
 """The names of tables that hold no business state."""
 
-_ABOUT_ROWS: Final = frozenset({Mistake.PIVOT_BEFORE_COMMIT, Mistake.ROWS_LEFT_BEHIND})
+_ABOUT_ROWS: Final = frozenset({Mistake.PIVOT_BEFORE_COMMIT, Mistake.ROWS_LEFT})
 
 
 class Inference:
