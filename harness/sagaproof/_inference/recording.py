@@ -117,7 +117,7 @@ class Recording(NamedTuple):
         """Describe what goes wrong without any fault. The happy path has nothing to list."""
         run = self.fault_free
         failures = [
-            f"{call.failure} for {call.endpoint[1]}" for call in run.calls if call.failure and call.is_write
+            f"{call.failure} for {call.route}" for call in run.calls if call.failure and call.is_write
         ]
         if run.raised:
             failures.append(f"{run.raised} from {self.saga.name}")

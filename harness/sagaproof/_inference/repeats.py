@@ -34,7 +34,7 @@ def _why_accepted(call: Call) -> str:
         return "a retry prefers a second message to none"
     if call.request.target.host == AWS:
         return "botocore repeats every operation by default"
-    route = call.endpoint[1]
+    route = call.route
     last_words = words_of(route.rstrip("/").rpartition("/")[2])[-1:]
     if any(word.removesuffix("s") in _RELATIONS for word in last_words):
         return "it adds a relation, which exists only once"

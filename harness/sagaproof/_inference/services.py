@@ -70,7 +70,7 @@ def _guess_from_faults(recording: Recording, services: dict[str, ServiceGuess]) 
     ]
     # Undos first: a call that one run cannot explain may have a clear meaning in another.
     for call, earlier in faulted:
-        route = call.endpoint[1]
+        route = call.route
         service = services.setdefault(call.address, ServiceGuess())
         if call.is_write and (
             NAMED_AS_UNDO.search(route) or not (_ALERT.search(route) or _MESSAGE.search(route))

@@ -67,7 +67,7 @@ def guess_seen_undo(call: Call, earlier: Sequence[Call], service: ServiceGuess) 
 
 def _links(call: Call, earlier: Sequence[Call], service: ServiceGuess) -> Iterator[_Link]:
     """Yield the ways in which a call names an object of an earlier write."""
-    method, own_route = call.request.target.method, call.endpoint[1]
+    method, own_route = call.request.target.method, call.route
     is_named_as_undo = bool(NAMED_AS_UNDO.search(own_route)) or method in {"PUT", "PATCH"}
     for index, write in enumerate(earlier):
         route = service.route_of(write) if write.address == call.address else None
@@ -145,9 +145,9 @@ def _set_undo(write: WriteGuess, options: dict[str, str], reason: str) -> None:
 
 def _is_looked_up(call: Call, earlier: Sequence[Call]) -> bool:
     """Whether the saga has asked the service for such an object before it creates one."""
-    nouns = nouns_of(call.endpoint[1])
+    nouns = nouns_of(call.route)
     reads = (other for other in earlier if other.address == call.address and not other.is_write)
-    return any(nouns <= nouns_of(read.endpoint[1]) for read in reads)
+    return any(nouns <= nouns_of(read.route) for read in reads)
 
 
 def _offers(call: Call, route: str) -> bool:

@@ -36,7 +36,13 @@ _METHOD_IN_PATH: Final = re.compile(r"/(\w+\.\w+|[a-z]+[A-Z]\w+)$")
 """The end of a path such as `/api/users.list` or `/getUpdates`."""
 
 _READ_METHOD: Final = re.compile(r"\.(history|info|members|replies|test)$")
-_AWS_READS: Final = ("kms.Decrypt", "kms.Encrypt", "kms.GenerateDataKey", "sqs.ReceiveMessage", "sts.")
+_AWS_WITHOUT_EFFECT: Final = (
+    "kms.Decrypt",
+    "kms.Encrypt",
+    "kms.GenerateDataKey",
+    "sqs.ReceiveMessage",
+    "sts.",
+)
 """Operations that leave nothing behind, although they are not named like reads."""
 
 _TASK_RUNNERS: Final = (
@@ -112,7 +118,7 @@ class SeenWrite(NamedTuple):
 def looks_like_read(target: Target) -> bool:
     """Whether a request probably changes nothing, like `POST /search`."""
     if target.method != "POST":
-        return target.is_read or (target.host == AWS and target.path.startswith(_AWS_READS))
+        return target.is_read or (target.host == AWS and target.path.startswith(_AWS_WITHOUT_EFFECT))
     if method := _METHOD_IN_PATH.search(target.path):
         return effect_of(method[1]) is Effect.READ or _READ_METHOD.search(method[1]) is not None
     return _READ_PATH.search(target.path) is not None
@@ -205,15 +211,7 @@ class WriteWatcher:
         # A mock that a library calls by itself, such as a receiver of signals, is no write of the handler.
         if not (application or local or (request and not target.is_mock)):
             return
-        callers = tuple(
-            Caller(
-                frame.f_globals.get("__name__", ""),
-                frame.f_code,
-                frame.f_lineno,
-                frame if self._keep_frames else None,
-            )
-            for frame in application or local
-        )
+        callers = tuple(_caller_of(frame, keep_frame=self._keep_frames) for frame in application or local)
         test_line = next((frame.f_lineno for frame in frames if frame.f_code is self._body), 0)
         # The frame below the user's innermost one has the arguments that the client was called with.
         below = frames[frames.index((application or local)[-1]) + 1] if callers else frames[-1]
@@ -225,10 +223,7 @@ class WriteWatcher:
     def application_callers(self) -> tuple[Caller, ...]:
         """Return the functions of the application on the stack, innermost first."""
         frames = filter(self.is_application, reversed(_frames(inspect.currentframe())))
-        return tuple(
-            Caller(frame.f_globals.get("__name__", ""), frame.f_code, frame.f_lineno, None)
-            for frame in frames
-        )
+        return tuple(map(_caller_of, frames))
 
     def failing(self, target: Target, client: Client) -> NoReturn:
         """Never called, because `wants` is always false."""
@@ -316,6 +311,11 @@ class WriteWatcher:
             self._request = None
         with suppress(AttributeError, KeyError):  # a mocked client may return anything
             request.route = safe_route(*request_line(responses[0]))
+
+
+def _caller_of(frame: FrameType, *, keep_frame: bool = False) -> Caller:
+    module = frame.f_globals.get("__name__", "")
+    return Caller(module, frame.f_code, frame.f_lineno, frame if keep_frame else None)
 
 
 def _frames(frame: FrameType | None, *, greenlets: bool = True) -> list[FrameType]:
