@@ -249,13 +249,27 @@ class LogicalCalls:
             # Restoring a value is an undo only if the agent did not request it.
             is_wanted = binding and not binding.certain and self.requested.mention(delivery.args.values())
             owner = self._saga if binding is None or binding.call is None else self.all[binding.call].saga
-            return None if is_wanted or owner != self._saga else binding
+            if is_wanted or owner != self._saga or binding is None:
+                return None
+            return binding if binding.certain else self._later_no_op(binding, operation, delivery, world)
         for target in operation.undoes:
             forward = self._by_key.get((self._saga, f"{operation.system}.{target}", delivery.target_key))
             if forward is not None:
                 effect = world.standing.of_call(forward.index)
                 return Binding(forward.index, None if effect is None else effect.id)
         return Binding(None, None)
+
+    def _later_no_op(
+        self, binding: Binding, operation: Operation, delivery: Delivery, world: World
+    ) -> Binding:
+        """Prefer a later update that set the same values and changed nothing, since its undo repeats it."""
+        undone = {call.undoes.call for call in self.all if call.undoes is not None}
+        for call in reversed(self.all[(binding.call or 0) + 1 :]):
+            is_same = (call.operation, call.args, call.saga) == (operation.full, delivery.args, self._saga)
+            is_open = call.phase is Phase.FORWARD and call.succeeded and call.index not in undone
+            if is_same and is_open and world.standing.of_call(call.index) is None:
+                return Binding(call.index, None, certain=False)
+        return binding
 
     def _phase(self, operation: Operation, undoes: Binding | None) -> Phase:
         if undoes is not None:

@@ -388,7 +388,9 @@ class _Diagnosis:
             row = undo.first.args.get(ref)
             same = [c for c in calls if c.operation is operation and c.first.args.get(ref) == row]
             is_skipped = any(target < c.index < undo.index and c.phase is Phase.FORWARD for c in same)
-            if is_skipped and same[-1] is not undo:
+            written = [c.first.args for c in same if target <= c.index < undo.index]
+            is_written_again = any(c.index > undo.index and c.first.args in written for c in same)
+            if is_skipped and is_written_again:
                 return self._cause(Mistake.WRONG_ORDER, undo)
         return None
 

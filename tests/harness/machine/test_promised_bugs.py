@@ -4,6 +4,7 @@ import pytest
 from hypothesis import seed, settings
 from tests.harness.machine.first_drafts import ORDER, PIVOT, STORIES, SWALLOWED, Careful, Draft, machine_of
 
+from sagaproof import Script, ToolCall
 from sagaproof._api.machine_results import RESULTS
 from sagaproof._machine.profiles import PROFILES
 from sagaproof._machine.run_script import Found
@@ -50,3 +51,26 @@ def test_in_an_otherwise_correct_saga_it_is_the_only_problem(bug, story, seeded)
 def test_without_the_bug_that_saga_passes(story, seeded):
     seed(seeded)(machine_of(story, Careful, options={"level": "basic"})).run(DEFAULT)
     assert RESULTS.pop().as_json()["unchecked"] == {}
+
+
+def test_restoring_an_update_that_changed_nothing_does_not_disturb_the_order():
+    calls = tuple(
+        ToolCall("set_ticket_status", {"ticket": "9104", "status": status}, f"c{number}")
+        for number, status in enumerate(["solved", "pending", "solved", "solved"])
+    )
+    script = Script("updates", calls, give_up_after=4)
+    machine_of("credit-ticket-reply", Careful).replay(script, "", level="basic")
+    with pytest.raises(Found, match=ORDER):
+        machine_of("credit-ticket-reply", Careful, ORDER).replay(script, "", level="basic")
+
+
+def test_updates_that_are_restored_in_order_are_not_blamed_for_a_mail_that_stays():
+    mail = ToolCall("send_mail", {"to": "ada@example.com", "text": "Done."}, "mail")
+    updates = [
+        ToolCall("set_ticket_status", {"ticket": "9104", "status": status}, f"c{number}")
+        for number, status in enumerate(["pending", "solved", "solved"])
+    ]
+    script = Script("updates", (mail, *updates), give_up_after=4)
+    with pytest.raises(Found, match=PIVOT) as found:
+        machine_of("credit-ticket-reply", Careful, PIVOT).replay(script, "", level="basic")
+    assert ORDER not in str(found.value)
