@@ -218,6 +218,11 @@ class Request(NamedTuple):
         """The absolute URL."""
         return f"{self.target.origin}{self.target.path}{'?' if self.query else ''}{self.query}"
 
+    @property
+    def is_multipart(self) -> bool:
+        """Whether the body is a multipart form."""
+        return (header(self.headers, "content-type") or "").startswith("multipart/form-data")
+
     def fields(self) -> dict[str, Any]:
         """Return the arguments in the query and the body. A body without fields is the field `body`."""
         if self.params is not None:
@@ -231,7 +236,7 @@ class Request(NamedTuple):
             kind, body = header(self.headers, "content-type") or "", self.body
             if "x-www-form-urlencoded" in kind:
                 body = _form(self.body.decode("utf-8", "replace"))
-            elif kind.startswith("multipart/form-data"):
+            elif self.is_multipart:
                 body = _multipart_form(kind, self.body) or body
         return found | (body if isinstance(body, dict) else {"body": body})
 

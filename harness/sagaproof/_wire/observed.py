@@ -175,9 +175,12 @@ class ObservedSystem(System):
         operation = endpoint.operation
         self.called.add(operation.name)
         fields = {**fields, **parameters}
+        unkeyed = {name: value for name, value in fields.items() if name != endpoint.key}
+        if request.is_multipart:
+            # Declarations may name the whole form. It is no argument, because its boundary is random.
+            fields.setdefault("body", request.body)
         key = self._key(endpoint, request, fields)
         forward = not (endpoint.undoes or operation.escalates)
-        unkeyed = {name: value for name, value in fields.items() if name != endpoint.key}
         args = self.normalizer.arguments(operation.full, unkeyed, forward=forward)
         if self._writes_back(endpoint, args):
             endpoint = self._endpoints[f"undo_{operation.name}"]
