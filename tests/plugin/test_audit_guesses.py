@@ -67,6 +67,16 @@ def test_raising_after_a_successful_retry_is_blamed_on_that_call(example):
     ran.says("reports a failure although shop.post_reports_close succeeded")
 
 
+def test_a_write_that_is_repeated_without_a_fault_is_listed_as_accepted(example):
+    body = """
+        def run():
+            for _ in range(2):
+                requests.post(f"{URL}/orders", timeout=5).raise_for_status()
+    """
+    ran = with_responses(example, body).run("--saga-audit", "-v").came_to(0, passed=1)
+    ran.says("shop.post_orders may be applied twice, because the test repeats it")
+
+
 def test_a_later_exception_does_not_hide_that_a_failure_was_handled(example):
     body = """
         def run():

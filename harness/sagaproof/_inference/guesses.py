@@ -16,6 +16,8 @@ class WriteGuess:
     options: dict[str, Any] = field(default_factory=dict)
     comment: str = ""
     is_undo_unseen: bool = False
+    is_usually_repeated: bool = False
+    """It is an upsert only because the fault-free run repeats it."""
 
 
 @dataclass

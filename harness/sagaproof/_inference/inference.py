@@ -102,6 +102,10 @@ class Inference:
             yield f"{operation} counts as best-effort, because it is {reason}"
         for operation, reason in self.at_least_once.items():
             yield f"{operation} may be applied twice, because {reason}"
+        for (address, route), operation in self._operations.items():
+            write = self.services[address].writes.get(route)
+            if write is not None and write.is_usually_repeated:
+                yield f"{operation} may be applied twice, because the test repeats it without a fault"
         for cell, reason in self.exclude.items():
             if cell not in self.unrecorded:
                 yield f"{cell} is not injected, because it is {reason}"

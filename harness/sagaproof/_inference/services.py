@@ -58,6 +58,7 @@ def _allow_usual_repeats(calls: Sequence[Call], services: dict[str, ServiceGuess
     for call, request in zip(calls, requests, strict=True):
         write = services[call.address].write_of(call) if call.address in services else None
         if write is not None and (not call.is_write or requests.count(request) > 1):
+            write.is_usually_repeated |= call.is_write and "upsert" not in write.options
             write.options["upsert"] = True
     for service in services.values():
         service.reads = [route for route in service.reads if route not in service.writes]
