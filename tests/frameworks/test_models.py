@@ -496,6 +496,21 @@ def test_script_can_hand_off():
     assert (history.claim, applied(history)) == ("completed", ["billing.issue_credit"])
 
 
+@pytest.mark.parametrize("framework", MODELS)
+def test_tool_that_is_not_offered_is_not_called(framework):
+    history = run(agent_with(framework, credit), CREDIT, NOTE)
+    assert (history.claim, [event.tool for event in history.of(ToolRequested)]) == ("completed", ["credit"])
+
+
+def test_call_waits_for_the_agent_of_a_pipeline_that_offers_its_tool():
+    def pipeline(model):
+        for function in (credit, mail):
+            create_agent(model, [function]).invoke(GO)
+
+    history = run(agents.langgraph(pipeline), CREDIT, NOTE)
+    assert (history.claim, applied(history)) == ("completed", ["billing.issue_credit", "mail.send"])
+
+
 def test_mcp_lifespan_encloses_all_calls():
     seen = []
 

@@ -11,6 +11,7 @@ from collections.abc import Generator, Iterator, Sequence
 from dataclasses import replace
 from typing import Any, Final, Self
 
+from sagaproof._drivers.frameworks.messages import OfferedTool
 from sagaproof._inject.live import Progress
 from sagaproof._inject.logical_calls import RequestedCall
 from sagaproof._intercept.world_handle import WorldHandle
@@ -44,6 +45,8 @@ class Agent:
         """Whether it makes the calls of its script, as opposed to others or none after a restart."""
         self.is_catching_up = False
         """Set while it goes through turns that a checkpoint has kept. Waits and other writes are skipped."""
+        self.offered: Sequence[OfferedTool] | None = None
+        """The tools that its model can call now. A turn is empty while it waits for others."""
         self._world = world
         self._fixed = script
         self._live = world.gate.hooks.live
@@ -165,6 +168,8 @@ class Agent:
             if not self._world.gate.plan and not any(answer is _FAILED for answer in self._answers):
                 raise
             return False
+        while not self._is_offered(calls):
+            yield []
         self._first = len(self._answers)
         self._answers += [_FAILED] * len(calls)
         for step, call in enumerate(calls, start=self._first + 1):
@@ -175,6 +180,12 @@ class Agent:
         self._world.gate.actor.calls.requested.end()
         self._by_id |= {c.call_id: step for step, c in enumerate(calls, start=self._first + 1) if c.call_id}
         return True
+
+    def _is_offered(self, calls: Sequence[ToolCall]) -> bool:
+        if self.offered is None or self.is_catching_up:
+            return True
+        names = {tool.name for tool in self.offered}
+        return all(call.tool in names for call in calls)
 
     def _after_turn(self) -> None:
         gate = self._world.gate
@@ -189,7 +200,8 @@ class Agent:
     def _progress(self, *, failed: bool = False, ended: bool = False) -> Progress:
         self._world.gate.actor.process.raise_if_dead()
         results = {call_id: self._answers[step - 1] for call_id, step in self._by_id.items()}
-        return Progress({key: one for key, one in results.items() if one is not _FAILED}, failed, ended)
+        successes = {call_id: result for call_id, result in results.items() if result is not _FAILED}
+        return Progress(successes, failed, ended, self.offered)
 
     def _with_results(self, call: ToolCall) -> ToolCall:
         """Return the call with each `Answer` argument replaced by the result of an earlier step."""

@@ -160,12 +160,13 @@ class _Conversation:
             results = [self._read(one.call_id) for one in self._pending if one.call_id in self._outputs]
             completed = not self._agent.gives_up and _outcome(results) is Claim.COMPLETED
             return _final(self._driver, request, completed=completed)
+        self._agent.offered = request.tools
         if not self._has_begun:
             self._has_begun = True
             self._begin()
         elif self._is_waiting and self._repeats < _REPEATS_MAX:  # a retry, or the agent has started again
             self._repeats += 1
-        elif self._pending:
+        elif not self._has_finished:
             self._receive()
             self._advance()
         if self._pending:
@@ -265,7 +266,7 @@ class _Conversation:
         if calls is None:
             self._has_finished = True
             return
-        ids = _ids(_asked(self._log))[-len(calls) :]
+        ids = _ids(_asked(self._log))[-len(calls) :] if calls else []
         self._pending = [call._replace(call_id=call_id) for call, call_id in zip(calls, ids, strict=True)]
 
     def _unanswered(self) -> list[ToolCall]:
