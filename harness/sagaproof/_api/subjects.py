@@ -183,7 +183,9 @@ def _driver(exploration: Exploration, body: Callable[[WorldHandle], Any]) -> Dri
         return CallableDriver(body, _recovery(exploration), _redelivery(exploration))
 
     def set_up(world: WorldHandle) -> None:
-        if body(world) is not None:
+        with world.gate.hooks.set_up():
+            returned = body(world)
+        if returned is not None:
             raise UsageError(
                 "the test body returned a value, but with agent= it only sets up each run",
                 where=exploration.name,

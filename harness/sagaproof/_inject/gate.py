@@ -12,6 +12,7 @@ import asyncio
 import threading
 import traceback
 from collections.abc import Callable, Hashable, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from typing import Any, Final, NamedTuple
 
 from sagaproof._inject.actor import Actor, ActorState
@@ -68,6 +69,7 @@ class Hooks(NamedTuple):
     read_claim: Callable[[Any], Claim | None] | None = None
     live: Live | None = None
     together: Callable[[Sequence[Any], int | None], Any] | None = None
+    set_up: Callable[[], AbstractContextManager[None]] = nullcontext
 
 
 _NO_HOOKS: Final = Hooks()
@@ -268,7 +270,7 @@ class Gate:
         self.actor.forget_calls()
         self._retriers.forget()
         self._arrivals = 0
-        self._has_faults = bool(self.plan)
+        self._has_faults = bool(self.plan) or self.hooks.live is not None
 
     def disable_faults(self) -> None:
         """Inject no more faults."""

@@ -72,6 +72,7 @@ class Notes(NamedTuple):
     would_hang: list[str]
     unrouted: list[str]
     real_waits: tuple[RealWait, ...]
+    has_commits: dict[str, bool]
 
 
 class EnvironmentState(NamedTuple):
@@ -122,7 +123,7 @@ class Environment:
         self._hangs = 0
         self._notes: dict[str, Notice] = {}
         self._random_state_at_crash: object = None
-        self._is_setting_up = False
+        self._is_setting_up = self._is_preparing_agent = False
         dispatcher.adopt_thread = self.adopt_thread
         dispatcher.note = self.note
         dispatcher.on_passed_write = self._note_passed_write
@@ -166,6 +167,25 @@ class Environment:
             self._is_setting_up = False
             self._time.pause()
             self._randomness.pause()
+
+    @contextmanager
+    def preparing_agent(self) -> Iterator[None]:
+        """Enclose the set-up of an agent's run. It gets no faults, and what it writes is initial state."""
+        gate, clock = self.world.gate, self.world.clock
+        gate.disable_faults()
+        self._is_preparing_agent = True
+        try:
+            with self.databases.setting_up():
+                yield
+        finally:
+            self._is_preparing_agent = False
+        elapsed = clock.elapsed
+        gate.end_set_up()
+        clock.elapsed = elapsed  # the process goes on, so its clocks must not go back
+
+    def is_in_saga(self) -> bool:
+        """Return whether the calling thread works for the saga of a run, and not for its set-up."""
+        return run_of_thread() is not None and not self._is_preparing_agent
 
     @contextmanager
     def other_randomness(self) -> Iterator[None]:
@@ -279,7 +299,7 @@ class Environment:
         for system in dispatcher.observed:
             if system.called and (uncalled := ", ".join(map(str, system.uncalled()))):
                 notes.append(f"declared for {system.name} but never called: {uncalled}")
-        notices = sorted(self._notes.values(), key=lambda notice: notice.kind != "unchecked")
+        notices = sorted(self._all_notes(), key=lambda notice: notice.kind != "unchecked")
         notices += map(note, notes)
         shown = notices[:_NOTES_MAX]
         # The limit may drop details, but never all mention of something that was not checked.
@@ -288,16 +308,25 @@ class Environment:
     def unchecked(self) -> list[Notice]:
         """Return the first notice about each thing that was not checked, sorted by its name."""
         first: dict[str, Notice] = {}
-        for notice in self._notes.values():
+        for notice in self._all_notes():
             if notice.kind == "unchecked":
                 first.setdefault(notice.subject, notice)
         return [first[name] for name in sorted(first)]
+
+    def _all_notes(self) -> list[Notice]:
+        """Return the notes so far, and the gaps that a later run may still close."""
+        unused = [Notice("unchecked", "unused databases", text) for text in self.databases.unused()]
+        return [*self._notes.values(), *unused]
 
     def export_notes(self) -> Notes:
         """Return the notes for `merge_notes` in another process."""
         dispatcher = self.dispatcher
         return Notes(
-            dict(self._notes), [*dispatcher.would_hang], [*dispatcher.unrouted], self._watchdog.real_waits
+            dict(self._notes),
+            [*dispatcher.would_hang],
+            [*dispatcher.unrouted],
+            self._watchdog.real_waits,
+            dict(self.databases.has_commits),
         )
 
     def merge_notes(self, notes: Notes) -> None:
@@ -307,9 +336,11 @@ class Environment:
         for known, more in ((dispatcher.would_hang, notes.would_hang), (dispatcher.unrouted, notes.unrouted)):
             known.extend(text for text in more if text not in known)
         self._watchdog.note_waits(notes.real_waits)
+        for name, has_commits in notes.has_commits.items():
+            self.databases.record_use(name, has_commits=has_commits)
 
     def _note_passed_write(self, host: str, site: str) -> None:
-        if run_of_thread() is not None:
+        if self.is_in_saga():
             where = f" at {site}" if site else ""
             self.note(
                 f"the saga writes to {host}{where}. These requests get no faults and their effects are "
@@ -318,7 +349,7 @@ class Environment:
             )
 
     def _note_passed_mail(self, site: str) -> None:
-        if run_of_thread() is not None:
+        if self.is_in_saga():
             where = f" at {site}" if site else ""
             self.note(
                 f"the saga sends mail{where}, which gets no faults and is not checked. Declare it with "

@@ -146,7 +146,7 @@ class Runner:
 
     def watching_bypasses(self) -> Bypasses:
         """Return a context in which writes that are not intercepted are noted."""
-        return Bypasses(self._env.note, self._env.databases.is_declared)
+        return Bypasses(self._env.note, self._env.databases.is_declared, self._env.is_in_saga)
 
     def export_notes(self) -> Notes:
         """Return the notes of this process, for `merge_notes` in another one."""

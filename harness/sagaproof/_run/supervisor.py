@@ -79,6 +79,7 @@ class Supervisor:
             on_death=environment.simulate_death if real is None else real.kill,
             read_claim=self._claim_of_handler,
             together=self._together,
+            set_up=environment.preparing_agent,
         )
         calls_max = environment.limits.calls_max
         self.gate = Gate(self._world.state, plan, hooks=hooks, calls_max=calls_max, sites=sites)
@@ -277,10 +278,11 @@ class Supervisor:
 
     async def _root_task(self, steps: Steps) -> Ending:
         """Run an asynchronous saga, then wait for the tasks and event handlers that it leaves running."""
-        gate, process, log = self.gate, self._actor.process, self._world.state.log
+        gate, process = self.gate, self._actor.process
         older = asyncio.all_tasks()
         with self._actor.as_root_task():
             ending = await steps
+        log = self._world.state.log  # the end of a set-up replaces it
         returned_at = len(log)
         with suppress(asyncio.CancelledError):  # a cancellation after the end has no effect
             await asyncio.sleep(0)

@@ -19,7 +19,6 @@ from weakref import WeakKeyDictionary
 
 from sagaproof._intercept.databases.postgresql_link import DRIVERS
 from sagaproof._intercept.socket_addresses import is_loopback, normal
-from sagaproof._sandbox.active_run import run_of_thread
 from sagaproof._sandbox.call_sites import frames_of, is_of_user, place
 from sagaproof._sandbox.thread_pools import Job, current_job
 
@@ -62,14 +61,19 @@ _RUN_MODULES: Final = ("sagaproof._run.supervisor", "sagaproof._run.runner")
 class Bypasses:
     """While entered, reports each kind of bypass with `note`, or that another profiler hides them.
 
-    `is_declared` says whether a connection leads to a database that the test has declared.
+    `is_declared` says whether a connection leads to a database that the test has declared, and
+    `is_in_saga` whether the calling thread works for the saga.
     """
 
     def __init__(
-        self, note: Callable[[str, str], None], is_declared: Callable[[object], bool] = lambda _: False
+        self,
+        note: Callable[[str, str], None],
+        is_declared: Callable[[object], bool],
+        is_in_saga: Callable[[], bool],
     ) -> None:
         self._note = note
         self._is_declared = is_declared
+        self._is_in_saga = is_in_saga
         self._is_watching = False
         self._found: set[str] = set()
         self._changes_before: dict[int, int] = {}
@@ -165,7 +169,7 @@ class Bypasses:
             )
 
     def _report(self, frame: FrameType, gap: str, what: str, advice: str = _DECLARE_CLIENT) -> None:
-        if what in self._found or run_of_thread() is None:
+        if what in self._found or not self._is_in_saga():
             return
         site = self._site(frame)
         if site is None and _current_work() is not None:

@@ -149,6 +149,9 @@ class Backend(ABC):
         It is called after `close`. `earlier` is what the previous call has returned, or None.
         """
 
+    def end_set_up(self) -> None:  # noqa: B027  # optional
+        """Note that a set-up has run, which may have replaced the whole database."""
+
     def uninstall(self) -> None:  # noqa: B027  # optional
         """Remove whatever stays in the database between runs."""
 

@@ -44,7 +44,8 @@ _SQLALCHEMY: Final = "sqlalchemy.orm.session"
 class Databases:
     """The databases of a world. While it is entered, and if there are any, their drivers are intercepted.
 
-    `is_shared` says that two consecutive runs used the same database.
+    `is_shared` says that two consecutive runs used the same database. `has_commits` says for each database
+    whether any fault-free run has committed to it, and is empty before the first.
     """
 
     def __init__(
@@ -52,6 +53,7 @@ class Databases:
     ) -> None:
         self.all = [system for system in world.systems.values() if isinstance(system, Database)]
         self.is_shared = False
+        self.has_commits: dict[str, bool] = {}
         self.note = note
         self._gate = gate
         self._stack = ExitStack()
@@ -152,14 +154,35 @@ class Databases:
             }
             if database.backends:
                 database.spec.validate(tables)
-            if not any(
-                isinstance(one, Applied) and one.effect.system == database.name for one in gate.world.log
-            ):
-                self.note(
-                    f"without any fault, the saga commits nothing to the database {database.name!r}. "
-                    "Check that it is the one that the saga uses",
-                    "unused databases",
-                )
+            effects = (event.effect for event in gate.world.log if isinstance(event, Applied))
+            has_commits = any(effect.system == database.name for effect in effects)
+            self.record_use(database.name, has_commits=has_commits)
+
+    def record_use(self, name: str, *, has_commits: bool) -> None:
+        """Note whether a fault-free run has committed to a database. One script may well only read."""
+        self.has_commits[name] = has_commits or self.has_commits.get(name, False)
+
+    def unused(self) -> list[str]:
+        """Return a note for each database to which no fault-free run has committed so far."""
+        return [
+            f"without any fault, the saga commits nothing to the database {name!r}. "
+            "Check that it is the one that the saga uses"
+            for name, has_commits in self.has_commits.items()
+            if not has_commits
+        ]
+
+    @contextmanager
+    def setting_up(self) -> Iterator[None]:
+        """Enclose a set-up that runs inside the first process of a saga."""
+        for database in self.all:
+            database.is_setting_up = True
+        try:
+            yield
+        finally:
+            for database in self.all:
+                database.is_setting_up = False
+            for _, backend in self._backends():
+                backend.end_set_up()
 
     def end_process(self) -> None:
         """Roll back what a process has left open, as the database does when a connection is lost."""

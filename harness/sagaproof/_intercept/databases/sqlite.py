@@ -323,6 +323,8 @@ class _Connection(Watched):
     # Changed rows
 
     def _watch(self, sql: str) -> None:
+        if self.database.is_setting_up:  # nothing reads these changes, and there may be very many
+            return
         connection = self.connection
         if not self._is_prepared:
             connection.create_function("sagaproof_values", -1, self._add_values)

@@ -162,6 +162,10 @@ class SqliteBackend(Backend):
         self._catalogue = None
         self.version += 1
 
+    def end_set_up(self) -> None:
+        """Read the schema again when it is needed, since a file may have been copied over the database."""
+        self.forget_schema()
+
     def table(self, connection: sqlite3.Connection, name: str) -> SqliteTable:
         """Describe a table."""
         columns, key = self.schema(connection)[name]

@@ -33,6 +33,7 @@ class Database(System):
         self.backends: list[Backend] | None = None
         """None outside the body of a test. Without a target, there is one for each database written to."""
         self.before_run: Callable[[], None] = lambda: None
+        self.is_setting_up = False
         self.normalizer = Normalizer()
         commit = database_commit(spec.name)
         self._declared = {COMMIT: Declared(commit, dict, "", 200, {}, frozenset(), takes_if_match=False)}
