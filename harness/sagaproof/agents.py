@@ -24,6 +24,7 @@ from collections.abc import Callable
 from typing import Any
 
 from sagaproof._drivers.frameworks.factory import Factory, Output
+from sagaproof.errors import UsageError
 
 __all__ = ["langgraph", "mcp", "openai_agents", "pydantic_ai"]
 
@@ -43,6 +44,13 @@ def openai_agents(factory: Callable[..., Any], *, output: Output | None = None) 
     return Factory("openai_agents", factory, output)
 
 
-def mcp(server_factory: Callable[..., Any]) -> Factory:
-    """Call the tools of the MCP server that `server_factory` returns. The factory may take the world."""
-    return Factory("mcp", server_factory)
+def mcp(server_factory: object) -> Factory:
+    """Call the tools of an MCP server, or of the one that a function returns, which may take the world."""
+    if callable(server_factory):
+        return Factory("mcp", server_factory)
+    if not hasattr(server_factory, "run"):  # every kind of server has it, so nothing is imported here
+        raise UsageError(
+            f"agents.mcp() was given {server_factory!r}, which is not an MCP server",
+            advice="Pass the server, or a function that returns it.",
+        )
+    return Factory("mcp", lambda: server_factory)

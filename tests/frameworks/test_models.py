@@ -526,6 +526,15 @@ def test_mcp_lifespan_encloses_all_calls():
     assert seen == ["start", "stop"]
 
 
+def test_mcp_server_may_be_given_without_a_factory():
+    agent = agents.mcp(server([credit, mail]))
+    for _ in range(2):
+        history = run(agent, CREDIT, NOTE, plan="mail.send.1=crash-before", recover=agent)
+        assert applied(history) == ["billing.issue_credit", "billing.issue_credit", "mail.send"]
+    with pytest.raises(UsageError, match=r"'server\.py', which is not an MCP server"):
+        agents.mcp("server.py")
+
+
 def test_tracing_is_off_during_a_run(monkeypatch):
     monkeypatch.setattr("langsmith._internal._context._GLOBAL_TRACING_ENABLED", True)
     seen = []
