@@ -224,6 +224,15 @@ class CampaignOptions:
         page="#delivery",
         kw_only=True,
     )
+    accept: tuple[tuple[str, str], ...] = option(
+        (),
+        "",
+        "Problems that do not fail the test, by id, with reasons.",
+        sources=_NO_FLAG,
+        accepts=dict[str, str],
+        page="problems.md#accepting-a-problem",
+        kw_only=True,
+    )
 
 
 class ExploreOptions(TypedDict, total=False):
@@ -249,6 +258,7 @@ class ExploreOptions(TypedDict, total=False):
     best_effort: Sequence[str] | None
     fail_fast: bool | None
     delivery: Mapping[str, str] | None
+    accept: Mapping[str, str] | None
 
 
 CAMPAIGN_OPTIONS: Final[tuple[Option, ...]] = tuple(

@@ -42,6 +42,7 @@ def test_settings_keeps_the_order_of_its_released_fields():
 @pytest.mark.parametrize("name", ["run", "replay", "report"])
 def test_a_command_has_its_options(name):
     flags = {flag for one in typer.main.get_command(app).commands[name].params for flag in one.opts}
+    flags.discard("--accept")  # saves the expected findings; the option `accept` has no flag
     assert flags & {one.flag for one in OPTIONS.values()} == {one.flag for one in options_for(name)}
 
 

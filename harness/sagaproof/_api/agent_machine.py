@@ -106,6 +106,7 @@ class AgentMachine(AgentRules):
         independent: Steps whose compensations may run in any order, as in `@explore`.
         checks: Custom checks, in addition to the built-in ones.
         skip_checks: Built-in checks to omit, each with a reason.
+        accept: Problems that neither fail nor stop the machine, by id, each with a reason.
         attempts: The expected number of attempts of a call, as in `@explore`.
         when: Restricts faults to some calls, as in `@explore`.
         sometimes: Custom sometimes properties, as in `@explore`.
@@ -132,6 +133,7 @@ class AgentMachine(AgentRules):
     independent: ClassVar[Sequence[str | tuple[str, str]]] = ()
     checks: ClassVar[Sequence[Check]] = ()
     skip_checks: ClassVar[Mapping[str, str]] = {}
+    accept: ClassVar[Mapping[str, str]] = {}
     attempts: ClassVar[Mapping[str, int]] = {}
     when: ClassVar[Mapping[str, Callable[[Called], bool]]] = {}
     sometimes: ClassVar[Sequence[Sometimes]] = ()

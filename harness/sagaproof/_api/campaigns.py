@@ -149,8 +149,8 @@ def _parse_plan(text: str, world: WorldHandle) -> Plan:
 def explore_directly(exploration: Exploration, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
     """Explore a test that is called as a plain function. Raises `CampaignFailed` unless it is clean."""
     campaign = campaign_of_call(exploration, args, kwargs)
-    if campaign.status.exit_code:
-        raise CampaignFailed(failure_text(build_scenario(Outcome(campaign))), campaign)
+    if campaign.status.exit_code and (part := build_scenario(Outcome(campaign))).exit_code:
+        raise CampaignFailed(failure_text(part), campaign)
 
 
 def campaign_of_call(

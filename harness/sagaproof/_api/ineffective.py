@@ -14,6 +14,7 @@ from sagaproof._api.explored_test import Exploration
 from sagaproof._api.options import ProjectOptions
 from sagaproof._checks.builtin.retry_budgets import RetryBudgets
 from sagaproof._checks.campaign_check import Check
+from sagaproof._checks.mistakes import Mistake
 from sagaproof._model.operation import Operation
 from sagaproof._search.subject import Pattern
 from sagaproof.errors import UsageError, suggest
@@ -31,6 +32,13 @@ def require_effective_settings(
             "crash='real' has no effect, because no crash is injected",
             where=exploration.name,
             advice="Pass recover= or redeliver= to enable crashes, or remove it.",
+        )
+    problems = {*map(str, Mistake), *(check.slug for check in exploration.checks)}
+    for problem in sorted(own.accepted_ids - problems):
+        raise UsageError(
+            f"accept= names {problem!r}, which is not the id of a problem",
+            where=exploration.name,
+            advice=suggest(problem, problems),
         )
     if not exploration.attempts:
         return

@@ -58,6 +58,10 @@ def exploration_of_machine(machine: Any, base: type) -> Exploration:
         name: getattr(machine, name) for name in ARGUMENTS if name in declared and hasattr(base, name)
     }
     options = {name: value for name, value in machine.options.items() if name != "promote"}
+    if "accept" in declared and not callable(machine.accept):  # it may be a rule of that name
+        if "accept" in options:
+            raise UsageError("accept is set twice", where=where, advice="Remove it from options.")
+        options["accept"] = machine.accept
     parsed = parse_arguments(arguments, options, where)
     if not _is_list(machine.world_invariants):
         raise UsageError(

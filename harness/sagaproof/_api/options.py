@@ -87,11 +87,11 @@ def read_project_options(folder: Path) -> ProjectOptions:
 
 
 def merge_settings(layers: Iterable[Options | ProjectOptions], *, base: Settings | None = None) -> Settings:
-    """Apply layers of options to `base`. Later layers win, but `exclude` and `delivery` accumulate."""
+    """Apply layers of options to `base`. Later layers win, but the mappings among them accumulate."""
     base = Settings() if base is None else base
     values: dict[str, Any] = {}
     exclude = list(base.exclude)
-    delivery = dict(base.delivery)
+    delivery, accept = dict(base.delivery), dict(base.accept)
     for layer in layers:
         for option in CAMPAIGN_OPTIONS:
             if (value := getattr(layer, option.name, None)) is not None:
@@ -100,7 +100,13 @@ def merge_settings(layers: Iterable[Options | ProjectOptions], *, base: Settings
         # The first glob that matches applies, so those of a later layer go first.
         given = values.pop("delivery", {})
         delivery = given | {pattern: value for pattern, value in delivery.items() if pattern not in given}
-    return replace(base, **values, exclude=tuple(exclude), delivery=tuple(delivery.items()))
+        accept |= values.pop("accept", {})
+    values |= {
+        "exclude": tuple(exclude),
+        "delivery": tuple(delivery.items()),
+        "accept": tuple(accept.items()),
+    }
+    return replace(base, **values)
 
 
 def override(settings: Settings, own: Settings) -> Settings:

@@ -5,7 +5,16 @@ from __future__ import annotations
 from enum import Enum, StrEnum
 from typing import Final, Literal, NamedTuple, TypeAlias
 
-__all__ = ["SEVERITIES", "Mistake", "Severity", "harm_order", "severity_of", "severity_text", "title_of"]
+__all__ = [
+    "SEVERITIES",
+    "Mistake",
+    "Severity",
+    "harm_order",
+    "ids_of",
+    "severity_of",
+    "severity_text",
+    "title_of",
+]
 
 Severity: TypeAlias = Literal["critical", "high", "medium", "low"]
 SEVERITIES: Final[tuple[Severity, ...]] = ("critical", "high", "medium", "low")
@@ -63,6 +72,7 @@ class Mistake(StrEnum):
     UNRECORDED_CALL = "unrecorded-call"
     FALSE_FAILURE = "false-failure"
     WRITE_AFTER_FAILURE = "write-after-failure"
+    NO_ROLLBACK = "no-rollback"
 
 
 class _Harm(Enum):
@@ -82,6 +92,7 @@ _EFFECT, _SILENCE, _REPORT, _CONDUCT = _Harm.EFFECT, _Harm.SILENCE, _Harm.REPORT
 _ENTRIES: Final[dict[str, _Entry]] = {
     mistake: _Entry(harm, title)
     for mistake, harm, title in (
+        (_M.NO_ROLLBACK, _EFFECT, "the model may give up, and nothing is undone"),
         (_M.SILENT_COMPENSATION_FAILURE, _EFFECT, "the compensation of {} can fail unnoticed"),
         (_M.COMPENSATION_AFTER_PIVOT, _EFFECT, "{} is irreversible, but the saga compensates after it"),
         (_M.WRONG_ORDER, _REPORT, "{} is compensated before a later step"),
@@ -134,11 +145,20 @@ _ENTRIES: Final[dict[str, _Entry]] = {
     )
 }  # fmt: skip
 _OF_THE_ROLLBACK: Final = frozenset(
-    {_M.SILENT_COMPENSATION_FAILURE, _M.COMPENSATION_AFTER_PIVOT, _M.WRONG_ORDER}
+    {_M.NO_ROLLBACK, _M.SILENT_COMPENSATION_FAILURE, _M.COMPENSATION_AFTER_PIVOT, _M.WRONG_ORDER}
 )
 """Mistakes in the rollback itself. The fixes of most other problems rely on it, so these are listed first."""
 
+_FORMER_IDS: Final[dict[str, tuple[str, ...]]] = {
+    _M.NO_ROLLBACK: (_M.MISSING_COMPENSATION, _M.MISSING_ESCALATION, _M.ROWS_LEFT),
+}
+
 _ORDER: Final = {mistake: position for position, mistake in enumerate(_ENTRIES)}
+
+
+def ids_of(mistake: str) -> tuple[str, ...]:
+    """Return the ids under which a baseline may list a mistake: its own, and those it was split from."""
+    return (mistake, *_FORMER_IDS.get(mistake, ()))
 
 
 def severity_of(mistake: str, *, is_costly: bool) -> Severity:

@@ -50,7 +50,7 @@ class Trial:
         history: The run.
         verdicts: The results of the checks.
         causes: The cause of each violation, in the same order.
-        problems: The slug and the cause of each kind of problem that the baseline does not accept, the most
+        problems: The slug and the cause of each kind of problem that is not accepted, the most
             harmful first.
     """
 
@@ -126,7 +126,8 @@ class Trials:
             zip(verdicts.violations, causes, strict=True),
             key=lambda pair: harm_order(pair[1].mistake, pair[1].severity(history.operations)),
         ):
-            if not any(known.covers(cause.mistake, cause.operation) for known in self.settings.accepted):
+            is_known = any(known.covers(cause.mistake, cause.operation) for known in self.settings.accepted)
+            if not is_known and cause.mistake not in self.settings.accepted_ids:
                 problems.setdefault(Kind(str(cause.mistake)), (slug, cause))
         return Trial(history.script, history.plan, history, verdicts, causes, problems)
 
@@ -239,7 +240,7 @@ class Found(AssertionError):
 
 
 def kind_of(trial: Trial) -> Kind | None:
-    """Return the most harmful problem of a trial, if it has one that the baseline does not accept."""
+    """Return the most harmful problem of a trial, if it has one that is not accepted."""
     return next(iter(trial.problems), None)
 
 

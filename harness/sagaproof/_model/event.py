@@ -239,7 +239,10 @@ class Woke(NamedTuple):
 
 
 class ToolRequested(NamedTuple):
-    """The agent made tool call number `step` of its script, counted from 1, perhaps `after_end`."""
+    """The agent made tool call number `step` of its script, counted from 1, perhaps `after_end`.
+
+    It `can_roll_back` if it has a `give_up`: the method of a dispatcher, or a tool that the model is offered.
+    """
 
     at: float
     step: int
@@ -247,6 +250,7 @@ class ToolRequested(NamedTuple):
     args: Record
     call_id: str
     after_end: bool = False
+    can_roll_back: bool = True
 
 
 class ToolReturned(NamedTuple):

@@ -17,7 +17,7 @@ from sagaproof._report.json_file import from_json
 from sagaproof._report.problems import problems_of
 from sagaproof._report.schema import CodePart, GatePart, Report, ScenarioPart
 from sagaproof._report.text.card import replay_lines
-from sagaproof._report.text.lines import level_line, sometimes_lines, warning_lines
+from sagaproof._report.text.lines import accepted_lines, level_line, sometimes_lines, warning_lines
 from sagaproof._report.text.undo_coverage import code_lines
 
 __all__ = ["CampaignSummary", "ReportFolder", "SessionReport", "summarize_campaign", "summary_lines"]
@@ -148,7 +148,8 @@ def summarize_campaign(part: ScenarioPart, line: str, whole: str = "") -> Campai
         "runs": part.runs,
         "problems": len(problems_of(part)),
         "notes": list(part.notes),
-        "warnings": warning_lines(part),
+        # The message of a failed test lists its accepted problems itself.
+        "warnings": [*(() if part.exit_code else accepted_lines(part)), *warning_lines(part)],
         "level": level_line(part),
         "gaps": list(part.unchecked),
         "calls": [] if part.replayed is None or part.findings else replay_lines(part.replayed),

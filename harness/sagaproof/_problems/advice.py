@@ -11,7 +11,7 @@ from sagaproof._checks.fate.window import takes_key
 from sagaproof._checks.mistakes import Mistake
 from sagaproof._model.fault import CALLABLE
 from sagaproof._model.operation import EffectClass, Operation
-from sagaproof._problems.cause import Cause, Conduct
+from sagaproof._problems.cause import Cause, Conduct, Order
 
 Operations: TypeAlias = Mapping[str, Operation]
 
@@ -21,6 +21,10 @@ OPERATIONS: Final = "{operations}"
 _SENTENCE_END: Final = re.compile(r"(?<=\.) (?=[A-Z])")
 _M = Mistake
 _GENERAL: Final[dict[str, str]] = {
+    _M.NO_ROLLBACK: """
+        Offer the model a give_up tool that compensates its calls, and compensate if the run raises. An
+        adapter (sagaproof.saga.langgraph, .pydantic_ai, .openai_agents or .mcp) does both. Without one, call
+        the tools through sagaproof.saga.Runtime, or compensate in your entry function.""",
     _M.SILENT_COMPENSATION_FAILURE: """
         Do not discard the error of {operations}, and do not report a clean rollback after it. {report}""",
     _M.COMPENSATION_AFTER_PIVOT: """
@@ -177,7 +181,23 @@ _NO_KEY: Final[dict[Repeat | None, str]] = {
 """How to avoid a duplicate without a key, by who repeats the request."""
 
 
-def advice_for(cause: Cause, operations: Operations, level: str) -> tuple[str, ...]:
+_WHEN_TO_COMPENSATE: Final = {
+    Order.SAGA: "a later step fails",
+    Order.TOOL: "its tool fails halfway",
+    Order.MODEL: "the agent gives up",
+}
+_WITHOUT_COMPENSATION: Final = {
+    Order.SAGA: "make this step the last one",
+    Order.TOOL: "make it the last call of its tool",
+    Order.MODEL: "escalate with its id when the agent gives up",
+}
+
+_IN_EXPLORE: Final = re.compile(r"(delivery|best_effort)=([\[{].*?[\]}])( or \S+)? (?:to|in) @explore")
+
+
+def advice_for(
+    cause: Cause, operations: Operations, level: str, *, is_machine: bool = False
+) -> tuple[str, ...]:
     """Return the sentences of the fix for a cause, with `OPERATIONS` in place of its operation.
 
     `level` decides what is enough to report a failure. A custom check has no advice.
@@ -188,6 +208,8 @@ def advice_for(cause: Cause, operations: Operations, level: str) -> tuple[str, .
         text = " ".join(specific(operation, operations, cause.conduct))
     report = "" if cause.conduct.reported else _how_to_report(operations, level)
     text = " ".join(text.replace("{report}", report).split())
+    if is_machine:
+        text = _IN_EXPLORE.sub(r'"\1": \2\3 in the options of the machine', text)
     return tuple(filter(None, _SENTENCE_END.split(text)))
 
 
@@ -252,6 +274,18 @@ def _unknown_outcome(operation: Operation, _operations: Operations, conduct: Con
     yield "{report}"
 
 
+def _compensation_after_pivot(
+    _operation: Operation, _operations: Operations, conduct: Conduct
+) -> Iterator[str]:
+    if conduct.order is Order.SAGA:
+        yield _GENERAL[_M.COMPENSATION_AFTER_PIVOT]
+        return
+    if conduct.order is Order.TOOL:
+        yield "Within its tool, call {operations} after the other calls that can fail."
+    yield """The model may give up after {operations}: from then on, compensate nothing, and escalate with
+        each effect that is in place, as sagaproof.saga does for a tool with effect="irreversible"."""
+
+
 def _shares_route(one: Operation, other: Operation) -> bool:
     return one.vendor is not None and other.vendor is not None and one.vendor.route == other.vendor.route
 
@@ -262,21 +296,24 @@ def _missing_compensation(operation: Operation, operations: Operations, conduct:
         for other in sorted(operations.values(), key=lambda one: _shares_route(one, operation))
         if other.system == operation.system and operation.name in other.undoes
     ]
+    when, otherwise = _WHEN_TO_COMPENSATE[conduct.order], _WITHOUT_COMPENSATION[conduct.order]
     if operation.restores is not None:
-        yield "If a later step fails, restore the previous value of {operations}."
+        yield f"If {when}, restore the previous value of {OPERATIONS}."
     elif undos:
-        yield f"If a later step fails, compensate {operation.full} by passing its id to {undos[0]}."
+        yield f"If {when}, compensate {operation.full} by passing its id to {undos[0]}."
     elif operation.vendor is not None:
-        yield f"{operation.vendor.name} cannot take {OPERATIONS} back, so make this step the last one."
+        yield f"{operation.vendor.name} cannot take {OPERATIONS} back, so {otherwise}."
     else:
-        yield """No compensation is declared for {operations}. If the service has one, call it when a later
-            step fails, and declare it with undo=. Otherwise make this step the last one."""
+        yield f"""No compensation is declared for {OPERATIONS}. If the service has one, call it when {when},
+            and declare it with undo=. Otherwise {otherwise}."""
     if conduct.returned:
         yield "If the saga may succeed without the step that failed, list that step in best_effort=."
 
 
 def _ignored_failure(operation: Operation, _operations: Operations, conduct: Conduct) -> Iterator[str]:
     retry = "" if conduct.retried else "retry, or "
+    if conduct.order is not Order.SAGA:
+        yield "Let the tool report a failure of {operations} to the model, and never report success after it."
     yield f"After a failure of {OPERATIONS}, {retry}compensate the earlier steps and report the failure."
     if operation.writes and not operation.is_commit:
         yield """If the saga may succeed anyway, pass best_effort=["{operations}"] to @explore."""
@@ -300,6 +337,7 @@ _SPECIFIC: Final[dict[str, Callable[[Operation, Operations, Conduct], Iterator[s
     _M.DOUBLE_COMPENSATION: _double_compensation,
     _M.UNKNOWN_OUTCOME: _unknown_outcome,
     _M.MISSING_COMPENSATION: _missing_compensation,
+    _M.COMPENSATION_AFTER_PIVOT: _compensation_after_pivot,
     _M.IGNORED_FAILURE: _ignored_failure,
     _M.REDELIVERY: _redelivery,
 }

@@ -3,11 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from enum import Enum, auto
 from typing import NamedTuple
 
 from sagaproof._checks.fate.record import Repeat
 from sagaproof._checks.mistakes import Severity, severity_of
 from sagaproof._model.operation import EffectClass, Operation
+
+
+class Order(Enum):
+    """Who puts calls in their order. A fix can change any order but the model's."""
+
+    SAGA = auto()
+    TOOL = auto()  # one tool call of an agent makes both the call and a later one that fails
+    MODEL = auto()
 
 
 class Conduct(NamedTuple):
@@ -22,6 +31,7 @@ class Conduct(NamedTuple):
         crashed: Whether the process crashed.
         skipped: Whether the saga completed without the call.
         released_marker: Whether it released a marker while the outcome of the call was unknown.
+        order: Who decides that the call comes before the failure.
     """
 
     repeat: Repeat | None = None
@@ -32,6 +42,7 @@ class Conduct(NamedTuple):
     crashed: bool = False
     skipped: bool = False
     released_marker: bool = False
+    order: Order = Order.SAGA
 
 
 class Cause(NamedTuple):

@@ -12,6 +12,7 @@ from collections import Counter
 from collections.abc import Mapping
 from typing import Final
 
+from sagaproof._checks.analysis.agent_steps import step_of, steps_of
 from sagaproof._checks.analysis.compensations import undos_for
 from sagaproof._checks.analysis.crash import crash_after
 from sagaproof._checks.analysis.responses import POOR
@@ -32,7 +33,7 @@ from sagaproof._model.history import Call, History, cached
 from sagaproof._model.interleaving import DEADLOCK, is_preempted
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
-from sagaproof._problems.cause import Cause, Conduct
+from sagaproof._problems.cause import Cause, Conduct, Order
 
 _LOOKS_SUCCESSFUL: Final = frozenset({Observed.SOFT, Observed.ACCEPTED})
 _UNUSABLE: Final = frozenset({Observed.GARBAGE, Observed.EMPTY, *POOR, *_LOOKS_SUCCESSFUL})
@@ -53,6 +54,7 @@ _NOTHING_REPORTED: Final = (
     Mistake.SILENT_COMPENSATION_FAILURE,
     Mistake.UNKNOWN_OUTCOME,
 )
+_ALSO_ABOUT_LEFTOVERS: Final = frozenset({Mistake.ROWS_LEFT, Mistake.UNHANDLED_CANCELLATION})
 _MONEY: Final = re.compile(r"amount|price|total|cents|currency", re.IGNORECASE)
 
 
@@ -90,9 +92,11 @@ class _Diagnosis:
         call = self._call_of(slug)
         if slug not in TRAITS:
             return self._cause(slug, call)
-        if self._disruption is not None:
-            return self._disruption
         mistake = TRAITS[slug].mistake
+        is_about_leftovers = TRAITS[slug].shows == "leftover" or mistake in _ALSO_ABOUT_LEFTOVERS
+        no_rollback = self._no_rollback(mistake) if is_about_leftovers else None
+        if cause := no_rollback or self._disruption:
+            return cause
         if TRAITS[slug].shows == "conduct":
             return self._conduct(mistake, call)
         if mistake is Mistake.ROWS_LEFT:
@@ -100,6 +104,19 @@ class _Diagnosis:
         if mistake is Mistake.SILENT_COMPENSATION_FAILURE and call is not None:
             return self._compensation_past_pivot() or self._failed_compensation(call)
         return self._damage or self._cause(mistake, call)
+
+    def _no_rollback(self, mistake: Mistake) -> Cause | None:
+        """Blame the lack of a rollback, if that explains all that a check of leftovers objects to.
+
+        It explains no other check, so that a user who accepts it still learns of every other mistake.
+        """
+        steps, rows = (*self._fates.left, *self._fates.traces), self._fates.rows
+        fates = rows if mistake is Mistake.ROWS_LEFT else steps or rows
+        unwanted = self._policy.refused(fates) or fates
+        if not unwanted or not all(fate.is_abandoned for fate in unwanted):
+            return None
+        cause = self._cause(Mistake.NO_ROLLBACK, self._history.calls[unwanted[0].effect.call])
+        return cause._replace(unless=(), conduct=Conduct())
 
     def _conduct(self, mistake: Mistake, call: Call | None) -> Cause:
         if call is None:
@@ -119,7 +136,11 @@ class _Diagnosis:
         if history.claim is Claim.COMPLETED:
             mistake = Mistake.FORGOTTEN_AFTER_CRASH if history.restarted else Mistake.FALSE_OUTCOME
             return self._damage or self._lost_work() or self._cause(mistake, call)
-        fate = next((fate for fate in self._fates.rows if call and fate.effect.call == call.index), None)
+        rows = self._fates.rows
+        fate = next((fate for fate in rows if call and fate.effect.call == call.index), None)
+        if fate is not None and fate.is_abandoned:  # the check names the first row, but another is to blame
+            fate = next(other for other in self._policy.refused(rows) if not other.is_abandoned)
+            call = history.calls[fate.effect.call]
         if fate is None or call is None or fate.cause is None:
             return self._cause(Mistake.ROWS_LEFT, call)
         if fate.reason is Reason.UNDO_FAILED and fate.cause.operation.is_commit:
@@ -230,9 +251,26 @@ class _Diagnosis:
             reported=self._is_reported(),
             returned=history.ending.is_implied and history.claim is Claim.RAISED,
             crashed=history.restarted,
+            order=self._order_at(forward),
         )
         unless, has_amount = tuple(map(str, unless)), _has_amount(forward.first.args)
         return Cause(str(mistake), operation.full, call.first.site, step, unless, conduct, has_amount)
+
+    def _order_at(self, call: Call) -> Order:
+        """Return who decides what follows a call."""
+        steps = steps_of(self._history) if self._history.asked_at else []
+        step = step_of(steps, call)
+        if step is None:
+            return Order.SAGA
+        later = self._history.calls[call.index + 1 :]
+        has_failed_inside = any(not other.ok and step_of(steps, other) is step for other in later)
+        is_cut_short = step.tellings[-1].outcome != "ok" and len(step.calls) < self._usual_writes(step.name)
+        return Order.TOOL if has_failed_inside or is_cut_short else Order.MODEL
+
+    def _usual_writes(self, step_name: str) -> int:
+        """Return the number of writes that a tool call makes without a fault."""
+        usual = steps_of(self._history.twin or self._history)
+        return next((len(step.calls) for step in usual if step.name == step_name), 0)
 
     def _is_reported(self) -> bool:
         """Return whether the saga did say what it left in place, so that saying more would not help."""
@@ -249,6 +287,8 @@ class _Diagnosis:
 
     def _proven(self, shows: str) -> Cause | None:
         slugs = [slug for slug in self._violations if slug in TRAITS and TRAITS[slug].shows == shows]
+        if self._no_rollback(Mistake.UNHANDLED_CANCELLATION):
+            slugs = [slug for slug in slugs if slug not in self._showing(Mistake.UNHANDLED_CANCELLATION)]
         slug = min(slugs, key=lambda slug: TRAITS[slug].rank, default=None)
         return None if slug is None else self._cause(TRAITS[slug].mistake, self._call_of(slug))
 
@@ -272,7 +312,9 @@ class _Diagnosis:
             return None
         if history.undo_calls and all(undo.ok for undo in history.undo_calls):
             return None  # it did handle the cancellation, so its mistake is another
-        left = self._policy.refused(self._fates.left)
+        if self._no_rollback(Mistake.UNHANDLED_CANCELLATION):
+            return None  # it would do nothing after any other failure either
+        left = [fate for fate in self._policy.refused(self._fates.left) if not fate.is_abandoned]
         if not left:
             return self._cause(Mistake.UNHANDLED_CANCELLATION, history.calls[-1] if history.calls else None)
         # If the saga leaves this effect after any error, catching one more is not the fix.
@@ -410,7 +452,9 @@ class _Diagnosis:
         is_denied = self._history.claim in {Claim.COMPENSATED, Claim.REFUSED}
         is_accepted = self._policy.may_deny if is_denied else self._policy.accepts
         for fates in (self._fates.left, self._fates.traces):
-            causes = [self._why_left(fate) for fate in fates if not is_accepted(fate)]
+            causes = [
+                self._why_left(fate) for fate in fates if not is_accepted(fate) and not fate.is_abandoned
+            ]
             if causes:
                 return min(causes, key=lambda cause: cause.mistake != Mistake.MISSING_COMPENSATION)
         return None

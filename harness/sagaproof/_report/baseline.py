@@ -8,7 +8,7 @@ from difflib import get_close_matches
 from fnmatch import fnmatchcase
 from typing import Any, NamedTuple
 
-from sagaproof._checks.mistakes import Mistake
+from sagaproof._checks.mistakes import Mistake, ids_of
 from sagaproof._model.plan import Plan
 from sagaproof._report.findings import exit_code, finding_key
 from sagaproof._report.problems import problems_of, reason_of_findings
@@ -16,7 +16,7 @@ from sagaproof._report.schema import FindingPart, GatePart, ProblemPart, Report,
 from sagaproof._search.levels import is_at_least
 from sagaproof.errors import PlanError
 
-__all__ = ["Known", "apply_baseline", "still_needed"]
+__all__ = ["Known", "apply_baseline", "mark_accepted", "still_needed"]
 
 _NAMING = ("scenario", "plan", "where", "claim")
 
@@ -57,18 +57,17 @@ class Known(NamedTuple):
             and (self.plan is None or _canonical(self.plan) == finding.plan)
         )
 
-    def accepts(self, problem: ProblemPart, name: str) -> bool:
-        """Return whether the entry matches a problem of the scenario `name`, at all its locations."""
-        is_elsewhere = self.operations is not None and any(
-            one.operation not in self.operations for one in problem.locations
-        )
-        return self.problem == problem.id and self.covers(name) and not is_elsewhere
+    def lists(self, operation: str) -> bool:
+        """Return whether the entry accepts its problem at an operation."""
+        return self.operations is None or operation in self.operations
 
     def is_found_in(self, scenario: ScenarioPart) -> bool:
         """Return whether a scenario has the problem, even at other locations, or a matching finding."""
         if self.problem is None:
             return any(self.fits(finding, scenario.name) for finding in scenario.findings)
-        return self.covers(scenario.name) and any(one.id == self.problem for one in problems_of(scenario))
+        return self.covers(scenario.name) and any(
+            self.problem in ids_of(problem.id) for problem in problems_of(scenario)
+        )
 
     def __str__(self) -> str:
         named = (f"{key} {value!r}" for key, value in self._asdict().items() if value and key in _NAMING)
@@ -110,13 +109,30 @@ def _is_obsolete(known: Known, scenarios: tuple[ScenarioPart, ...], today: date)
     return bool(about) and all(_is_exhaustive(part, known) for part in about)
 
 
+def mark_accepted(scenario: ScenarioPart) -> ScenarioPart:
+    """Mark the problems that the test itself accepts as known."""
+    has_any = scenario.settings is not None and scenario.settings.accept
+    return _mark_known(scenario, [], date.min) if has_any else scenario
+
+
+def _reason_for(problem: ProblemPart, scenario: ScenarioPart, valid: list[Known]) -> str | None:
+    """Return why the test or the baseline accepts a problem at all its locations, or None."""
+    accepted = {} if scenario.settings is None else dict(scenario.settings.accept)
+    if problem.id in accepted:
+        return accepted[problem.id]
+    # A problem that was split from several others may be listed in an entry for each of them.
+    entries = [
+        entry for entry in valid if entry.problem in ids_of(problem.id) and entry.covers(scenario.name)
+    ]
+    is_listed = all(any(entry.lists(place.operation) for entry in entries) for place in problem.locations)
+    entries.sort(key=lambda entry: entry.problem != problem.id)
+    return entries[0].reason if entries and is_listed else None
+
+
 def _mark_known(scenario: ScenarioPart, known: list[Known], today: date) -> ScenarioPart:
     """Mark a finding whose problems are all accepted, and a problem whose findings all are."""
     valid = [one for one in known if one.expires >= today]
-    reasons = [
-        (problem, next((one.reason for one in valid if one.accepts(problem, scenario.name)), None))
-        for problem in problems_of(scenario)
-    ]
+    reasons = [(problem, _reason_for(problem, scenario, valid)) for problem in problems_of(scenario)]
     findings = tuple(
         _with_reason(finding, scenario.name, valid, [why for one, why in reasons if key in one.findings])
         for finding, key in zip(scenario.findings, map(finding_key, scenario.findings), strict=True)

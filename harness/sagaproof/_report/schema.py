@@ -507,6 +507,7 @@ class SettingsPart(Part):
     level: Literal["basic", "standard", "strict"] = "strict"
     best_effort: tuple[str, ...] = ()
     delivery: tuple[tuple[str, str], ...] = ()
+    accept: tuple[tuple[str, str], ...] = ()
 
 
 class ShardPart(Part):

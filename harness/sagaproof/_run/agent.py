@@ -11,7 +11,7 @@ from collections.abc import Generator, Iterator, Sequence
 from dataclasses import replace
 from typing import Any, Final, Self
 
-from sagaproof._drivers.frameworks.messages import OfferedTool
+from sagaproof._drivers.frameworks.messages import GIVE_UP, OfferedTool
 from sagaproof._inject.live import Progress
 from sagaproof._inject.logical_calls import RequestedCall
 from sagaproof._intercept.world_handle import WorldHandle
@@ -172,8 +172,11 @@ class Agent:
             yield []
         self._first = len(self._answers)
         self._answers += [_FAILED] * len(calls)
+        has_give_up = self.offered is None or any(tool.name == GIVE_UP for tool in self.offered)
         for step, call in enumerate(calls, start=self._first + 1):
-            self._log(ToolRequested(self._now, step, call.tool, call.args, call.call_id, after_end))
+            self._log(
+                ToolRequested(self._now, step, call.tool, call.args, call.call_id, after_end, has_give_up)
+            )
             self._waiting[step] = RequestedCall(call.call_id or step, call.tool, repr(call.args))
         self._world.gate.actor.calls.requested.begin(self._waiting.values())
         yield calls

@@ -117,7 +117,9 @@ class Collector:
     def add_findings(self, result: RunResult, store: ResultStore, without: Container[Cause] = ()) -> None:
         """Keep the findings of a run that no subset of its plan shows, except those of some causes."""
         for (slug, verdict), cause in zip(result.violations.items(), result.causes, strict=True):
-            if cause not in without and not store.subset_violates(result.plan, slug):
+            # A violation that the test accepts in a smaller plan must not stand in for another mistake.
+            unrelated = self.campaign.settings.accepted_ids - {cause.mistake}
+            if cause not in without and not store.subset_violates(result.plan, slug, unrelated):
                 key = FindingKey(slug, tuple(where for where, _ in result.cells), result.claim)
                 found = Finding(key, result.plan, store.script, verdict.claim, verdict.because, verdict.calls)
                 self._add_finding(found)

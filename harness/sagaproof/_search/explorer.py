@@ -173,7 +173,8 @@ class Explorer:
         for result in store.take_new(self._k - 1):
             if result.plan.faults and result.plan.has_choices:
                 continue
-            if not (skips_failing and result.violations and result.plan):
+            fails = any(cause.mistake not in self._settings.accepted_ids for cause in result.causes)
+            if not (skips_failing and fails and result.plan):
                 yield result
             elif self._settings.owns(store.script.name, result.plan):
                 self._collector.count_after_failure(result)

@@ -58,7 +58,8 @@ class FirstProblem:
 
     def offer(self, script: Script, result: RunResult) -> None:
         """Consider a run of the campaign."""
-        if self.found or self._offered.issuperset(result.causes):
+        accepted = self._worker.settings.accepted_ids
+        if self.found or all(cause in self._offered or cause.mistake in accepted for cause in result.causes):
             return
         self._offered.update(result.causes)
         with suppress(SagaproofError):

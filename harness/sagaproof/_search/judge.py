@@ -59,6 +59,7 @@ class Judge:
     ) -> None:
         self.policy = policy_of(settings)
         self.best_effort = BestEffort(settings.best_effort)
+        self._accepted = settings.accepted_ids
         checks = [
             check.under(self.policy) if isinstance(check, Builtin) else check
             for check in settings.profile.select(checks)
@@ -142,7 +143,11 @@ class Judge:
             causes = dict(own) | causes
         rest = {slug: verdict for slug, verdict in violations.items() if slug not in causes}
         causes.update(zip(rest, diagnose(self.view(history), rest, self.policy), strict=True))
-        return tuple(causes[slug] for slug in violations)
+        return tuple(self._on_its_own(causes[slug]) for slug in violations)
+
+    def _on_its_own(self, cause: Cause) -> Cause:
+        """Return a cause that is never filed under an accepted problem, which would hide it."""
+        return cause._replace(unless=tuple(other for other in cause.unless if other not in self._accepted))
 
     def applies(self, check: Check, facts: Facts) -> bool:
         """Return whether a check applies. One that raises does not."""

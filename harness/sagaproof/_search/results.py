@@ -6,7 +6,7 @@ only a slot under their parent that points to one of a few shared summaries.
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterator, Mapping, Sequence
+from collections.abc import Container, Hashable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple, TypeAlias, TypeVar
 
 from sagaproof._checks.fate.policy import Caveat
@@ -60,6 +60,11 @@ class RunResult(NamedTuple):
     causes: tuple[Cause, ...] = ()
     choices: tuple[Injection, ...] = ()
 
+    def mistake_behind(self, slug: str) -> str:
+        """Return the mistake that violated a check, or "" if the run was not diagnosed."""
+        causes = dict(zip(self.violations, self.causes, strict=False))
+        return causes[slug].mistake if slug in causes else ""
+
 
 class _Summary(NamedTuple):
     """The outcome of a run, and the point class of its last fault."""
@@ -99,7 +104,7 @@ class ResultStore:
         self._new: dict[int, list[RunResult]] = {}
         self._children: dict[Plan, _Children] = {}
         self._interned: dict[Hashable, Any] = {}
-        self._without_choices: set[tuple[str, str, str]] = set()
+        self._without_choices: dict[tuple[str, str, str], set[str]] = {}
         """The operation, fault and check of each violation by one fault alone."""
         self.inherit()
 
@@ -128,9 +133,9 @@ class ResultStore:
         self._new.setdefault(len(result.plan.faults), []).append(result)
         if len(result.plan) == len(result.plan.faults) == 1:
             [only] = result.plan
-            self._without_choices.update(
-                (only.point.operation, only.fault, slug) for slug in result.violations
-            )
+            for slug in result.violations:
+                mistakes = self._without_choices.setdefault((only.point.operation, only.fault, slug), set())
+                mistakes.add(result.mistake_behind(slug))
         if parent is not None:
             self.parents[result.plan] = parent
 
@@ -171,18 +176,19 @@ class ResultStore:
                 return StoredRun(found.claim, found.violated, cells, parent.plan)
         raise KeyError(plan)
 
-    def subset_violates(self, plan: Plan, slug: str) -> bool:
-        """Return whether a subset of the plan already violates the same check.
+    def subset_violates(self, plan: Plan, slug: str, ignored: Container[str] = ()) -> bool:
+        """Return whether a subset of the plan already violates the same check, by a mistake not `ignored`.
 
         A choice renumbers the calls after it, so the fault of such a plan may be at any call of its
         operation.
         """
-        if plan.has_choices and any(
-            (one.point.operation, one.fault, slug) in self._without_choices for one in plan
-        ):
-            return True
-        results = (self.by_plan.get(part) for part in plan.proper_subsets())
-        return any(result is not None and slug in result.violations for result in results)
+        mistakes: set[str] = set()
+        for injection in plan if plan.has_choices else ():
+            mistakes.update(self._without_choices.get((injection.point.operation, injection.fault, slug), ()))
+        for result in map(self.by_plan.get, plan.proper_subsets()):
+            if result is not None and slug in result.violations:
+                mistakes.add(result.mistake_behind(slug))
+        return any(mistake not in ignored for mistake in mistakes)
 
     def nearest_passing(self, plan: Plan, slug: str) -> Plan | None:
         """Return the most similar plan that passed the check, with more faults only as a last resort.

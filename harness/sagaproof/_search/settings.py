@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
 from _sagaproof_options import CampaignOptions
+from sagaproof._checks.mistakes import ids_of
 from sagaproof._model.event import Called
 from sagaproof._model.fault import Fault
 from sagaproof._model.fault_table import FAULTS
@@ -136,7 +137,7 @@ class Accepted(NamedTuple):
     def covers(self, problem: str, operation: str) -> bool:
         """Return whether a problem is accepted at an operation, which is "" if no call is to blame."""
         is_elsewhere = self.operations is not None and operation not in {"", *self.operations}
-        return problem == self.problem and not is_elsewhere
+        return self.problem in ids_of(problem) and not is_elsewhere
 
 
 class _LevelDurations(tuple[str, ...]):
@@ -178,6 +179,7 @@ class Settings(CampaignOptions):
         delivery: Pairs of an operation glob and "at-least-once" or "at-most-once"; the first that matches
             applies. For a write without an idempotency key, it accepts the duplicate or the loss that a
             failure between the call and its record causes. A mapping is converted.
+        accept: Pairs of a problem id and the reason why it does not fail the test. A mapping is converted.
         has_baseline: Whether a baseline is read or written, so that a failing plan may be accepted.
         overrides_level: Whether `level` is not the saga's own, so that replay commands must name it.
         accepted: The problems at which an `AgentMachine` does not stop.
@@ -201,6 +203,7 @@ class Settings(CampaignOptions):
             raise UsageError(f"statuses={self.statuses!r}", advice="Use 'representative' or 'all'.")
         self._validate_coverage()
         self._validate_declarations()
+        self._validate_accept()
         if self.workers < 1:
             raise UsageError(
                 f"workers={self.workers}",
@@ -248,6 +251,17 @@ class Settings(CampaignOptions):
                 )
         object.__setattr__(self, "delivery", tuple(delivery.items()))
 
+    def _validate_accept(self) -> None:
+        advice = 'Give each id with a reason: accept={"no-rollback": "support reviews each unfinished task"}.'
+        try:
+            accept: dict[str, object] = dict(self.accept)
+        except (TypeError, ValueError):
+            raise UsageError(f"accept={self.accept!r} is not a mapping", advice=advice) from None
+        for problem, reason in accept.items():
+            if not isinstance(reason, str) or not reason.strip():
+                raise UsageError(f"{problem!r} is accepted without a reason", advice=advice)
+        object.__setattr__(self, "accept", tuple(accept.items()))
+
     def _validate_coverage(self) -> None:
         if self.coverage and (self.workers > 1 or self.executor):
             raise UsageError(
@@ -255,6 +269,11 @@ class Settings(CampaignOptions):
             )
         if self.coverage and self.shard is not None:
             raise UsageError("coverage is not measured in shards", advice="Use --saga-coverage without one.")
+
+    @property
+    def accepted_ids(self) -> frozenset[str]:
+        """The problems that `accept` lists."""
+        return frozenset(problem for problem, _ in self.accept)
 
     @property
     def profile(self) -> Profile:

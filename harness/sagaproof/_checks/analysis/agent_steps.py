@@ -12,7 +12,7 @@ from sagaproof._model.history import Call, History
 from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.point import Phase
 
-__all__ = ["Step", "Telling", "got_over", "meant_again", "steps_of", "untold_steps"]
+__all__ = ["Step", "Telling", "got_over", "meant_again", "step_of", "steps_of", "untold_steps"]
 
 
 def got_over(history: History) -> frozenset[int]:
@@ -153,6 +153,13 @@ def steps_of(history: History) -> list[Step]:
             for step in shared_by:
                 step.shared.add(index)
     return steps
+
+
+def step_of(steps: list[Step], call: Call) -> Step | None:
+    """Return the step that made a call of any kind. Of parallel steps that may have, return the first."""
+    known = (step for step in steps if call in step.calls)
+    pending = (step for step in steps if step.is_at_work(call.started))
+    return next(known, None) or next(pending, None)
 
 
 def _asked(history: History) -> list[Step]:

@@ -11,6 +11,7 @@ from sagaproof._checks.analysis.cancellation import is_cancelled_when_done
 from sagaproof._checks.analysis.committed_rows import rows_left
 from sagaproof._checks.analysis.crash import death_after, is_adopted
 from sagaproof._checks.analysis.human_decisions import is_known
+from sagaproof._checks.fate.abandonment import Abandonment
 from sagaproof._checks.fate.duplicates import applied_again, copies_of_requests, is_forced, who_repeated
 from sagaproof._checks.fate.markers import marker_of
 from sagaproof._checks.fate.missing import missing_effects
@@ -39,6 +40,7 @@ class _Derivation:
         self._history = history
         self._twin = history.twin or history
         self._evidence = Evidence(history)
+        self._abandonment = Abandonment(history)
         # A cancellation that comes after all the work is done loses nothing.
         self._has_failed = history.claim is not Claim.COMPLETED and not is_cancelled_when_done(history)
 
@@ -106,7 +108,8 @@ class _Derivation:
         why = why_step_remains(history, effect, is_temporary=self._is_temporary(effect), has_row=has_row)
         visibility = evidence.visibility_of_step(effect, why)
         is_raised = evidence.is_raised(effect, why)
-        return Fate(effect, state, why.reason, why.cause, visibility, is_raised, marker=marker_of(effect))
+        fate = Fate(effect, state, why.reason, why.cause, visibility, is_raised, marker=marker_of(effect))
+        return fate._replace(is_abandoned=self._abandonment.explains(effect))
 
     def _traces(self) -> dict[int, Fate]:
         """Return the records of the last writers of changed rows that no step in place explains."""
@@ -137,9 +140,8 @@ class _Derivation:
                 why = why_rows_remain(history, commit)
                 visibility = evidence.visibility_of_rows(commit, why)
                 is_raised = evidence.is_raised(commit, why)
-                rows[commit.id] = Fate(
-                    commit, State.REMAINING, why.reason, why.cause, visibility, is_raised, row
-                )
+                fate = Fate(commit, State.REMAINING, why.reason, why.cause, visibility, is_raised, row)
+                rows[commit.id] = fate._replace(is_abandoned=self._abandonment.explains(commit))
         return rows
 
     def _mark_duplicates(self, applied: list[Fate], left: list[Fate]) -> None:

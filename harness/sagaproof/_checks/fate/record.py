@@ -85,6 +85,8 @@ class Fate(NamedTuple):
         is_forced: Whether the service has no key, and the saga could have avoided this duplicate only by
             risking a loss, or this loss only by risking a duplicate.
         marker: For an effect that only guards against a repeated request, its kind.
+        is_abandoned: Whether the model left its task unfinished and the agent has no rollback, so that the
+            effect would remain whatever its `reason`.
     """
 
     effect: Effect
@@ -98,6 +100,7 @@ class Fate(NamedTuple):
     repeat: Repeat | None = None
     is_forced: bool = False
     marker: Marker | None = None
+    is_abandoned: bool = False
 
     @property
     def was_compensation_tried(self) -> bool:

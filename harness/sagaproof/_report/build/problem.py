@@ -30,7 +30,8 @@ def occurrence_part(
     example.twin = example.twin if example.over_runs else None
     advice: tuple[str, ...] = ()
     if history is not None:
-        advice = advice_for(cause, history.operations, campaign.settings.level)
+        is_machine = campaign.sample is not None
+        advice = advice_for(cause, history.operations, campaign.settings.level, is_machine=is_machine)
     return OccurrencePart(
         mistake=cause.mistake,
         step=cause.step,

@@ -15,6 +15,7 @@ from sagaproof._model.history import History
 from sagaproof._model.notice import Notice
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE, Script
+from sagaproof._report.baseline import mark_accepted
 from sagaproof._report.build.finding import finding_part, replay_line
 from sagaproof._report.build.grid import cells_part, grid
 from sagaproof._report.build.notices import collapse_errors, notice_fields
@@ -61,7 +62,9 @@ def build(outcomes: Sequence[Outcome], *, stable: bool = False) -> Report:
 def build_scenario(outcome: Outcome, *, stable: bool = False) -> ScenarioPart:
     """Build the report of one scenario, with credentials redacted."""
     redactor = Redactor.of(outcome.campaign)
-    return redactor.part(_scenario(outcome, redactor.campaign(outcome.campaign), stable=stable))
+    return mark_accepted(
+        redactor.part(_scenario(outcome, redactor.campaign(outcome.campaign), stable=stable))
+    )
 
 
 def _scenario(outcome: Outcome, campaign: Campaign, *, stable: bool) -> ScenarioPart:
@@ -213,6 +216,7 @@ def _settings_part(settings: Settings) -> SettingsPart:
         level=settings.level,  # type: ignore[arg-type]  # Settings has validated it
         best_effort=settings.best_effort,
         delivery=settings.delivery,
+        accept=tuple((problem, one_line(reason)) for problem, reason in settings.accept),
     )
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
+from sagaproof._report.baseline import mark_accepted
 from sagaproof._report.build.grid import cells_part
 from sagaproof._report.build.notices import notice_fields
 from sagaproof._report.findings import exit_code
@@ -100,7 +101,7 @@ def _with_status(merged: ScenarioPart) -> ScenarioPart:
     status = next((status for status, found in by_priority.items() if found), "clean")
     met = None if merged.expected_met is None else not merged.missing and not merged.surplus
     merged = merged.model_copy(update={"status": status, "expected_met": met})
-    return merged.model_copy(update={"exit_code": exit_code(merged)})
+    return mark_accepted(merged.model_copy(update={"exit_code": exit_code(merged)}))
 
 
 def _combine(

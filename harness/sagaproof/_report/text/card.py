@@ -6,6 +6,7 @@ import textwrap
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
+from sagaproof._checks.mistakes import Mistake
 from sagaproof._report.findings import Group
 from sagaproof._report.formatting import shorten
 from sagaproof._report.schema import FindingPart, LocationPart, ProblemPart, ReplayPart, Step
@@ -56,11 +57,22 @@ def problem_card(problem: ProblemPart, *, width: int = 100) -> list[str]:
         *_wrapped("   because ", example.because, width),
         *(line for guess in problem.guesses for line in _wrapped("   guess   ", guess, width)),
         *_wrapped("   fix     ", problem.fix, width),
+        *_how_to_accept(problem),
         *_wrapped("   checks  ", ", ".join(checks), width),
         *([f"   explain {example.help}"] if example.help else []),
         *_replay(example, [example.replay]),
         *([f"   keep    {problem.keep}"] if problem.keep else []),
     ]
+
+
+def _how_to_accept(problem: ProblemPart) -> list[str]:
+    """Return the line that accepts a problem, if that may be a decision of design rather than a bug."""
+    if problem.id != Mistake.NO_ROLLBACK:
+        return []
+    value = f'{{"{problem.id}": "your reason"}}'
+    if problem.example.origin == "given":
+        return [f"   accept  add to @explore: accept={value}"]
+    return [f"   accept  add to the machine: accept = {value}"]
 
 
 def _replay(finding: FindingPart, commands: Sequence[str]) -> list[str]:

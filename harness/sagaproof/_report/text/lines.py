@@ -8,11 +8,12 @@ from sagaproof._report.build.tally import skip_reason
 from sagaproof._report.findings import group_by_run
 from sagaproof._report.formatting import plural
 from sagaproof._report.problems import problems_of
-from sagaproof._report.schema import ScenarioPart
+from sagaproof._report.schema import ProblemPart, ScenarioPart
 from sagaproof._report.text.card import card, problem_card
 from sagaproof._search.levels import next_level
 
 __all__ = [
+    "accepted_lines",
     "count_text",
     "effort_text",
     "gaps_text",
@@ -126,16 +127,32 @@ def sometimes_lines(scenario: ScenarioPart) -> list[str]:
     return [line]
 
 
+def accepted_lines(scenario: ScenarioPart) -> list[str]:
+    """Return a line for each problem that the test accepts with `accept`."""
+    return [f"accepted: {_with_reason(problem)}" for problem in _accepted_by_test(scenario)]
+
+
+def _accepted_by_test(scenario: ScenarioPart) -> list[ProblemPart]:
+    accepted = {} if scenario.settings is None else dict(scenario.settings.accept)
+    return [problem for problem in scenario.problems if problem.id in accepted]
+
+
+def _with_reason(problem: ProblemPart) -> str:
+    return f"{problem.title} [{problem.id}]  ({problem.known})"
+
+
 def problems_text(scenario: ScenarioPart, *, width: int = 100, in_full: bool = False) -> list[str]:
-    """Render each problem as a card, or as a line if the baseline accepts it. `in_full` adds all findings."""
+    """Render each problem as a card, or as a line if it is accepted. `in_full` adds all findings."""
     problems = problems_of(scenario)
     lines: list[str] = []
     for problem in problems:
         if problem.known is None:
             lines += ["", *problem_card(problem, width=width)]
-    if known := [problem for problem in problems if problem.known is not None]:
-        lines += ["", " accepted by the baseline:"]
-        lines += [f"   {problem.title} [{problem.id}]  ({problem.known})" for problem in known]
+    by_test = _accepted_by_test(scenario)
+    by_baseline = [problem for problem in problems if problem.known is not None and problem not in by_test]
+    for source, known in (("the test", by_test), ("the baseline", by_baseline)):
+        if known:
+            lines += ["", f" accepted by {source}:", *(f"   {_with_reason(problem)}" for problem in known)]
     if lines and any(row.after_failure for row in scenario.tally):
         lines += ["", " A failing plan gets no second fault, so a fix may reveal another problem."]
     groups = group_by_run(finding for finding in scenario.findings if finding.known is None)

@@ -1,0 +1,70 @@
+"""Find the effects that remain only because nothing rolls back a task that the model does not finish."""
+
+from __future__ import annotations
+
+from sagaproof._checks.analysis.agent_steps import Step, step_of, steps_of
+from sagaproof._checks.analysis.compensations import undos_for
+from sagaproof._model.claim import Claim
+from sagaproof._model.effect import Effect
+from sagaproof._model.event import GaveUp, ToolRequested
+from sagaproof._model.history import History, cached
+
+
+class Abandonment:
+    """Tells what an agent without a rollback leaves behind from what one of its tools leaves half done."""
+
+    def __init__(self, history: History) -> None:
+        self._history = history
+
+    def explains(self, effect: Effect) -> bool:
+        """Return whether an effect would be in place however well its tool call was written."""
+        if not self._has_no_rollback:
+            return False
+        step = step_of(self._steps, self._history.calls[effect.call])
+        if step is None:
+            return True
+        has_failed_to_clean_up = any(
+            step.is_at_work(undo.started) for undo in undos_for(self._history, effect)
+        )
+        return not has_failed_to_clean_up and not self._is_half_done(step)
+
+    @cached
+    def _steps(self) -> list[Step]:
+        return steps_of(self._history)
+
+    @cached
+    def _has_no_rollback(self) -> bool:
+        """Whether the task was left unfinished, and the agent's own code did nothing about it."""
+        history = self._history
+        # Any other outcome claims that the task was completed or dealt with, which is a mistake of its own.
+        if history.claim is not Claim.RAISED or history.asserted or not history.asked_at:
+            return False
+        if all(request.can_roll_back for request in history.of(ToolRequested)):
+            return False
+        # Inside a tool call, these are the model's choice or that tool's own clean-up.
+        reactions = (*history.undo_calls, *(history.calls[case.call] for case in history.cases))
+        if any(step_of(self._steps, call) is None for call in reactions):
+            return False
+        return self._is_unfinished
+
+    @property
+    def _is_unfinished(self) -> bool:
+        """Whether the model gave up, or its run ended at a failure before it could go on."""
+        history = self._history
+        if GaveUp in history.kinds:
+            return True
+        last_results = (step.tellings[-1] for step in self._steps)
+        return any(told.outcome != "ok" and told.until > history.asked_at[-1] for told in last_results)
+
+    def _is_half_done(self, step: Step) -> bool:
+        """Return whether a tool call failed without a write that it tried, or makes when it has no fault."""
+        if step.tellings[-1].outcome == "ok":
+            return False
+        usual_steps = steps_of(self._history.twin or self._history)
+        usual = next((other for other in usual_steps if other.name == step.name), step)
+        applied = [call for call in step.calls if call.effects or call.ok]
+        if len(applied) < sum(call.ok for call in usual.calls):
+            return True
+        # A write that failed does not count if another attempt of the same operation made up for it.
+        last_attempts = {call.operation.full: call for call in step.calls}
+        return any(call not in applied for call in last_attempts.values())

@@ -1,0 +1,30 @@
+"""Advice for an agent asks only for what its author controls."""
+
+import pytest
+
+from sagaproof._checks.mistakes import Mistake
+from sagaproof._model.operation import EffectClass, Operation
+from sagaproof._problems.advice import advice_for
+from sagaproof._problems.cause import Cause, Conduct, Order
+
+SEND = Operation("mail", "send", EffectClass.IRREVERSIBLE)
+
+
+def fix_of(mistake, order, **options):
+    cause = Cause(mistake, SEND.full, conduct=Conduct(order=order))
+    return " ".join(advice_for(cause, {SEND.full: SEND}, "basic", **options))
+
+
+@pytest.mark.parametrize("mistake", [Mistake.COMPENSATION_AFTER_PIVOT, Mistake.MISSING_COMPENSATION])
+def test_the_calls_that_the_model_chooses_are_not_reordered(mistake):
+    assert "last" in fix_of(mistake, Order.SAGA)
+    assert "its tool" in fix_of(mistake, Order.TOOL)
+    assert "last" not in fix_of(mistake, Order.MODEL)
+    assert "escalate" in fix_of(mistake, Order.MODEL)
+
+
+@pytest.mark.parametrize("mistake", [Mistake.IGNORED_FAILURE, Mistake.UNRECORDED_CALL])
+def test_a_machine_gets_its_options_in_its_own_form(mistake):
+    fix = fix_of(mistake, Order.MODEL, is_machine=True)
+    assert "in the options of the machine" in fix
+    assert "@explore" not in fix
