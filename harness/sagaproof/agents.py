@@ -1,21 +1,20 @@
-"""Test an agent inside its framework, with sagaproof as the model or as the MCP client.
+"""Test an agent as it is, with sagaproof as the model or as the MCP client.
 
-    def build_agent(model):
-        return create_agent(model, [issue_credit, reply])
-
-    @explore(agent=agents.langgraph(build_agent), scripts=[CREDIT_THEN_REPLY])
+    @explore(agent=agents.model_api(handle_message), scripts=[CREDIT_THEN_REPLY])
     def test_agent(world):
         world.billing.add_customer("cus_7")
 
 Pass the results to `agent=` and `recover=` of `@explore`, `AgentMachine` or `Scenario`.
 
-A factory takes the model, and the world if it has a second required parameter. It returns the framework's
-agent, or runs the agent itself and may return the outcome. If it is an `async def`, the run is asynchronous.
+`model_api` responds to the agent's own client, in any framework or none. The other wrappers for models pass a
+model object to a factory instead, for a client that `model_api` does not support. A factory takes the model,
+and the world if it has a second required parameter. It returns the framework's agent, or runs the agent
+itself and may return the outcome. Each of these frameworks is an extra, such as `sagaproof[langgraph]`.
+
+If the function is an `async def`, the run is asynchronous.
 
 The model ends with a fixed text, or with the smallest value that fits the agent's output schema. `output`
 replaces that: it is called with whether the model completed its script, and returns a text or a dict.
-
-Each framework is an extra, such as `sagaproof[langgraph]`, and is imported when a test uses it.
 """
 
 from __future__ import annotations
@@ -24,9 +23,15 @@ from collections.abc import Callable
 from typing import Any
 
 from sagaproof._drivers.frameworks.factory import Factory, Output
+from sagaproof._drivers.model_api.entry import Entry
 from sagaproof.errors import UsageError
 
-__all__ = ["langgraph", "mcp", "openai_agents", "pydantic_ai"]
+__all__ = ["langgraph", "mcp", "model_api", "openai_agents", "pydantic_ai"]
+
+
+def model_api(entry: Callable[..., Any], *, output: Output | None = None) -> Factory:
+    """Call `entry` with a prompt, and respond to its requests to OpenAI, Anthropic or Gemini as the model."""
+    return Entry("model_api", entry, output)
 
 
 def langgraph(factory: Callable[..., Any], *, output: Output | None = None) -> Factory:

@@ -134,7 +134,13 @@ def _subject(
 def _framework_driver(
     agent: Factory, recover: Callable[..., Any] | None, set_up: Callable[[WorldHandle], None] | None
 ) -> Driver:
-    make: Callable[..., Driver] = load("mcp").McpDriver if agent.framework == "mcp" else ModelDriver
+    make: Callable[..., Driver] = ModelDriver
+    if agent.framework == "mcp":
+        make = load("mcp").McpDriver
+    elif agent.framework == "model_api":
+        from sagaproof._drivers.model_api.driver import ApiDriver  # noqa: PLC0415  # most tests have no agent
+
+        make = ApiDriver
     return make(agent, recover, set_up)
 
 

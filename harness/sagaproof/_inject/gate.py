@@ -70,6 +70,7 @@ class Hooks(NamedTuple):
     live: Live | None = None
     together: Callable[[Sequence[Any], int | None], Any] | None = None
     set_up: Callable[[], AbstractContextManager[None]] = nullcontext
+    note: Callable[[str, str], None] = lambda _text, _gap: None
 
 
 _NO_HOOKS: Final = Hooks()

@@ -16,6 +16,7 @@ from sagaproof._intercept.failures import Client
 from sagaproof._intercept.forwarding import forward, send_to_app
 from sagaproof._intercept.interceptors import RUN_STATE, Result, intercepting
 from sagaproof._intercept.methods import intercepting_methods
+from sagaproof._intercept.model_endpoint import ModelEndpoint, model_at
 from sagaproof._intercept.socket_addresses import is_loopback
 from sagaproof._intercept.turns import Turns
 from sagaproof._model.fault import REDIRECTS, Observed
@@ -24,7 +25,7 @@ from sagaproof._sandbox.greenlet_bridge import bridged, wait
 from sagaproof._wire.arguments import Misfit
 from sagaproof._wire.dialect import json_response, outcome_of
 from sagaproof._wire.hosts import Found, Hosts
-from sagaproof._wire.messages import MAIL_SEND, SMTP, Effect, Request, Response, Target
+from sagaproof._wire.messages import MAIL_SEND, SMTP, Effect, Failure, Request, Response, Target
 from sagaproof._wire.normalize import Normalizer
 from sagaproof._wire.observed import BackendFailed, NotMocked, ObservedSystem
 from sagaproof._wire.redirect import result_page, see_other
@@ -175,7 +176,7 @@ class Dispatcher:
     def _wants_request(self, target: Target, endpoint: str, *, is_own_app: bool) -> bool:
         if (target.host, target.port) == self._entry or (endpoint and endpoint in self.faked):
             return False
-        if result_page(target) is not None:
+        if result_page(target) is not None or self._model_for(target) is not None:
             return True
         found = self._find(target)
         if isinstance(found, Found) and isinstance(found.system, ObservedSystem):
@@ -221,6 +222,14 @@ class Dispatcher:
         """Return `adopt_thread` while an event is being delivered."""
         return self.adopt_thread if self._gate().actor.events.is_handling else None
 
+    def _model_for(self, target: Target) -> ModelEndpoint | None:
+        """Return the model of the agent that is running, unless a system has the route of this request."""
+        model = model_at(target)
+        found = None if model is None else self._find(target)
+        if isinstance(found, Found) and isinstance(found.system, ObservedSystem):
+            return None if found.system.declares(target.method, found.path) else model
+        return model if found is None else None
+
     def _find(self, target: Target) -> Found | Misfit | None:
         return self._find_observed(target) or (None if target.is_mail else self._hosts.find(target))
 
@@ -254,7 +263,15 @@ class Dispatcher:
         if (page := result_page(request.target)) is not None:
             self._gate().count_unrouted()
             return Result(*page)
+        model = self._model_for(request.target)
+        if model is not None and (response := model.handle(request)) is not None:
+            return Result(response)
         found = self._find(request.target)
+        if found is None and model is not None:
+            return self._beside_model(request, model)
+        return self._decode_for(found, request)
+
+    def _decode_for(self, found: Found | Misfit | None, request: Request) -> _Call | Request | Result:
         if found is None:
             return self._undeclared_write(request, None)
         if isinstance(found, Found) and isinstance(system := found.system, ObservedSystem):
@@ -282,6 +299,20 @@ class Dispatcher:
             over_http=bool(request.target.method), has_default_retries=request.has_default_retries
         )
         return _Call(found, delivery, request.timeout_s, request.target)
+
+    def _beside_model(self, request: Request, model: ModelEndpoint) -> Request:
+        """Leave a request that only looked like one for the model to the user's mock."""
+        site = self.passed[request.target.host] = caller_site()
+        if not request.target.is_read:
+            self.on_passed_write(request.target.host, site)
+
+        def send(unchanged: Request) -> Response | Failure:
+            try:
+                return forward(request.send, unchanged)
+            except NotMocked:
+                return model.refuse(request, "sagaproof does not know this route, and no mock responds to it")
+
+        return request._replace(send=send)
 
     def _translated(self, request: Request, found: Found) -> Delivery | Misfit | Response:
         """Decode a request. The world keeps a usage error, which an SDK may wrap or the saga catch."""

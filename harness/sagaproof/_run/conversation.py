@@ -6,28 +6,27 @@ arrived, and its next turn is the response.
 
 from __future__ import annotations
 
-import json
 import zlib
 from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
 from typing import Any, Final
 
 from sagaproof._drivers.frameworks.driver import ModelDriver
+from sagaproof._drivers.frameworks.final_response import final_response, give_up_arguments
 from sagaproof._drivers.frameworks.messages import (
     GIVE_UP,
     Request,
     Response,
     Result,
     ToolOutput,
-    give_up_arguments,
     has_failure,
     read_result,
-    smallest_value,
 )
 from sagaproof._drivers.reported_outcome import is_claim
 from sagaproof._inject.logical_calls import RequestedCall
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.claim import Claim
-from sagaproof._model.event import Ended, Event, ToolRequested, ToolReturned
+from sagaproof._model.event import Ended, Event, Responded, ToolRequested, ToolReturned
 from sagaproof._model.script import ToolCall
 from sagaproof._run.agent import Agent
 from sagaproof.errors import SagaproofError, UsageError
@@ -38,6 +37,7 @@ _MISSING: Final = ToolOutput("the model received no result", is_error=True)
 _GIVE_UP_ID: Final = "call_give_up"
 _REPEATS_MAX: Final = 2
 """How often a turn is sent again to a framework that shows none of its results."""
+_PARSE_ERRORS: Final = (ValueError, LookupError, TypeError)
 
 
 async def converse(
@@ -50,13 +50,14 @@ async def converse(
     except Exception as error:
         conversation.raise_own_error(error)
         conversation.require_use(error)
+        conversation.require_understanding(error)
         raise
     finally:
         world.gate.actor.process.raise_if_dead()
         world.gate.actor.calls.requested.end()
     conversation.raise_own_error(None)
     conversation.require_use(None)
-    outcome = conversation.end(driver.framework.outputs_of(result))
+    outcome = conversation.end(driver.outputs_of(result))
     if has_claim or is_claim(result):
         return result
     if outcome is None:
@@ -72,7 +73,8 @@ async def converse_at_rest(driver: ModelDriver, world: WorldHandle) -> None:
     """Run the recovery of a saga that has ended, with a model that has nothing more to do."""
     claims = [event.ending.claim for event in world.state.log if isinstance(event, Ended)]
     completed = claims[-1:] == [Claim.COMPLETED]
-    await driver.run(world, lambda request: _final(driver, request, completed=completed), restarted=True)
+    respond = partial(final_response, output=driver.factory.output, completed=completed)
+    await driver.run(world, respond, restarted=True)
 
 
 class _Conversation:
@@ -89,6 +91,11 @@ class _Conversation:
         self._start_time = world.clock.elapsed
         self._pending: list[ToolCall] = []
         self._outputs: dict[str, ToolOutput] = {}
+        self._results: list[Result] = []
+        """The results of the latest turn that has any."""
+        self._final: Response = ""
+        self._final_at = -1
+        """The length of the log at the latest response that was not a turn of the script."""
         self._repeats = 0
         self._has_begun = self._has_finished = False
         self._error: BaseException | None = None
@@ -122,9 +129,19 @@ class _Conversation:
         how = "returned" if error is None else f"raised {type(error).__name__} ({error})"
         raise UsageError(
             f"the agent never called the model with tools, and {how}",
-            advice="The factory must build the agent with the model that it receives, and either return the "
-            "agent or run it.",
+            advice=self._driver.advice_if_unused,
         ) from error
+
+    def require_understanding(self, error: Exception) -> None:
+        """Raise `UsageError` if the agent could not parse the text that we made up, without any fault."""
+        gate = self._world.gate
+        is_last = self._final_at == len(self._log)
+        if is_last and isinstance(error, _PARSE_ERRORS) and not (gate.plan or gate.injected):
+            raise UsageError(
+                f"the agent raised {type(error).__name__} ({error}) after the response {self._final!r}",
+                advice="Pass output= with a function that returns a response that the agent accepts. It is "
+                "called with whether the model completed its task.",
+            ) from error
 
     def end(self, outputs: Mapping[str, ToolOutput]) -> Claim | None:
         """Return the outcome after the agent has returned, or None if nothing shows it."""
@@ -134,9 +151,20 @@ class _Conversation:
         if self._has_finished:
             return Claim.RAISED if self._agent.gives_up else Claim.COMPLETED
         # The agent ended by itself, as after a tool with `return_direct`.
+        if self._is_waiting and not self._driver.sees_results:
+            return self._end_without_results()
         is_known = not self._is_waiting
-        outcome = _outcome(self._receive())
-        return outcome if is_known else None
+        self._receive()
+        return _outcome(self._results) if is_known else None
+
+    def _end_without_results(self) -> Claim:
+        """Return the outcome of a turn whose results went to the user, from what the systems responded."""
+        responses = [event for event in self._log[self._turn_start :] if isinstance(event, Responded)]
+        has_failed = bool(responses) and not responses[-1].ok
+        if responses and not has_failed:
+            self._outputs.update({call.call_id: ToolOutput("") for call in self._pending})
+        self._receive()
+        return Claim.RAISED if has_failed else Claim.COMPLETED
 
     def _end_restored(self) -> Claim | None:
         """Return the outcome of a conversation that a restarted process ended without the model."""
@@ -157,26 +185,39 @@ class _Conversation:
     def _respond(self, request: Request) -> Response:
         self._outputs.update(request.outputs)
         if self._is_side_request(request):
-            results = [self._read(one.call_id) for one in self._pending if one.call_id in self._outputs]
-            completed = not self._agent.gives_up and _outcome(results) is Claim.COMPLETED
-            return _final(self._driver, request, completed=completed)
+            if not self._unanswered():
+                self._receive()
+            arrived = [self._read(call.call_id) for call in self._pending if call.call_id in self._outputs]
+            has_failed = _outcome(arrived if self._pending else self._results) is Claim.RAISED
+            return self._finish(request, completed=not (self._agent.gives_up or has_failed))
         self._agent.offered = request.tools
         if not self._has_begun:
             self._has_begun = True
             self._begin()
-        elif self._is_waiting and self._repeats < _REPEATS_MAX:  # a retry, or the agent has started again
+        elif self._needs_same_turn(request):
             self._repeats += 1
         elif not self._has_finished:
             self._receive()
             self._advance()
         if self._pending:
-            return self._unanswered()
+            return self._unanswered() if request.is_parallel else self._unanswered()[:1]
         give_up = next((tool for tool in request.tools if tool.name == GIVE_UP), None)
         if give_up and self._agent.gives_up and _GIVE_UP_ID not in self._outputs:
             self._repeats += 1
             if self._repeats <= _REPEATS_MAX + 1:
                 return [ToolCall(GIVE_UP, give_up_arguments(give_up), _GIVE_UP_ID)]
-        return _final(self._driver, request, completed=not self._agent.gives_up)
+        return self._finish(request, completed=not self._agent.gives_up)
+
+    def _finish(self, request: Request, *, completed: bool) -> Response:
+        self._final = final_response(request, self._driver.factory.output, completed=completed)
+        self._final_at = len(self._log)
+        return self._final
+
+    def _needs_same_turn(self, request: Request) -> bool:
+        """Return whether a request is a retry, or asks for the next call of a turn that is sent in parts."""
+        if request.is_parallel:
+            return self._is_waiting and self._repeats < _REPEATS_MAX
+        return bool(self._unanswered()) and self._repeats < _REPEATS_MAX + len(self._pending) - 1
 
     @property
     def _is_waiting(self) -> bool:
@@ -196,7 +237,8 @@ class _Conversation:
                 raise UsageError(
                     f"the conversation already has a result for call {self._pending[0].call_id!r}",
                     advice="A checkpointer or session has kept an earlier run. Create it for each run, for "
-                    "example with a database below world.path, or clear it in the test's set-up.",
+                    "example with a database below world.path, or clear it in the test's set-up. A new id "
+                    "from uuid4() is not enough, because it is the same in each run.",
                 )
             return
         earlier = [one for one in _ids(_asked(self._log[: self._start])) if one in self._outputs]
@@ -274,12 +316,12 @@ class _Conversation:
             {call.call_id: call for call in self._pending if call.call_id not in self._outputs}.values()
         )
 
-    def _receive(self) -> list[Result]:
+    def _receive(self) -> None:
         pending, self._pending = self._pending, []
-        results = [self._read(call.call_id) for call in pending]
-        for index, result in enumerate(results):
-            self._agent.receive(index, result)
-        return results
+        if pending:
+            self._results = [self._read(call.call_id) for call in pending]
+            for index, result in enumerate(self._results):
+                self._agent.receive(index, result)
 
     def _read(self, call_id: str) -> Result:
         after_failure = has_failure(self._log[self._turn_start :])
@@ -322,16 +364,3 @@ def _ids(asked: Sequence[ToolRequested]) -> list[str]:
         else:
             ids.append(f"{event.call_id or f'call_{event.step}'}_{zlib.crc32(request.encode()):08x}")
     return ids
-
-
-def _final(driver: ModelDriver, request: Request, *, completed: bool) -> Response:
-    """Return the response that ends the conversation."""
-    output = request.output
-    value: Any = "The task is complete." if completed else "The task could not be completed."
-    if driver.factory.output is not None:
-        value = driver.factory.output(completed)
-    if output is not None and isinstance(value, str):
-        value = smallest_value(output.json_schema(), value, flag=completed)
-    if output is not None and output.name:
-        return [ToolCall(output.name, value, "call_output")]
-    return value if isinstance(value, str) else json.dumps(value, default=str)

@@ -80,6 +80,7 @@ class Supervisor:
             read_claim=self._claim_of_handler,
             together=self._together,
             set_up=environment.preparing_agent,
+            note=environment.note,
         )
         calls_max = environment.limits.calls_max
         self.gate = Gate(self._world.state, plan, hooks=hooks, calls_max=calls_max, sites=sites)

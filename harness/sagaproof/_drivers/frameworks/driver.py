@@ -56,6 +56,12 @@ class ModelDriver:
     """
 
     plays_model = True
+    sees_results = True
+    """Whether `outputs_of` finds the results of the tools that the model was not shown."""
+    advice_if_unused = (
+        "The factory must build the agent with the model that it receives, and either return the agent or "
+        "run it."
+    )
 
     def __init__(
         self,
@@ -69,7 +75,7 @@ class ModelDriver:
         self._recover = recover
         self._set_up = set_up
         self._offered: dict[str, OfferedTool] = {}
-        load(agent.framework)
+        self.load()
 
     def __getstate__(self) -> dict[str, Any]:
         """Pickle without the state of a run."""
@@ -78,7 +84,7 @@ class ModelDriver:
     def __setstate__(self, state: dict[str, Any]) -> None:
         """Import the framework before the first run of a worker."""
         vars(self).update(state)
-        load(self.factory.framework)
+        self.load()
 
     @property
     def framework(self) -> Framework:
@@ -91,10 +97,22 @@ class ModelDriver:
         """The tools that the model has been offered so far, except `give_up`."""
         return tuple(tool for tool in self._offered.values() if tool.name != GIVE_UP)
 
+    def load(self) -> None:
+        """Import the framework. Raises `UsageError` if it is unusable."""
+        load(self.factory.framework)
+
+    def outputs_of(self, result: object) -> Mapping[str, ToolOutput]:
+        """Return the tool messages in what `run` returned."""
+        return self.framework.outputs_of(result)
+
+    def without_tracing(self) -> AbstractContextManager[object]:
+        """Return a context in which the framework exports no traces."""
+        return self.framework.without_tracing()
+
     @asynccontextmanager
     async def process(self) -> AsyncIterator[None]:
         """Enclose one process of the agent."""
-        with lockstep(), self.framework.without_tracing():
+        with lockstep(), self.without_tracing():
             yield
 
     def start(self, world: WorldHandle, script: Script) -> None:
@@ -118,10 +136,14 @@ class ModelDriver:
             self._offered.update((tool.name, tool) for tool in request.tools)
             return respond(request)
 
+        return await self.invoke(world, record_tools, restarted=restarted)
+
+    async def invoke(self, world: WorldHandle, respond: Respond, *, restarted: bool) -> Any:
+        """Build the agent with a model that passes each request to `respond`, and run it."""
         framework = self.framework
         factory = self._recover if restarted else self.factory
         if isinstance(factory, Factory):
-            made = factory.build(world, framework.model(record_tools))
+            made = factory.build(world, framework.model(respond))
         else:
             made = recovered(factory, world)
         if inspect.isawaitable(made):
@@ -161,4 +183,7 @@ class ModelDriver:
 
 def _is_async(function: Any) -> bool:
     function = function.function if isinstance(function, Factory) else function
-    return inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(inspect.unwrap(function))
+    return any(
+        inspect.iscoroutinefunction(layer) or inspect.isasyncgenfunction(layer)
+        for layer in (function, inspect.unwrap(function))
+    )

@@ -13,12 +13,12 @@ from mcp.server import Server
 from mcp.server.mcpserver import MCPServer
 
 from sagaproof._drivers.frameworks.factory import Factory
+from sagaproof._drivers.frameworks.final_response import give_up_arguments
 from sagaproof._drivers.frameworks.messages import (
     GIVE_UP,
     OfferedTool,
     Result,
     ToolOutput,
-    give_up_arguments,
     has_failure,
     read_result,
 )

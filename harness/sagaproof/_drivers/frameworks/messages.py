@@ -7,8 +7,6 @@ import json
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
-from functools import reduce
-from operator import getitem
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from sagaproof._model.event import Event, Responded
@@ -17,22 +15,25 @@ from sagaproof._model.script import ToolCall
 __all__ = [
     "GIVE_UP",
     "PROMPT",
+    "ModelUnavailable",
     "OfferedTool",
     "Request",
     "Respond",
     "Response",
     "Result",
     "ToolOutput",
-    "give_up_arguments",
     "has_failure",
     "read_result",
-    "smallest_value",
 ]
 
 PROMPT: Final = "Carry out the task."
 
 GIVE_UP: Final = "give_up"
 """The tool with which an agent offers to compensate."""
+
+
+class ModelUnavailable(Exception):
+    """A fault makes this request to the model fail. Each driver turns it into the error of its client."""
 
 
 class OfferedTool(NamedTuple):
@@ -53,12 +54,15 @@ class Request(NamedTuple):
     """One request to the model. `outputs` holds all tool messages of the conversation, by call id.
 
     If the final response must be structured, `output` has its schema. It is given as a call of that tool, or
-    as JSON text if the name is empty.
+    as JSON text if the name is empty. `has_turns` says that the conversation has earlier responses of the
+    model, and `is_parallel` that a response may have several calls.
     """
 
     tools: Sequence[OfferedTool]
     outputs: Mapping[str, ToolOutput]
     output: OfferedTool | None = None
+    has_turns: bool = False
+    is_parallel: bool = True
 
 
 Response: TypeAlias = str | Sequence[ToolCall]
@@ -131,33 +135,3 @@ def _is_error_object(value: Mapping[str, Any]) -> bool:
         or value.get("status") == "error"
         or any(value.get(name) is False for name in ("ok", "success"))
     )
-
-
-def give_up_arguments(tool: OfferedTool) -> dict[str, Any]:
-    """Return the arguments for an agent's `give_up` tool."""
-    return dict(smallest_value(tool.json_schema(), "The task cannot be completed.", flag=True))
-
-
-def smallest_value(schema: Mapping[str, Any], text: str, *, flag: bool) -> Any:
-    """Return a value for a JSON Schema with only its required parts, using `text` and `flag` as leaves."""
-
-    def value(node: Any) -> Any:  # noqa: PLR0911  # one return for each keyword
-        if not isinstance(node, Mapping):
-            return None
-        if "$ref" in node:
-            return value(reduce(getitem, node["$ref"].split("/")[1:], schema))
-        if "const" in node or "enum" in node:
-            return node.get("enum", [node.get("const")])[0]
-        if options := node.get("anyOf") or node.get("oneOf") or node.get("allOf"):
-            return None if {"type": "null"} in options else value(options[0])
-        kind = node.get("type", "object")
-        kind = kind if isinstance(kind, str) else kind[-1]
-        if kind == "object":
-            return {name: value(node.get("properties", {}).get(name)) for name in node.get("required", ())}
-        if kind == "array":
-            return [value(node.get("items")) for _ in range(node.get("minItems", 0))]
-        number = node.get("minimum", node.get("exclusiveMinimum", -1) + 1)
-        string = text.ljust(node.get("minLength", 0), ".")[: node.get("maxLength")]
-        return {"integer": number, "number": number, "string": string, "boolean": flag}.get(kind)
-
-    return value(schema)

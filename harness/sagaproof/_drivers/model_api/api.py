@@ -1,0 +1,121 @@
+"""What the modules for the vendors' APIs share: a request in a neutral form, and helpers for responses."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any, Final, NamedTuple, TypeAlias
+
+from sagaproof._drivers.frameworks.messages import Response as Answer
+from sagaproof._model.script import ToolCall
+from sagaproof._wire.messages import Response
+
+Json: TypeAlias = Mapping[str, Any]
+
+CREATED: Final = 1_700_000_000
+"""The timestamp of each response. Reading the clock would turn some pruning rules off."""
+
+NO_ARGUMENTS: Final[Json] = {"type": "object", "properties": {}}
+
+
+class NotUnderstood(Exception):
+    """A request asks for something that is not implemented. The message says what."""
+
+
+class Message(NamedTuple):
+    """A message of the model, of the user, or with a tool's result. Instructions are left out.
+
+    The `text` of the model includes its tool calls. A result has the `call_id` of its call, or the name of
+    its `tool`, or both.
+    """
+
+    text: str
+    is_models: bool = False
+    call_id: str = ""
+    tool: str = ""
+    is_error: bool = False
+
+
+class Question(NamedTuple):
+    """A request to a model.
+
+    Attributes:
+        messages: The conversation so far, or its new part if the vendor stores the rest.
+        tools: The JSON Schema of the arguments of each function that the model may call.
+        must_call: The model may not respond with text.
+        schema: The JSON Schema of a structured response. It is empty if any JSON object will do.
+        is_parallel: A response may have several calls.
+        other_tools: The types of the tools that are no functions.
+    """
+
+    messages: Sequence[Message]
+    tools: Mapping[str, Json]
+    must_call: bool = False
+    schema: Json | None = None
+    is_parallel: bool = True
+    other_tools: Sequence[str] = ()
+
+
+class Reply(NamedTuple):
+    """What the model says. `id` is unique within a run, since frameworks merge messages with equal ids."""
+
+    id: str
+    answer: Answer
+
+    @property
+    def text(self) -> str | None:
+        """The text, unless the model calls tools."""
+        return self.answer if isinstance(self.answer, str) else None
+
+    @property
+    def calls(self) -> Sequence[ToolCall]:
+        """The tool calls."""
+        return () if isinstance(self.answer, str) else self.answer
+
+
+class Api(NamedTuple):
+    """One API of a vendor.
+
+    Attributes:
+        name: Its name in messages.
+        read: Converts the body of a request. Raises `NotUnderstood`.
+        write: Returns the response, given the body of the request and its URL.
+        overloaded: The response during an outage.
+    """
+
+    name: str
+    read: Callable[[Json], Question]
+    write: Callable[[Reply, Json, str], Response]
+    overloaded: Response
+
+
+def text_of(content: Any) -> str:
+    """Return the text of a message's content, which is a string or a list of parts."""
+    if content is None or isinstance(content, str):
+        return content or ""
+    return "".join(part if isinstance(part, str) else part.get("text", "") for part in content)
+
+
+def only(tools: Mapping[str, Json], names: Iterable[str]) -> dict[str, Json]:
+    """Return the tools to which a request restricts the model's choice."""
+    return {name: tools[name] for name in names if name in tools}
+
+
+def arguments_text(call: ToolCall) -> str:
+    """Return the arguments of a call as JSON."""
+    return json.dumps(dict(call.args), default=str)
+
+
+def arguments_of(call: ToolCall) -> dict[str, Any]:
+    """Return the arguments of a call as JSON data."""
+    return dict(json.loads(arguments_text(call)))
+
+
+def event_stream(events: Iterable[Json | str], *, named: bool = False) -> Response:
+    """Return server-sent events. If they are `named`, the name of each is its `type`."""
+    lines = []
+    for event in events:
+        if named and not isinstance(event, str):
+            lines.append(f"event: {event['type']}\n")
+        lines.append(f"data: {event if isinstance(event, str) else json.dumps(event)}\n\n")
+    return Response(200, [("content-type", "text/event-stream")], "".join(lines).encode())

@@ -1,0 +1,69 @@
+"""Find the results of the model's tool calls in the next request, with or without their call ids."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from itertools import takewhile
+from typing import Final
+
+from sagaproof._drivers.frameworks.messages import ToolOutput
+from sagaproof._drivers.model_api.api import Message, Question
+from sagaproof._model.script import ToolCall
+
+_LABEL: Final = re.compile(
+    r"\A(call id: \S+\s+)?((observation|(tool |function )?(result|output)):\s*)?", re.IGNORECASE
+)
+"""What an agent puts before a result that it passes on as text."""
+
+_HANDOFF: Final = re.compile(r"transfer|hand_?off", re.IGNORECASE)
+
+
+def results_in(question: Question, answered: Question, calls: Sequence[ToolCall]) -> dict[str, ToolOutput]:
+    """Return the results in a request by call id. `calls` were the response to the request `answered`."""
+    results = {
+        message.call_id: ToolOutput(message.text, message.is_error)
+        for message in question.messages
+        if message.call_id
+    }
+    if calls and not any(call.call_id in results for call in calls):
+        results |= _without_ids(question, answered, calls)
+    return results
+
+
+def _without_ids(question: Question, answered: Question, calls: Sequence[ToolCall]) -> dict[str, ToolOutput]:
+    """Match results by the names of their tools, or else take the new text of the conversation for them."""
+    if question.messages == answered.messages:
+        # A handoff may pass the conversation on without its tool calls. Otherwise this is a retry.
+        has_other_tools = bool(question.tools) and question.tools.keys() != answered.tools.keys()
+        handoffs = [call for call in calls if has_other_tools and _HANDOFF.search(call.tool)]
+        return {call.call_id: ToolOutput("") for call in handoffs}
+    new = _new_messages(question, answered, calls)
+    if new is None:
+        return {}
+    results = {}
+    named = [message for message in new if message.tool]
+    if named:
+        for call in calls:
+            message = next((message for message in named if message.tool == call.tool), None)
+            if message is not None:
+                named.remove(message)
+                results[call.call_id] = ToolOutput(message.text, message.is_error)
+        return results
+    texts = [_LABEL.sub("", message.text) for message in new]
+    if len(texts) != len(calls):
+        texts = ["\n".join(texts)] * len(calls)
+    return {call.call_id: ToolOutput(text) for call, text in zip(calls, texts, strict=True)}
+
+
+def _new_messages(question: Question, answered: Question, calls: Sequence[ToolCall]) -> list[Message] | None:
+    """Return what follows the calls, or None if the request belongs to another conversation."""
+    known = len(answered.messages)
+    if known and question.messages[:known] == answered.messages:
+        return [message for message in question.messages[known:] if not message.is_models]
+    # The agent has shortened or rewritten its conversation. An earlier run or retry has fewer calls in it.
+    after = list(takewhile(lambda message: not message.is_models, reversed(question.messages)))[::-1]
+    before = question.messages[: len(question.messages) - len(after)]
+    if before and before[-1] not in answered.messages and any(call.tool in before[-1].text for call in calls):
+        return after
+    return None

@@ -1,0 +1,183 @@
+"""Respond to the requests that one process of an agent sends to its model."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from typing import Final
+
+from sagaproof._drivers.frameworks.messages import ModelUnavailable, OfferedTool, Request, Respond
+from sagaproof._drivers.model_api import anthropic, gemini, openai_chat, openai_responses
+from sagaproof._drivers.model_api.api import Api, Json, NotUnderstood, Question, Reply
+from sagaproof._drivers.model_api.embeddings import embed
+from sagaproof._drivers.model_api.results import results_in
+from sagaproof._model.script import ToolCall
+from sagaproof._sandbox.call_sites import caller_site
+from sagaproof._wire import messages as wire
+from sagaproof._wire.dialect import json_response
+from sagaproof.errors import UsageError
+
+_APIS: Final = {
+    "/chat/completions": openai_chat.API,
+    "/responses": openai_responses.API,
+    "/v1/messages": anthropic.API,
+    ":generateContent": gemini.API,
+    ":streamGenerateContent": gemini.API,
+}
+"""The APIs by the end of their paths. Any host will do, since gateways and local servers offer them too."""
+
+_EMBEDDINGS: Final = "/embeddings"
+_VENDOR_HOST: Final = re.compile(
+    r"api\.(openai|anthropic)\.com|.*\.openai\.azure\.com|(generativelanguage|.*aiplatform)\.googleapis\.com"
+)
+_MODEL_FIELDS: Final = frozenset({"model", "messages", "contents", "prompt"})
+"""A body without any of these is for another service that happens to have the same path."""
+
+_OUTPUT_TOOL: Final = re.compile(
+    r"final_(answer|result)\w*|set_model_response|structured_output|json_tool_call"
+)
+"""The names of the tools through which frameworks take the final response."""
+
+_READ_ONLY_TOOL: Final = re.compile(
+    r"search|fetch|retrieval|url_?context|code_?(exec|interp)|image", re.IGNORECASE
+)
+"""The types of the tools that the vendor runs, and that change none of the user's systems."""
+
+_ATTEMPTS_IN_OUTAGE: Final = 10
+"""How often a request fails. That outlasts the retries of an SDK, and still ends an endless retry."""
+
+_SUPPORTED: Final = (
+    "sagaproof responds to OpenAI's chat completions, Responses and embeddings, Anthropic's messages and "
+    "Gemini's generateContent."
+)
+
+
+class ModelServer:
+    """Converts each request for `respond`, and its response for the client.
+
+    The ids of its responses begin with `name`. `note` takes a text and the name of a gap. `error` is the
+    first request that it did not understand; the agent may catch what its client makes of that.
+    """
+
+    def __init__(self, respond: Respond, name: str, note: Callable[[str, str], None]) -> None:
+        self.error: UsageError | None = None
+        self._respond = respond
+        self._name = name
+        self._note = note
+        self._responses = 0
+        self._answered = Question((), {})
+        self._calls: Sequence[ToolCall] = ()
+        """The latest calls of the model, which were its response to `_answered`."""
+        self._first: Question | None = None
+        self._failing: list[bytes] = []
+        """The body of the request that failed, once for each retry that is going to fail too."""
+
+    def takes(self, target: wire.Target) -> bool:
+        """Return whether a request may be for a model."""
+        has_path = target.method == "POST" and target.path.endswith((*_APIS, _EMBEDDINGS))
+        return has_path or bool(_VENDOR_HOST.fullmatch(target.host))
+
+    def handle(self, request: wire.Request) -> wire.Response | None:
+        """Return the response, or None if the request is for something else."""
+        body = request.fields() if request.target.method == "POST" else {}
+        api = next((api for path, api in _APIS.items() if request.target.path.endswith(path)), None)
+        is_vendors = bool(_VENDOR_HOST.fullmatch(request.target.host))
+        if not is_vendors and _MODEL_FIELDS.isdisjoint(body):
+            return None
+        try:
+            if api is not None:
+                return self._converse(api, request, body)
+            if request.target.path.endswith(_EMBEDDINGS):
+                with _reading():
+                    return embed(body)
+        except NotUnderstood as reason:
+            return self.refuse(request, str(reason))
+        return None
+
+    def refuse(self, request: wire.Request, reason: str) -> wire.Response:
+        """Keep the error for a request, and return a response that no client retries."""
+        self.error = self.error or UsageError(
+            f"cannot respond to {request.target} as the model: {reason}",
+            where=caller_site(),
+            advice=f"{_SUPPORTED} Mock this request in your test, or configure the agent not to send it.",
+        )
+        return json_response(400, {"error": {"type": "invalid_request_error", "message": str(self.error)}})
+
+    def _converse(self, api: Api, request: wire.Request, body: Json) -> wire.Response:
+        if self._failing and self._failing.pop() == request.body:
+            return api.overloaded
+        self._failing.clear()
+        with _reading():
+            question = api.read(body)
+        self._note_other_tools(question)
+        try:
+            answer = self._respond(self._request(question))
+        except ModelUnavailable:
+            self._failing = [request.body] * (_ATTEMPTS_IN_OUTAGE - 1)
+            return api.overloaded
+        self._responses += 1
+        reply = Reply(f"{self._name}_{self._responses}", answer)
+        if any(call.tool in _functions(question) for call in reply.calls):
+            self._answered, self._calls = question, reply.calls
+        return api.write(reply, body, request.url)
+
+    def _request(self, question: Question) -> Request:
+        if self._first is None and _functions(question):
+            self._first = question
+        output = None
+        if (name := _output_tool(question)) is not None:
+            output = OfferedTool(name, dict(question.tools[name]).copy)
+        elif question.schema is not None:
+            output = OfferedTool("", dict(question.schema).copy)
+        return Request(
+            [OfferedTool(name, dict(question.tools[name]).copy) for name in _functions(question)],
+            results_in(question, self._answered, self._calls),
+            output,
+            has_turns=_turns(question) > _turns(self._first or question),
+            is_parallel=question.is_parallel,
+        )
+
+    def _note_other_tools(self, question: Question) -> None:
+        for kind in question.other_tools:
+            if not _READ_ONLY_TOOL.search(kind):
+                self._note(
+                    f"the agent offers a tool of the type {kind!r}, and sagaproof calls only function tools",
+                    f"tools of the type {kind}",
+                )
+
+
+@contextmanager
+def _reading() -> Iterator[None]:
+    """Turn the errors of reading a body that lacks the expected structure into `NotUnderstood`."""
+    try:
+        yield
+    except KeyError as error:
+        raise NotUnderstood(f"the field {error} is missing") from error
+    except (AttributeError, IndexError, TypeError, ValueError) as error:
+        raise NotUnderstood(f"its body has an unknown structure ({error})") from error
+
+
+def _turns(question: Question) -> int:
+    return sum(message.is_models for message in question.messages)
+
+
+def _functions(question: Question) -> list[str]:
+    """Return the names of the tools that do something."""
+    output = _output_tool(question)
+    return [name for name in question.tools if name != output and not _OUTPUT_TOOL.fullmatch(name)]
+
+
+def _output_tool(question: Question) -> str | None:
+    """Return the tool that takes the final response. The APIs do not tell it from the other tools."""
+    names = list(question.tools)
+    if known := next((name for name in names if _OUTPUT_TOOL.fullmatch(name)), None):
+        return known
+    if not question.must_call or not names:
+        return None
+    # Other frameworks name it after the class of the response. A model that has to call a tool with such a
+    # name, or the only tool, is being asked for data.
+    classes = [name for name in names if name[0].isupper()]
+    if len(names) == 1 or 0 < len(classes) < len(names):
+        return (classes or names)[-1]
+    return None
