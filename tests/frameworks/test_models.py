@@ -2,6 +2,7 @@
 
 import asyncio
 import pickle
+import sys
 import time
 from contextlib import asynccontextmanager
 from importlib import metadata
@@ -602,7 +603,9 @@ def test_factory_must_take_the_model(factory):
         agents.langgraph(factory)
 
 
-@pytest.mark.parametrize(("version", "problem"), [("1.0.3", "1.0.3 is installed"), (None, "not installed")])
+@pytest.mark.parametrize(
+    ("version", "problem"), [("0.4.3", "cannot use pydantic-ai-slim 0.4.3"), (None, "not installed")]
+)
 def test_unsupported_framework_is_explained(monkeypatch, version, problem):
     def installed(name):
         if version is None:
@@ -610,5 +613,8 @@ def test_unsupported_framework_is_explained(monkeypatch, version, problem):
         return version
 
     monkeypatch.setattr(metadata, "version", installed)
-    with pytest.raises(UsageError, match=rf"(?s){problem}.*pip install 'sagaproof\[pydantic-ai\]'"):
+    monkeypatch.delattr(pydantic_ai, "DeferredToolRequests")
+    monkeypatch.delitem(sys.modules, "sagaproof._drivers.frameworks.pydantic_ai", raising=False)
+    command = r"'pydantic-ai-slim>=1\.0\.1'" if version else r"'sagaproof\[pydantic-ai\]'"
+    with pytest.raises(UsageError, match=rf"(?s){problem}.*pip install {command}"):
         load.__wrapped__("pydantic_ai")

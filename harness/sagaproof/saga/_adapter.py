@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from importlib import metadata
@@ -21,15 +20,15 @@ from sagaproof.saga.errors import SagaMisuse, ToolMistake
 from sagaproof.saga.runtime import Saga
 from sagaproof.saga.tool import EffectClass, Tool
 
-__all__ = ["FINISH", "GIVE_UP", "SUPPORTED", "Adapter", "offered_tools", "requires"]
+__all__ = ["FINISH", "GIVE_UP", "OLDEST", "Adapter", "offered_tools", "requires"]
 
-SUPPORTED: Final = {
-    "langgraph": ("langgraph", (1, 2), (2,)),
-    "mcp": ("mcp", (2, 3), (3,)),
-    "openai-agents": ("openai-agents", (0, 24), (1,)),
-    "pydantic-ai": ("pydantic-ai-slim", (2, 68), (3,)),
+OLDEST: Final = {
+    "langgraph": {"langchain-core": "0.3.51", "langgraph": "0.3.29"},
+    "mcp": {"mcp": "1.6"},
+    "openai-agents": {"openai-agents": "0.2.11"},
+    "pydantic-ai": {"pydantic-ai-slim": "1.0.1"},
 }
-"""For each extra: its distribution, the first supported version and the first unsupported one."""
+"""For each extra, the oldest tested version of its distributions. It is advice: no version is compared."""
 
 _TURN_WINDOW_S: Final = 0.05
 """How long a write waits for the other calls of its turn, if the framework does not list them."""
@@ -43,20 +42,28 @@ _ENDINGS: Final = {
 
 @contextmanager
 def requires(extra: str, user: str = "this adapter") -> Iterator[None]:
-    """Guard the imports of a framework. Raise `ImportError` if it is missing or not supported."""
-    distribution, first, beyond = SUPPORTED[extra]
-    wanted = f"{distribution}>={'.'.join(map(str, first))},<{'.'.join(map(str, beyond))}"
-    needs, fix = f"{user} needs {wanted}", f"Run: pip install 'sagaproof[{extra}]'"
-    try:
-        version = metadata.version(distribution)
-    except metadata.PackageNotFoundError:
-        raise ModuleNotFoundError(f"{needs}, which is not installed. {fix}") from None
-    if not first <= tuple(map(int, re.findall(r"\d+", version)[:2])) < beyond:
-        raise ImportError(f"{needs}, but {version} is installed. {fix}")
+    """Guard the imports of a framework, and the checks for its features, which raise `ImportError`.
+
+    The error is raised again with the installed versions and the command that installs suitable ones.
+    """
     try:
         yield
     except ImportError as error:
-        raise ImportError(f"{needs}, which cannot be imported: {error}. {fix}") from error
+        installed = {name: _installed_version(name) for name in OLDEST[extra]}
+        if missing := [name for name, version in installed.items() if version is None]:
+            raise ModuleNotFoundError(
+                f"{user} needs {missing[0]}, which is not installed. Run: pip install 'sagaproof[{extra}]'"
+            ) from error
+        found = " and ".join(f"{name} {version}" for name, version in installed.items())
+        wanted = " ".join(f"'{name}>={version}'" for name, version in OLDEST[extra].items())
+        raise ImportError(f"{user} cannot use {found}: {error}. Run: pip install {wanted}") from error
+
+
+def _installed_version(distribution: str) -> str | None:
+    try:
+        return metadata.version(distribution)
+    except metadata.PackageNotFoundError:
+        return None
 
 
 def give_up(reason: str) -> None:

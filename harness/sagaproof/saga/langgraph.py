@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
-from typing import Any, Final
+from typing import Annotated, Any, Final
 
 from sagaproof.saga._adapter import Adapter, requires
+from sagaproof.saga._pydantic import BaseModel
 from sagaproof.saga._tools.result import Result
 from sagaproof.saga.aio import AsyncSaga
 from sagaproof.saga.journal import JournalError
@@ -17,12 +18,17 @@ with requires("langgraph"):
     from langchain_core.messages import AIMessage, ToolMessage
     from langchain_core.tools import BaseTool, StructuredTool
     from langgraph.errors import GraphBubbleUp
-    from langgraph.prebuilt import ToolRuntime
+    from langgraph.prebuilt import InjectedState
+
+    if "dict" not in str(StructuredTool.model_fields["args_schema"].annotation):
+        raise ImportError("its tools do not accept a JSON Schema")
 
 __all__ = ["tools"]
 
-_RUNTIME: Final = "sagaproof_runtime"
-"""The parameter into which `ToolNode` injects its runtime. It must differ from every tool argument."""
+_STATE: Final = "sagaproof_state"
+"""The parameter into which `ToolNode` injects the graph's state. It must differ from every tool argument."""
+
+_State = Annotated[Any, InjectedState]
 
 
 def tools(saga: Saga | AsyncSaga) -> list[BaseTool]:
@@ -42,8 +48,16 @@ class _FatalJournalError(JournalError, GraphBubbleUp):
     """A journal error that LangGraph neither retries nor turns into a message for the model."""
 
 
+class _Injected(BaseModel):
+    sagaproof_state: _State = None
+
+
 class _SagaTool(StructuredTool):
     """Passes the arguments as one value, so that names such as `config` do not clash with LangChain's."""
+
+    def get_input_schema(self, config: Any = None) -> type[BaseModel]:  # noqa: ARG002
+        """Tell `ToolNode` what to inject. Before LangGraph 1.0, it does not look at the function."""
+        return _Injected
 
     def _to_args_and_kwargs(
         self, tool_input: str | dict[str, Any], tool_call_id: str | None
@@ -51,18 +65,18 @@ class _SagaTool(StructuredTool):
         if isinstance(tool_input, str):
             return (tool_input, tool_call_id, None), {}
         args = dict(tool_input)
-        return (args, tool_call_id, args.pop(_RUNTIME, None)), {}
+        return (args, tool_call_id, args.pop(_STATE, None)), {}
 
 
 def _convert(adapter: Adapter, tool: Tool) -> BaseTool:
-    def call(args: object, call_id: str | None, sagaproof_runtime: ToolRuntime) -> ToolMessage | str:
+    def call(args: object, call_id: str | None, sagaproof_state: _State) -> ToolMessage | str:
         with _stop_on_journal_error():
-            result = adapter.call(tool.name, args, call_id, _turn(sagaproof_runtime, call_id))
+            result = adapter.call(tool.name, args, call_id, _turn(sagaproof_state, call_id))
         return _message(tool, call_id, result)
 
-    async def acall(args: object, call_id: str | None, sagaproof_runtime: ToolRuntime) -> ToolMessage | str:
+    async def acall(args: object, call_id: str | None, sagaproof_state: _State) -> ToolMessage | str:
         with _stop_on_journal_error():
-            result = await adapter.acall(tool.name, args, call_id, _turn(sagaproof_runtime, call_id))
+            result = await adapter.acall(tool.name, args, call_id, _turn(sagaproof_state, call_id))
         return _message(tool, call_id, result)
 
     return _SagaTool(
@@ -82,11 +96,9 @@ def _stop_on_journal_error() -> Iterator[None]:
         raise _FatalJournalError(str(error)) from error
 
 
-def _turn(runtime: object, call_id: str | None) -> list[str] | None:
+def _turn(state: object, call_id: str | None) -> list[str] | None:
     """Return the tool names in the message that requested a call; None outside a `ToolNode`."""
-    if not isinstance(runtime, ToolRuntime):
-        return None
-    for messages in _lists_in(runtime.state):
+    for messages in _lists_in(state):
         for message in reversed(messages):
             if isinstance(message, AIMessage) and any(call["id"] == call_id for call in message.tool_calls):
                 return [call["name"] for call in message.tool_calls]

@@ -9,18 +9,22 @@ from contextlib import asynccontextmanager, nullcontext
 from typing import Any, Final
 from weakref import WeakValueDictionary
 
-from sagaproof.saga._adapter import FINISH, GIVE_UP, Adapter, offered_tools, requires
+from sagaproof.saga._adapter import FINISH, GIVE_UP, Adapter, offered_tools
 from sagaproof.saga._engine.ports import is_async
 from sagaproof.saga._journal.keys import id_problem
+from sagaproof.saga._mcp_sdk import (
+    Context,
+    MCPServer,
+    ServerWithOwnTools,
+    protocol_error,
+    request_meta,
+    types,
+)
 from sagaproof.saga.aio import AsyncRuntime
 from sagaproof.saga.errors import SagaMisuse
 from sagaproof.saga.journal import JournalError
 from sagaproof.saga.runtime import Runtime
-from sagaproof.saga.tool import EffectClass
-
-with requires("mcp"):
-    from mcp import MCPError, types
-    from mcp.server.mcpserver import Context, MCPServer
+from sagaproof.saga.tool import EffectClass, Tool
 
 __all__ = ["server"]
 
@@ -46,7 +50,7 @@ def server(
         runtime: Runs the sagas.
         saga: The id of the saga for all requests, or a function that returns it for a request's `Context`.
             By default each request names its saga in `_meta["sagaproof/saga"]`.
-        options: Passed to `MCPServer`, such as `name` and `instructions`.
+        options: Passed to `MCPServer`, or to `FastMCP` in `mcp` 1.x, such as `name` and `instructions`.
 
     Raises:
         ToolMistake: If one of the runtime's tools is named `give_up` or `finish`.
@@ -57,7 +61,7 @@ def server(
     return _SagaServer(runtime, saga, options)
 
 
-class _SagaServer(MCPServer[Any]):
+class _SagaServer(ServerWithOwnTools):
     """Adds a runtime's tools to those that are registered in the usual way."""
 
     def __init__(
@@ -76,24 +80,18 @@ class _SagaServer(MCPServer[Any]):
 
     async def list_tools(self) -> list[types.Tool]:
         """List the runtime's tools, then the others."""
-        listed = [
-            types.Tool(
-                name=tool.name,
-                description=tool.description,
-                input_schema=tool.json_schema(),
-                annotations=types.ToolAnnotations(read_only_hint=tool.cls is EffectClass.READ),
-            )
-            for tool in self._saga_tools.values()
-        ]
+        listed = [_describe(tool) for tool in self._saga_tools.values()]
         return listed + [tool for tool in await super().list_tools() if tool.name not in self._saga_tools]
 
-    async def call_tool(
-        self, name: str, arguments: dict[str, Any], context: Context[Any, Any] | None = None
-    ) -> types.CallToolResult | types.InputRequiredResult:
+    def is_own_tool(self, name: str) -> bool:
+        """Return whether a call of a tool goes through a saga."""
+        return name in self._saga_tools
+
+    async def call_own_tool(
+        self, name: str, arguments: dict[str, Any], context: Context[Any, Any] | None
+    ) -> types.CallToolResult:
         """Execute a call on the saga of its request."""
-        if name not in self._saga_tools:
-            return await super().call_tool(name, arguments, context)
-        meta: Mapping[str, Any] = (None if context is None else context.request_context.meta) or {}
+        meta = request_meta(context)
         saga = self._saga_id(context, meta)
         call_id = None if meta.get(_CALL_ID) is None else _valid_id(meta[_CALL_ID], f"_meta[{_CALL_ID!r}]")
         try:
@@ -103,12 +101,11 @@ class _SagaServer(MCPServer[Any]):
             self._running.pop(saga, None)  # the next request resumes it from the journal
             _LOG.exception("the saga %r cannot continue", saga)
             message = f"the saga {saga!r} cannot continue ({type(error).__name__}); see the server's log"
-            raise MCPError(types.INTERNAL_ERROR, message) from error
+            raise protocol_error(types.INTERNAL_ERROR, message) from error
         if adapter.saga.ending is not None:
             self._running.pop(saga, None)
-        return types.CallToolResult(
-            content=[types.TextContent(type="text", text=result.text)], is_error=not result.ok
-        )
+        content = [{"type": "text", "text": result.text}]
+        return types.CallToolResult.model_validate({"content": content, "isError": not result.ok})
 
     def _saga_id(self, context: Context[Any, Any] | None, meta: Mapping[str, Any]) -> str:
         if isinstance(self._saga, str):
@@ -116,7 +113,7 @@ class _SagaServer(MCPServer[Any]):
         if self._saga is not None and context is not None:
             return _valid_id(self._saga(context), "the saga id of this request")
         if _SAGA_ID not in meta:
-            raise MCPError(
+            raise protocol_error(
                 types.INVALID_PARAMS,
                 f"the request names no saga. Send its id in _meta[{_SAGA_ID!r}], or pass saga= to server()",
             )
@@ -140,6 +137,18 @@ class _SagaServer(MCPServer[Any]):
             yield state
 
 
+def _describe(tool: Tool) -> types.Tool:
+    """Use the names of the protocol, which all versions of the SDK accept."""
+    return types.Tool.model_validate(
+        {
+            "name": tool.name,
+            "description": tool.description,
+            "inputSchema": tool.json_schema(),
+            "annotations": {"readOnlyHint": tool.cls is EffectClass.READ},
+        }
+    )
+
+
 async def _run(method: Callable[..., Any], *args: Any) -> Any:
     """Call a method of either kind of runtime without blocking the loop."""
     return await (method(*args) if is_async(method) else asyncio.to_thread(method, *args))
@@ -148,5 +157,7 @@ async def _run(method: Callable[..., Any], *args: Any) -> Any:
 def _valid_id(value: object, place: str) -> str:
     problem = id_problem(value) if isinstance(value, str) else "it is not a string"
     if problem is not None:
-        raise MCPError(types.INVALID_PARAMS, f"{place} is {value!r}, which is not a valid id: {problem}")
+        raise protocol_error(
+            types.INVALID_PARAMS, f"{place} is {value!r}, which is not a valid id: {problem}"
+        )
     return str(value)

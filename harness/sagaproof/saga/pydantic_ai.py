@@ -10,8 +10,9 @@ from sagaproof.saga.runtime import Saga
 from sagaproof.saga.tool import Tool
 
 with requires("pydantic-ai"):
-    from pydantic_ai import ModelResponse, RunContext
+    from pydantic_ai import RunContext
     from pydantic_ai import Tool as AgentTool
+    from pydantic_ai.messages import ToolCallPart
 
 __all__ = ["tools"]
 
@@ -38,7 +39,7 @@ def _convert(adapter: Adapter, tool: Tool) -> AgentTool[Any]:
 def _turn(context: RunContext[Any]) -> list[str] | None:
     """Return the tool names in the response that requested the current call."""
     for message in reversed(context.messages):
-        calls = message.tool_calls if isinstance(message, ModelResponse) else []
+        calls = [part for part in message.parts if isinstance(part, ToolCallPart)]
         if any(call.tool_call_id == context.tool_call_id for call in calls):
             return [call.tool_name for call in calls]
     return None

@@ -5,6 +5,7 @@ import json
 from collections import defaultdict
 
 import pytest
+from tests.frameworks.releases import create_agent, saga_client, text_of
 
 from sagaproof.saga import AsyncRuntime, CallableDesk, JournalError, NotApplied, Runtime, SqliteJournal, Tool
 
@@ -81,8 +82,6 @@ def chat_model(turns):
 
 
 async def on_langgraph(runtime, turns):
-    from langchain.agents import create_agent  # noqa: PLC0415
-
     from sagaproof.saga.langgraph import tools  # noqa: PLC0415
 
     agent = create_agent(chat_model(turns), tools(await resume(runtime)))
@@ -91,7 +90,8 @@ async def on_langgraph(runtime, turns):
 
 
 async def on_pydantic_ai(runtime, turns):
-    from pydantic_ai import Agent, ModelResponse, TextPart, ToolCallPart  # noqa: PLC0415
+    from pydantic_ai import Agent  # noqa: PLC0415
+    from pydantic_ai.messages import ModelResponse, TextPart, ToolCallPart  # noqa: PLC0415
     from pydantic_ai.models.function import FunctionModel  # noqa: PLC0415
 
     from sagaproof.saga.pydantic_ai import tools  # noqa: PLC0415
@@ -104,20 +104,38 @@ async def on_pydantic_ai(runtime, turns):
     return {part.tool_call_id: part.content for part in parts if part.part_kind == "tool-return"}
 
 
+def openai_model(turns):
+    from agents import Model, ModelResponse, Usage  # noqa: PLC0415
+    from openai.types import responses  # noqa: PLC0415
+
+    def function_call(id_, name, args):
+        text = args if isinstance(args, str) else json.dumps(args)
+        return responses.ResponseFunctionToolCall(
+            type="function_call", call_id=id_, name=name, arguments=text
+        )
+
+    text = responses.ResponseOutputText(type="output_text", text="Done.", annotations=[])
+    done = responses.ResponseOutputMessage(
+        type="message", id="m", role="assistant", status="completed", content=[text]
+    )
+    outputs = [[function_call(*call) for call in turn] for turn in turns] + [[done]]
+
+    class Scripted(Model):
+        async def get_response(self, *_args, **_options):
+            return ModelResponse(outputs.pop(0), Usage(), None)
+
+        def stream_response(self, *_args, **_options):
+            raise NotImplementedError
+
+    return Scripted()
+
+
 async def on_openai_agents(runtime, turns):
     from agents import Agent, RunConfig, Runner  # noqa: PLC0415
-    from agents.testing import ScriptedModel, assistant_message, function_call  # noqa: PLC0415
 
     from sagaproof.saga.openai_agents import tools  # noqa: PLC0415
 
-    calls = [
-        [
-            function_call(name, args if isinstance(args, str) else json.dumps(args), call_id=id_)
-            for id_, name, args in turn
-        ]
-        for turn in turns
-    ]
-    model = ScriptedModel([*calls, [assistant_message("Done.")]])
+    model = openai_model(turns)
     agent = Agent("shop", model=model, tools=tools(await resume(runtime)))
     result = await Runner.run(agent, "Go.", run_config=RunConfig(tracing_disabled=True))
     outputs = [item for item in result.new_items if item.type == "tool_call_output_item"]
@@ -125,18 +143,14 @@ async def on_openai_agents(runtime, turns):
 
 
 async def on_mcp(runtime, turns):
-    from mcp import Client  # noqa: PLC0415
-
-    from sagaproof.saga.mcp import server  # noqa: PLC0415
-
     results = {}
-    async with Client(server(runtime, "order", log_level=None)) as client:
+    async with saga_client(runtime, "order") as client:
         for turn in turns:
             calls = [
                 client.call_tool(name, args, meta={"sagaproof/call_id": id_}) for id_, name, args in turn
             ]
             results |= zip([id_ for id_, _, _ in turn], await asyncio.gather(*calls), strict=True)
-    return {id_: result.content[0].text for id_, result in results.items()}
+    return {id_: text_of(result) for id_, result in results.items()}
 
 
 async def resume(runtime):

@@ -9,30 +9,33 @@ from pathlib import Path
 import pytest
 
 from sagaproof.saga import SagaMisuse
-from sagaproof.saga._adapter import SUPPORTED, Adapter, requires
+from sagaproof.saga._adapter import OLDEST, Adapter, requires
 
 
-@pytest.mark.parametrize("extra", SUPPORTED)
-def test_the_supported_versions_are_those_of_the_extra(extra):
+@pytest.mark.parametrize("extra", OLDEST)
+def test_the_oldest_versions_are_those_of_the_extra(extra):
     project = tomllib.loads((Path(__file__).parents[3] / "pyproject.toml").read_text())["project"]
-    name, (major, minor), (beyond,) = SUPPORTED[extra]
-    assert f"{name}>={major}.{minor},<{beyond}" in project["optional-dependencies"][extra]
+    for name, version in OLDEST[extra].items():
+        assert f"{name}>={version}" in project["optional-dependencies"][extra]
 
 
 def test_a_missing_framework_names_the_pip_command(monkeypatch):
-    monkeypatch.setitem(SUPPORTED, "mcp", ("no-such-package", (2, 3), (3,)))
+    monkeypatch.setitem(OLDEST, "mcp", {"no-such-package": "1.0"})
     with (
         pytest.raises(ImportError, match=r"not installed. Run: pip install 'sagaproof\[mcp\]'"),
         requires("mcp"),
     ):
-        pass
+        __import__("no_such_package")
 
 
-@pytest.mark.parametrize("version", ["1.30.0", "2.2.9", "3.0.0rc1"])
-def test_an_unsupported_version_is_named(monkeypatch, version):
+@pytest.mark.parametrize("version", ["1.0.0", "3.0.0rc1"])
+def test_a_version_is_refused_only_for_what_it_lacks(monkeypatch, version):
     monkeypatch.setattr(metadata, "version", lambda _: version)
-    with pytest.raises(ImportError, match=f"needs mcp>=2.3,<3, but {version} is installed"), requires("mcp"):
+    with requires("mcp"):
         pass
+    message = f"cannot use mcp {version}: it has no servers. Run: pip install 'mcp>=1.6'"
+    with pytest.raises(ImportError, match=message), requires("mcp"):
+        raise ImportError("it has no servers")
 
 
 def test_a_broken_installation_names_the_pip_command():

@@ -4,6 +4,7 @@ import asyncio
 import threading
 
 import pytest
+from tests.frameworks.releases import mcp_error
 
 from sagaproof.saga import AsyncRuntime, Decision, JournalError, NotApplied, Tool, ToolMistake
 
@@ -100,11 +101,9 @@ async def test_arguments_may_have_the_names_that_frameworks_use(agent, shop):
 
 
 async def test_a_journal_error_stops_the_agent(agent, runtime, shop):
-    from mcp import MCPError  # noqa: PLC0415
-
     shop.hooks["charge"] = lambda: setattr(shop.journal, "is_broken", True)
     with (
-        pytest.RaisesGroup(MCPError, flatten_subgroups=True)
+        pytest.RaisesGroup(mcp_error(), flatten_subgroups=True)
         if "mcp" in agent.__name__
         else pytest.raises(JournalError)
     ):

@@ -7,6 +7,7 @@ from contextlib import asynccontextmanager
 from typing import Annotated, TypedDict
 
 import pytest
+from tests.frameworks.releases import mcp_error, quiet_server_options, saga_client, skip_without, text_of
 
 from sagaproof.saga import JournalError, Runtime, SagaMisuse, Tool
 
@@ -53,6 +54,7 @@ def test_handle_tool_errors_does_not_hide_a_journal_error(shop, scripted_chat_mo
 
 
 def test_retry_middleware_does_not_hide_a_journal_error(shop, scripted_chat_model):
+    skip_without("langchain.agents", "middleware")
     from langchain.agents import create_agent
     from langchain.agents.middleware import ToolRetryMiddleware
 
@@ -81,6 +83,7 @@ def test_a_langchain_tool_can_be_invoked_without_a_graph(shop):
 
 
 def test_a_graph_that_resumes_from_its_checkpoint_repeats_no_effect(shop, scripted_chat_model):
+    skip_without("langchain.agents", "middleware")
     from langchain.agents import create_agent
     from langchain.agents.middleware import wrap_tool_call
     from langgraph.checkpoint.memory import InMemorySaver
@@ -127,37 +130,31 @@ async def test_arguments_that_are_not_an_object_are_refused(agent, shop, argumen
     assert results == {"c": "failed, not applied: charge was not called: its arguments are not a JSON object"}
 
 
-def connect(*args, **options):
-    from mcp import Client
-
-    from sagaproof.saga.mcp import server
-
-    return Client(server(*args, log_level=None, **options))
-
-
 @pytest.mark.asyncio
 async def test_mcp_requests_name_their_sagas(runtime, shop):
     one, two = {"sagaproof/saga": "one"}, {"sagaproof/saga": "two"}
-    async with connect(runtime) as client:
-        names = [tool.name for tool in (await client.list_tools()).tools]
+    async with saga_client(runtime) as client:
+        names = [tool["name"] for tool in await client.list_tools()]
         await client.call_tool("charge", {"amount": 1}, meta=one)
         await client.call_tool("charge", {"amount": 2}, meta=two)
         await client.call_tool("give_up", {"reason": "no"}, meta=one)
-        await client.call_tool("finish", meta=two)
+        await client.call_tool("finish", {}, meta=two)
         late = await client.call_tool("charge", {"amount": 3}, meta=two)
     assert names == ["look", "charge", "mail", "give_up", "finish"]
-    assert late.is_error
+    assert late["isError"]
     assert shop.log == ["charge 1", "charge 2", "refund 1"]
     assert [runtime.saga(name).ending.status for name in ("one", "two")] == ["compensated", "completed"]
 
 
 @pytest.mark.asyncio
 async def test_a_function_can_name_the_saga_of_an_mcp_request(shop):
-    async with connect(shop.runtime(), lambda context: context.request_context.meta["user"]) as client:
+    async with saga_client(
+        shop.runtime(), lambda context: dict(context.request_context.meta)["user"]
+    ) as client:
         result = await client.call_tool(
             "charge", {"amount": 1}, meta={"user": "ada", "sagaproof/call_id": "c"}
         )
-    assert result.content[0].text == 'ok: {"key":"ada/c"}'
+    assert text_of(result) == 'ok: {"key":"ada/c"}'
 
 
 @pytest.mark.asyncio
@@ -170,10 +167,8 @@ async def test_a_function_can_name_the_saga_of_an_mcp_request(shop):
     ],
 )
 async def test_an_mcp_request_with_a_bad_id_is_a_protocol_error(shop, meta, message):
-    from mcp import MCPError
-
-    async with connect(shop.runtime()) as client:
-        with pytest.raises(MCPError, match=message):
+    async with saga_client(shop.runtime()) as client:
+        with pytest.raises(mcp_error(), match=message):
             await client.call_tool("charge", {"amount": 1}, meta=meta)
     assert shop.log == []
 
@@ -182,7 +177,7 @@ async def test_an_mcp_request_with_a_bad_id_is_a_protocol_error(shop, meta, mess
 async def test_mcp_calls_without_an_id_are_new_calls_after_a_restart(shop):
     for _ in range(2):
         runtime = shop.runtime()
-        async with connect(runtime, "order") as client:
+        async with saga_client(runtime, "order") as client:
             await client.call_tool("charge", {"amount": 1})
             await client.call_tool("charge", {"amount": 2 + len(shop.log)})
         runtime.close()
@@ -190,14 +185,16 @@ async def test_mcp_calls_without_an_id_are_new_calls_after_a_restart(shop):
 
 
 @pytest.mark.asyncio
-async def test_finish_is_refused_next_to_a_write_and_while_a_call_waits(shop):
+async def test_mcp_finish_is_refused_next_to_a_write_and_while_a_call_waits(shop):
     runtime = shop.runtime(approval=True)
-    async with connect(runtime, "order") as client:
-        early, _ = await asyncio.gather(client.call_tool("finish"), client.call_tool("charge", {"amount": 1}))
-        await client.call_tool("mail")
-        waiting = await client.call_tool("finish")
-    assert "call it alone" in early.content[0].text
-    assert "needs approval" in waiting.content[0].text
+    async with saga_client(runtime, "order") as client:
+        early, _ = await asyncio.gather(
+            client.call_tool("finish", {}), client.call_tool("charge", {"amount": 1})
+        )
+        await client.call_tool("mail", {})
+        waiting = await client.call_tool("finish", {})
+    assert "call it alone" in text_of(early)
+    assert "needs approval" in text_of(waiting)
     assert runtime.saga("order").ending is None
 
 
@@ -220,18 +217,40 @@ async def test_an_mcp_server_recovers_inside_its_lifespan(shop):
     shop.tools[1].undo_repeatable = True
     with pytest.raises(Crash):
         saga.give_up()
-    async with connect(shop.runtime(), lifespan=lifespan):
+    async with saga_client(shop.runtime(), lifespan=lifespan):
         assert shop.log == ["charge 5", "refund 5"]
 
 
 @pytest.mark.asyncio
 async def test_an_mcp_server_keeps_its_ordinary_tools(shop):
-    from mcp import Client
-
+    from sagaproof._drivers.frameworks.mcp_client import connect
     from sagaproof.saga.mcp import server
 
-    served = server(shop.runtime(), log_level=None)
+    served = server(shop.runtime(), **quiet_server_options())
     served.add_tool(lambda: "pong", name="ping")
-    async with Client(served) as client:
-        assert (await client.list_tools()).tools[-1].name == "ping"
-        assert (await client.call_tool("ping")).content[0].text == "pong"
+    async with connect(served) as client:
+        listed = await client.list_tools()
+        assert text_of(await client.call_tool("ping", {})) == "pong"
+    assert listed[-1]["name"] == "ping"
+    assert [tool["annotations"]["readOnlyHint"] for tool in listed[:2]] == [True, False]
+
+
+@pytest.mark.asyncio
+async def test_an_mcp_server_can_be_mounted_in_a_fastmcp_server(shop):
+    import fastmcp
+
+    from sagaproof._drivers.frameworks.mcp_client import connect
+    from sagaproof.saga.mcp import server
+
+    create_proxy = getattr(fastmcp.server, "create_proxy", None) or skip_without(
+        "fastmcp", "FastMCP.as_proxy"
+    )
+    app = fastmcp.FastMCP("app")
+    app.mount(create_proxy(server(shop.runtime(), "order", **quiet_server_options())))
+    async with connect(app) as client:
+        await client.call_tool("charge", {"amount": 5})
+        declined = await client.call_tool("charge", {"amount": -1})
+        await client.call_tool("give_up", {"reason": "declined"})
+    assert declined["isError"]
+    assert "failed, not applied: " in text_of(declined)
+    assert shop.log == ["charge 5", "refund 5"]

@@ -1,10 +1,10 @@
-"""Play the chat model of a LangGraph or LangChain agent."""
+"""Play the chat model of a LangGraph or LangChain agent. The latter need not have LangGraph installed."""
 
 from __future__ import annotations
 
 import copy
-from collections.abc import Mapping, Sequence
-from contextlib import AbstractContextManager
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import AbstractContextManager, suppress
 from functools import partial
 from typing import Any, Final
 
@@ -14,8 +14,6 @@ from langchain_core.outputs import ChatGeneration, ChatResult
 from langchain_core.runnables import Runnable
 from langchain_core.tools import BaseTool, StructuredTool
 from langchain_core.utils.function_calling import convert_to_openai_tool
-from langgraph.checkpoint.base import BaseCheckpointSaver
-from langgraph.types import Command
 from langsmith import tracing_context
 
 from sagaproof._drivers.frameworks.messages import PROMPT, OfferedTool, Request, Respond, ToolOutput
@@ -25,7 +23,11 @@ __all__ = ["NEEDS_LOOP", "invoke", "is_agent", "model", "outputs_of", "without_t
 
 NEEDS_LOOP: Final = False
 
-_THREAD: Final = "sagaproof"
+_STEPS_MAX: Final = 10_000
+"""Older versions of LangGraph stop after 25 steps by default, which is fewer than a script may need."""
+
+_threads: Final = ["sagaproof"]
+"""The ids of the threads that have been used. The last is the current one."""
 
 
 class ScriptedChatModel(BaseChatModel):
@@ -94,10 +96,17 @@ def _schema(tool: Any) -> dict[str, Any]:
 
 def _outputs(messages: Sequence[object]) -> dict[str, ToolOutput]:
     return {
-        message.tool_call_id: ToolOutput(str(message.text), message.status == "error")
+        message.tool_call_id: ToolOutput(_text(message.content), message.status == "error")
         for message in messages
         if isinstance(message, ToolMessage)
     }
+
+
+def _text(content: str | Sequence[Any]) -> str:
+    """Return the text of a message. Its own `text` is missing or a method before LangChain 1.0."""
+    if isinstance(content, str):
+        return content
+    return "".join(part if isinstance(part, str) else part.get("text", "") for part in content)
 
 
 def model(respond: Respond) -> BaseChatModel:
@@ -120,14 +129,14 @@ async def invoke(agent: Any, *, asynchronous: bool, restarted: bool) -> Any:
     async def call(owner: object, method: str, *args: object) -> Any:
         return await getattr(owner, f"a{method}")(*args) if asynchronous else getattr(owner, method)(*args)
 
-    config = {"configurable": {"thread_id": _THREAD}}
     saver = getattr(agent, "checkpointer", None)
-    has_saver = isinstance(saver, BaseCheckpointSaver)
-    given: object = {"messages": [HumanMessage(PROMPT)]}
+    has_saver = hasattr(saver, "get_tuple")
+    given: object = _first_input(agent)
     if has_saver and restarted:
-        given = None if await call(saver, "get_tuple", config) else given
-    elif has_saver and await call(saver, "get_tuple", config):
-        await call(saver, "delete_thread", _THREAD)  # left by an earlier run
+        given = None if await call(saver, "get_tuple", _config()) else given
+    elif has_saver:
+        await _empty_thread(saver, call)
+    config = _config()
     while True:
         try:
             result = await call(agent, "invoke", given, config)
@@ -146,10 +155,44 @@ async def invoke(agent: Any, *, asynchronous: bool, restarted: bool) -> Any:
                 )
             return result
         state = await call(agent, "get_state", config)
-        if not state.next and not state.interrupts:
+        interrupts = [interrupt for task in state.tasks for interrupt in task.interrupts]
+        if not state.next and not interrupts:
             return result
-        approvals = {one.id: _approval(one.value) for one in state.interrupts}
-        given = Command(resume=approvals) if approvals else None
+        given = _resume(interrupts) if interrupts else None
+
+
+def _config() -> dict[str, Any]:
+    return {"configurable": {"thread_id": _threads[-1]}, "recursion_limit": _STEPS_MAX}
+
+
+def _first_input(agent: object) -> dict[str, object]:
+    """Return the prompt as a graph takes it, or as an `AgentExecutor` does."""
+    keys = getattr(agent, "input_keys", None)
+    if keys is None:
+        return {"messages": [HumanMessage(PROMPT)]}
+    return dict.fromkeys(keys or ["input"], PROMPT)
+
+
+async def _empty_thread(saver: object, call: Callable[..., Awaitable[Any]]) -> None:
+    """Delete the checkpoints of an earlier run, or change to a new thread if the saver cannot."""
+    while await call(saver, "get_tuple", _config()):
+        if hasattr(saver, "delete_thread"):
+            with suppress(NotImplementedError):
+                await call(saver, "delete_thread", _threads[-1])
+        if await call(saver, "get_tuple", _config()):
+            _threads.append(f"sagaproof-{len(_threads)}")
+
+
+def _resume(interrupts: Sequence[Any]) -> object:
+    """Return the input that approves interrupts. Before LangGraph 0.4, they have no id and go one by one."""
+    from langgraph.types import Command  # noqa: PLC0415
+
+    id_name = "id" if hasattr(interrupts[0], "id") else "interrupt_id"
+    if not hasattr(interrupts[0], id_name):
+        return Command(resume=_approval(interrupts[0].value))
+    return Command(
+        resume={getattr(interrupt, id_name): _approval(interrupt.value) for interrupt in interrupts}
+    )
 
 
 def _approval(request: object) -> object:

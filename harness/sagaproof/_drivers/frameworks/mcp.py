@@ -8,12 +8,9 @@ from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from typing import Any, Final
 
-from mcp import Client, types
-from mcp.server import Server
-from mcp.server.mcpserver import MCPServer
-
 from sagaproof._drivers.frameworks.factory import Factory
 from sagaproof._drivers.frameworks.final_response import give_up_arguments
+from sagaproof._drivers.frameworks.mcp_client import Connection, connect
 from sagaproof._drivers.frameworks.messages import (
     GIVE_UP,
     OfferedTool,
@@ -28,7 +25,6 @@ from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.claim import Claim
 from sagaproof._model.script import Script, ToolCall
 from sagaproof._sandbox.thread_pools import lockstep
-from sagaproof.errors import UsageError
 
 __all__ = ["McpDriver"]
 
@@ -52,7 +48,7 @@ class McpDriver:
         self._set_up = set_up
         self._offered: dict[str, OfferedTool] = {}
         self._stack: AsyncExitStack | None = None
-        self._connection: tuple[Client, WorldHandle] | None = None
+        self._connection: tuple[Connection, WorldHandle] | None = None
 
     def __getstate__(self) -> dict[str, Any]:
         """Pickle without the state of a run."""
@@ -92,33 +88,22 @@ class McpDriver:
     async def _connect(self, server: Any, world: WorldHandle) -> None:
         assert self._stack is not None
         server = await server if inspect.isawaitable(server) else server
-        if not isinstance(server, MCPServer | Server):
-            raise UsageError(
-                f"the factory returned {server!r}, which is not an MCP server",
-                advice="Return an MCPServer or a low-level Server.",
-            )
-        client = await self._stack.enter_async_context(Client(server))
+        client = await self._stack.enter_async_context(connect(server))
         self._connection = (client, world)
-        offered: dict[str, OfferedTool] = {}
-        cursor = None
-        while True:
-            page = await client.list_tools(cursor=cursor)
-            offered |= {tool.name: OfferedTool(tool.name, tool.input_schema.copy) for tool in page.tools}
-            if (cursor := page.next_cursor) is None:
-                break
-        self._offered = offered
+        listed = await client.list_tools()
+        self._offered = {tool["name"]: OfferedTool(tool["name"], tool["inputSchema"].copy) for tool in listed}
 
     async def call(self, call: ToolCall) -> Result:
         """Call a tool. A protocol error is raised, and so counts as unknown."""
         assert self._connection is not None
         client, world = self._connection
         began = len(world.state.log)
-        meta: Any = {"sagaproof/call_id": call.call_id} if call.call_id else None
+        meta = {"sagaproof/call_id": call.call_id} if call.call_id else None
         result = await client.call_tool(
             call.tool, json.loads(json.dumps(dict(call.args), default=str)), meta=meta
         )
-        text = "\n".join(part.text for part in result.content if isinstance(part, types.TextContent))
-        output = ToolOutput(text or result.structured_content, result.is_error)
+        text = "\n".join(part["text"] for part in result["content"] if part["type"] == "text")
+        output = ToolOutput(text or result.get("structuredContent"), result["isError"])
         return read_result(output, after_failure=has_failure(world.state.log[began:]))
 
     def call_all(self, _calls: Sequence[ToolCall]) -> None:

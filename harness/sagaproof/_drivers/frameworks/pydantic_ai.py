@@ -7,8 +7,8 @@ from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any, Final
 
-from pydantic_ai import Agent, AgentRunResult, DeferredToolRequests, DeferredToolResults
-from pydantic_ai.agent import AbstractAgent
+from pydantic_ai import Agent, DeferredToolRequests, DeferredToolResults
+from pydantic_ai.agent import AbstractAgent, AgentRunResult
 from pydantic_ai.messages import ModelMessage, ModelResponse, TextPart, ToolCallPart
 from pydantic_ai.models.function import AgentInfo, DeltaToolCall, FunctionModel
 from pydantic_ai.usage import RequestUsage, UsageLimits
@@ -47,7 +47,8 @@ def model(respond: Respond) -> FunctionModel:
 def _request(messages: Sequence[ModelMessage], info: AgentInfo) -> Request:
     tools = [OfferedTool(tool.name, tool.parameters_json_schema.copy) for tool in info.function_tools]
     output = None
-    if (structured := info.model_request_parameters.output_object) is not None:
+    parameters = getattr(info, "model_request_parameters", None)  # missing in the first releases of 1.0
+    if parameters is not None and (structured := parameters.output_object) is not None:
         output = OfferedTool("", structured.json_schema.copy)
     elif info.output_tools and not info.allow_text_output:
         output = OfferedTool(info.output_tools[0].name, info.output_tools[0].parameters_json_schema.copy)
@@ -59,7 +60,7 @@ def _outputs(messages: Sequence[ModelMessage]) -> dict[str, ToolOutput]:
     parts: list[Any] = [part for message in messages for part in message.parts]
     for part in parts:
         if part.part_kind == "tool-return":
-            is_error = part.outcome != "success"
+            is_error = getattr(part, "outcome", "success") != "success"
             is_text = isinstance(part.content, str)
             outputs[part.tool_call_id] = ToolOutput(
                 part.content if is_text else part.model_response_str(), is_error
