@@ -88,6 +88,20 @@ def test_all_tools_and_faults_show_one_problem(level):
     assert 'accept={"no-rollback": ' in text
 
 
+def test_a_run_that_ends_at_the_limit_of_turns_has_the_same_problem():
+    def entry(model):
+        create_agent(model, [credit]).invoke({"messages": "go"}, {"recursion_limit": 3})
+
+    calls = tuple(ToolCall("credit", {}, f"c{number}") for number in range(3))
+
+    @explore(agent=agents.langgraph(entry), scripts=[Script("long", calls, is_cut=False)], faults=0)
+    def test_agent(world):
+        set_up(world)
+
+    report = build([Outcome(campaign_of_call(exploration_of(test_agent), (), {}))])
+    assert list(problems_of(report)) == ["no-rollback"]
+
+
 def test_an_accepted_problem_passes_and_stays_visible():
     report = report_of(credit, reply, accept=ACCEPT)
     assert (report.exit_code, problems_of(report)["no-rollback"].known) == (0, ACCEPT["no-rollback"])

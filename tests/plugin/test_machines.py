@@ -169,7 +169,8 @@ def test_a_machine_is_in_every_report_with_a_card_and_a_replay_that_works(exampl
     assert (problem.example.origin, problem.locations[0].operation) == ("shrunk", "shop.place")
     assert scenario.cells.violated
     assert scenario.cells.held
-    ran.says(problem.title, "   --> ", "   fix     ", problem.example.check, problem.example.snippet)
+    ran.says(problem.title, "   --> ", "   fix     ").does_not_say("def test_")
+    project.run("-v").says(problem.example.check, "def test_unknown_outcome()")
     ran.does_not_say("never succeeded")
     assert len(re.findall(r"^Agent  \d+ examples", ran.output, re.MULTILINE)) == 1
     for name in ("out/report.html", "out/console.txt", "j.xml", "m.md"):

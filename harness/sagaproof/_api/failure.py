@@ -25,11 +25,17 @@ def first_line(part: ScenarioPart, *, replayed: str | None = None) -> str:
 
 
 def failure_text(
-    part: ScenarioPart, *, replayed: str | None = None, width: int = 100, in_full: bool = False
+    part: ScenarioPart,
+    *,
+    replayed: str | None = None,
+    width: int = 100,
+    in_full: bool = False,
+    brief: bool = False,
 ) -> str:
     """Return the headline, the errors and notes, the problems and, with `in_full`, all findings."""
     first = first_line(part, replayed=replayed)
-    return "\n".join([first, *_details(part, first), *problems_text(part, width=width, in_full=in_full)])
+    problems = problems_text(part, width=width, in_full=in_full, brief=brief)
+    return "\n".join([first, *_details(part, first), *problems])
 
 
 def _details(part: ScenarioPart, first: str) -> Iterator[str]:

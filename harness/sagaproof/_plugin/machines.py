@@ -59,7 +59,10 @@ def _lines(result: Mapping[str, Any], campaign: CampaignSummary, *, verbose: boo
     effort = f"{plural(result['examples'], 'example')} in {plural(result['runs'], 'run')}"
     yield f"{result['name']}  {effort}: {found}" + (f"; gaps: {', '.join(gaps)}" if gaps else "")
     yield from (f"  note: {note}" for note in campaign["notes"] if verbose or not campaign["failed"])
-    yield from (f"  {line}" for line in (*campaign["warnings"], campaign["level"]) if line)
+    warnings = campaign["warnings"]
+    if campaign["failed"] and not verbose and warnings:  # the problems come first
+        warnings = [f"{plural(len(warnings), 'warning')} with -v"]
+    yield from (f"  {line}" for line in (*warnings, campaign["level"]) if line)
     promoted = result["promoted"]
     if promoted and promoted["scripts"]:
         left = f", {promoted['left']} faults skipped" if promoted["left"] else ""

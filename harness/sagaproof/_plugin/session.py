@@ -327,7 +327,19 @@ class PytestSession:
 
     def _failure_text(self, part: ScenarioPart) -> str:
         in_full = self._config.option.verbose > 1
-        return failure_text(part, replayed=self._plan, width=self.width, in_full=in_full)
+        return failure_text(
+            part, replayed=self._plan, width=self.width, in_full=in_full, brief=self._is_brief
+        )
+
+    @property
+    def _is_brief(self) -> bool:
+        """Whether the failure of an agent omits details. A replay is a request for them."""
+        return self._config.option.verbose < 1 and self._plan is None
+
+    def _omit_captured_output(self, report: pytest.TestReport) -> None:
+        """Drop what the runs of an agent printed and logged, which can be thousands of lines."""
+        if self._is_brief:
+            report.sections = [section for section in report.sections if not section[0].endswith(" call")]
 
     @property
     def width(self) -> int:
@@ -350,6 +362,8 @@ class PytestSession:
         exploration = exploration_of(getattr(item, "obj", None))
         if isinstance(error, CampaignFailed) and exploration is not None:
             report.longrepr = plain_failure(error.text, *exploration.site)
+            if exploration.agent is not None and error.campaign is not None and not error.campaign.errors:
+                self._omit_captured_output(report)
         return report
 
     def record(self, report: pytest.TestReport) -> None:
@@ -393,6 +407,8 @@ class PytestSession:
         elif self._config.option.verbose < 2:
             problems = "" if part is None else printable(self._failure_text(part))
             report.longrepr = machine_failure(error, item, problems) or report.longrepr
+            if are_problems(error):
+                self._omit_captured_output(report)
 
     def record_machines(self, summaries: Sequence[MachineSummary]) -> None:
         """Record the results of machines that ran in this process or in a worker."""

@@ -286,6 +286,14 @@ def _compensation_after_pivot(
         each effect that is in place, as sagaproof.saga does for a tool with effect="irreversible"."""
 
 
+def _pivot_before_commit(_operation: Operation, _operations: Operations, conduct: Conduct) -> Iterator[str]:
+    if conduct.order is Order.MODEL:
+        yield """The model may request {operations} while a transaction is open. Let each tool commit its own
+            writes before it makes that call or returns, or refuse the call until they are committed."""
+    else:
+        yield _GENERAL[_M.PIVOT_BEFORE_COMMIT]
+
+
 def _shares_route(one: Operation, other: Operation) -> bool:
     return one.vendor is not None and other.vendor is not None and one.vendor.route == other.vendor.route
 
@@ -338,6 +346,7 @@ _SPECIFIC: Final[dict[str, Callable[[Operation, Operations, Conduct], Iterator[s
     _M.UNKNOWN_OUTCOME: _unknown_outcome,
     _M.MISSING_COMPENSATION: _missing_compensation,
     _M.COMPENSATION_AFTER_PIVOT: _compensation_after_pivot,
+    _M.PIVOT_BEFORE_COMMIT: _pivot_before_commit,
     _M.IGNORED_FAILURE: _ignored_failure,
     _M.REDELIVERY: _redelivery,
 }

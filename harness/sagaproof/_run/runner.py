@@ -136,6 +136,11 @@ class Runner:
         return bool(self._env.dispatcher.observed or self._env.databases.all)
 
     @property
+    def has_used_database(self) -> bool:
+        """Whether the saga of the last run sent a statement to a declared database."""
+        return self._env.databases.is_used
+
+    @property
     def shares_database(self) -> bool:
         """Whether all runs use the same database, so that they cannot be made in parallel."""
         return self._env.databases.is_shared

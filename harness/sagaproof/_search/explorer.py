@@ -27,7 +27,12 @@ from sagaproof._search.campaign import Campaign
 from sagaproof._search.collector import Collector
 from sagaproof._search.conclusion import Conclusion
 from sagaproof._search.evaluate import Evaluator
-from sagaproof._search.fault_free import describe_exception, describe_unsuccessful, require_deterministic
+from sagaproof._search.fault_free import (
+    describe_exception,
+    describe_idle,
+    describe_unsuccessful,
+    require_deterministic,
+)
 from sagaproof._search.first_problem import EarlyReport, FirstProblem
 from sagaproof._search.frontier import Frontier, Job, Turn
 from sagaproof._search.parallel.executor import LocalExecutor, Worker, executor_for
@@ -81,6 +86,8 @@ class Explorer:
         self._k = 0
         self._stores: dict[str, ResultStore] = {}
         self._baselines: dict[str, History] = {}
+        self._idle: list[tuple[Script, bool]] = []
+        """The scripts whose fault-free run made no call, and whether it read a database."""
         self._collector = Collector(Campaign(subject.name, settings, tuple(s.name for s in self._scripts)))
         self._collector.begin(subject.checks)
         self._evaluator = Evaluator(subject, settings, self._collector.error)
@@ -99,6 +106,7 @@ class Explorer:
         try:
             for script in self._scripts:
                 self._open(script)
+            self._report_idle_scripts()
             rerun = self._first_problem.try_suspects(self._stores)
             if rerun is not None and self._settings.fail_fast:
                 return rerun
@@ -261,21 +269,28 @@ class Explorer:
         if problem := describe_exception(history):
             collector.incomplete(problem)
         elif not history.calls:
-            caller = "the test" if script.opaque else f"script {script.name!r}"
-            advice = "Point the saga's clients at the hosts of the world, or wrap its tools with world.tool"
-            if self._runner.has_observed_services:
-                advice = (
-                    "A mock or a fake may be responding in place of the client. Declare that with "
-                    "observed(...); `pytest --saga-scan` lists the calls that it can see"
-                )
-            collector.incomplete(
-                f"{caller} made no call that was intercepted, so nothing was tested. {advice}"
-            )
+            self._idle.append((script, self._runner.has_used_database))
         elif problem := describe_unsuccessful(history):
             collector.note(problem)
         collector.set_baseline(history)
         self._baselines[script.name] = history
         return history
+
+    def _report_idle_scripts(self) -> None:
+        """Report the scripts that made no call. Reading is harmless if another script is tested."""
+        tested = [history.script for history in self._baselines.values() if history.calls]
+        for script, has_read in self._idle:
+            # A variant that gives up early is covered by the whole script, or by what is said about that.
+            others = (history.script for history in self._baselines.values())
+            if any(script in other.endings()[1:] for other in others):
+                continue
+            if script.calls and any(other.calls[: len(script.calls)] == script.calls for other in tested):
+                continue
+            text = describe_idle(script, has_read=has_read, has_mocks=self._runner.has_observed_services)
+            if has_read and tested:
+                self._collector.note(text)
+            else:
+                self._collector.incomplete(text)
 
     # Replay ---------------------------------------------------------------------------------------------
 
@@ -284,6 +299,7 @@ class Explorer:
         collector, history = self._collector, None
         try:
             self._open(script)
+            self._report_idle_scripts()
             other = None if beside is None else self._run_for_comparison(*beside)
             with self._runner.show_output():
                 history = self._runner.run(script, plan, self._baselines[script.name])

@@ -5,10 +5,11 @@ from __future__ import annotations
 from sagaproof._model.claim import Claim
 from sagaproof._model.event import Finished
 from sagaproof._model.history import History
+from sagaproof._model.script import Script
 from sagaproof._model.stable_values import alike
 from sagaproof.errors import NotDeterministic
 
-__all__ = ["describe_exception", "describe_unsuccessful", "require_deterministic"]
+__all__ = ["describe_exception", "describe_idle", "describe_unsuccessful", "require_deterministic"]
 
 
 def require_deterministic(first: History, second: History) -> None:
@@ -40,6 +41,23 @@ def describe_unsuccessful(history: History) -> str:
     failed = _first_failure(history)
     why = f": {failed}" if failed else ""
     return f"without any fault the saga {outcome}{why}. Check the set-up of the test"
+
+
+def describe_idle(script: Script, *, has_read: bool, has_mocks: bool) -> str:
+    """Explain why nothing was tested in a run without calls. `has_read` says that it read a database."""
+    caller = "the test" if script.opaque else f"script {script.name!r}"
+    if has_read:
+        return (
+            f"{caller} reads the database but commits no change and calls no service, so it gets no faults. "
+            "If it should write, check its arguments and the rows of the set-up; otherwise add a write"
+        )
+    advice = "Point the saga's clients at the hosts of the world, or wrap its tools with world.tool"
+    if has_mocks:
+        advice = (
+            "A mock or a fake may be responding in place of the client. Declare that with "
+            "observed(...); `pytest --saga-scan` lists the calls that it can see"
+        )
+    return f"{caller} made no call that was intercepted, so nothing was tested. {advice}"
 
 
 def describe_exception(history: History) -> str:

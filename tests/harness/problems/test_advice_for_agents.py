@@ -23,6 +23,12 @@ def test_the_calls_that_the_model_chooses_are_not_reordered(mistake):
     assert "escalate" in fix_of(mistake, Order.MODEL)
 
 
+def test_a_commit_in_another_tool_is_not_moved_before_the_call():
+    assert "after the commit" in fix_of(Mistake.PIVOT_BEFORE_COMMIT, Order.TOOL)
+    assert "refuse the call" in fix_of(Mistake.PIVOT_BEFORE_COMMIT, Order.MODEL)
+    assert "after the commit" not in fix_of(Mistake.PIVOT_BEFORE_COMMIT, Order.MODEL)
+
+
 @pytest.mark.parametrize("mistake", [Mistake.IGNORED_FAILURE, Mistake.UNRECORDED_CALL])
 def test_a_machine_gets_its_options_in_its_own_form(mistake):
     fix = fix_of(mistake, Order.MODEL, is_machine=True)

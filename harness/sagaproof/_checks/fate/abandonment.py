@@ -49,12 +49,19 @@ class Abandonment:
 
     @property
     def _is_unfinished(self) -> bool:
-        """Whether the model gave up, or its run ended at a failure before it could go on."""
+        """Whether the model gave up, or its run ended at a failure or an error before it could go on."""
         history = self._history
         if GaveUp in history.kinds:
             return True
+        if history.ending.how == "raised" and self._is_last_call_in_a_tool:
+            return True  # as at the framework's limit of turns, or when the model cannot be reached
         last_results = (step.tellings[-1] for step in self._steps)
         return any(told.outcome != "ok" and told.until > history.asked_at[-1] for told in last_results)
+
+    @property
+    def _is_last_call_in_a_tool(self) -> bool:
+        """Whether no step of the entry function follows the tool calls, so that none can have failed."""
+        return step_of(self._steps, self._history.calls[-1]) is not None
 
     def _is_half_done(self, step: Step) -> bool:
         """Return whether a tool call failed without a write that it tried, or makes when it has no fault."""

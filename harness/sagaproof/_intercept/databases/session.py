@@ -45,14 +45,15 @@ class Databases:
     """The databases of a world. While it is entered, and if there are any, their drivers are intercepted.
 
     `is_shared` says that two consecutive runs used the same database. `has_commits` says for each database
-    whether any fault-free run has committed to it, and is empty before the first.
+    whether any fault-free run has committed to it, and is empty before the first. `is_used` says that the
+    latest saga has sent a statement to one, apart from its set-up.
     """
 
     def __init__(
         self, world: World, gate: Callable[[], Gate], normalizer: Normalizer, note: Callable[[str, str], None]
     ) -> None:
         self.all = [system for system in world.systems.values() if isinstance(system, Database)]
-        self.is_shared = False
+        self.is_shared = self.is_used = False
         self.has_commits: dict[str, bool] = {}
         self.note = note
         self._gate = gate
@@ -139,7 +140,7 @@ class Databases:
     @contextmanager
     def watching(self) -> Iterator[None]:
         """Enclose all processes of a saga. After a fault-free run, the declarations are checked."""
-        self._is_watching = bool(self.all)
+        self._is_watching, self.is_used = bool(self.all), False
         self._django.leave_hooks_to_test()
         try:
             yield
@@ -183,6 +184,7 @@ class Databases:
                 database.is_setting_up = False
             for _, backend in self._backends():
                 backend.end_set_up()
+            self.is_used = False
 
     def end_process(self) -> None:
         """Roll back what a process has left open, as the database does when a connection is lost."""
@@ -253,6 +255,7 @@ class Databases:
             self._seen[id(connection)] = (connection, place and make(connection, *place, self._gate()))
         if (found := self._seen[id(connection)][1]) is not None:
             found.thread = current_thread()
+            self.is_used = True
             if found.outer is None:
                 found.outer_autocommit = self._autocommit_of(connection)
         return found

@@ -11,7 +11,7 @@ from sagaproof._report.findings import Group
 from sagaproof._report.formatting import shorten
 from sagaproof._report.schema import FindingPart, LocationPart, ProblemPart, ReplayPart, Step
 
-__all__ = ["card", "place_of", "problem_card", "replay_lines"]
+__all__ = ["brief_card", "card", "is_of_agent", "place_of", "problem_card", "replay_lines"]
 
 
 _SLUG_WIDTH: Final = 27
@@ -34,9 +34,13 @@ _MARKS: Final = {
 }
 _ROWS_MAX: Final = 24
 _KEPT_AT_ENDS: Final = 2
+_BRIEF_ROWS_MAX: Final = 7
+_BRIEF_CALLS_MAX: Final = 3
+_BRIEF_PLACES_MAX: Final = 2
 _ALWAYS_SHOWN: Final = {"landed", "broke", "died", "spoiled", "restarted", "gave_up", "ended"}
 _OUTCOMES: Final = {"completed", "compensated", "escalated", "refused"}
 _CRASH_KINDS: Final = {"died", "spoiled"}
+_ABOUT_WORDING: Final = {Mistake.INCOMPLETE_ESCALATION, Mistake.ORIGINAL_ERROR_LOST}
 
 
 class _Columns(NamedTuple):
@@ -62,6 +66,31 @@ def problem_card(problem: ProblemPart, *, width: int = 100) -> list[str]:
         *([f"   explain {example.help}"] if example.help else []),
         *_replay(example, [example.replay]),
         *([f"   keep    {problem.keep}"] if problem.keep else []),
+    ]
+
+
+def is_of_agent(problem: ProblemPart) -> bool:
+    """Return whether a problem was found in the run of an agent."""
+    return any(step.kind in {"asked", "gave_up"} for step in problem.example.timeline)
+
+
+def brief_card(problem: ProblemPart, *, width: int = 100) -> list[str]:
+    """Render only the place, the run and the fix of a problem, without its checks and regression test."""
+    width, example = max(width, 40), problem.example
+    places = _locations(problem.locations)
+    if (hidden := len(places) - _BRIEF_PLACES_MAX) > 1:
+        places[_BRIEF_PLACES_MAX:] = [f"   --> {hidden} more places"]
+    # A custom check has no fix, and a fix to a report depends on what the check missed in it.
+    needs_evidence = not problem.fix or problem.id in _ABOUT_WORDING
+    return [
+        *_wrapped(f" {problem.severity}: ", f"{problem.title} [{problem.id}]", width),
+        *places,
+        *_lines(_brief_excerpt(example), {fault.number: fault.text for fault in example.faults}, width),
+        *_wrapped("   result  ", example.says, width),
+        *_wrapped("   because ", example.because if needs_evidence else "", width),
+        *_wrapped("   fix     ", problem.fix, width),
+        *_how_to_accept(problem),
+        *([f"   replay  {example.replay}"] if example.origin == "given" else []),
     ]
 
 
@@ -218,6 +247,37 @@ def excerpt(finding: FindingPart) -> list[Block]:
         else:
             hidden += 1
     return blocks
+
+
+def _brief_excerpt(finding: FindingPart) -> list[Block]:
+    """Select the rows of an agent's run. A long one loses the tool calls in which nothing of note happens."""
+    steps = list(_without_routine_writes(finding.timeline))
+    if steps[-1].kind == "ended" and steps[-1].what in finding.says:
+        steps.pop()
+    if len(steps) <= _BRIEF_ROWS_MAX:
+        return [Block(0, steps)]
+    # A finding may be about a dozen similar calls, of which the first and the last are enough.
+    about = [step for step in steps if step.about]
+    repeated = about[1:-1] if len(about) > _BRIEF_CALLS_MAX else []
+    undone = {step.undoes for step in steps if step.about or step.faults} - {None}
+    shown = {len(steps) - 1}
+    heading: list[int] = []
+    for position, step in enumerate(steps):
+        if step.kind in {"asked", "gave_up", "restarted", "ended"}:
+            heading = [position]
+        is_repeated = step in repeated and not step.faults
+        if (_is_notable(step) and not is_repeated) or step.number in undone:
+            shown.update((*heading, position))
+    blocks: list[Block] = []
+    following = 0
+    for position in sorted(shown):
+        skipped = steps[following:position]
+        if len(skipped) == 1:  # a line that stands for a single row saves nothing
+            blocks.append(Block(0, (*skipped, steps[position])))
+        else:
+            blocks.append(Block(len(skipped), (steps[position],)))
+        following = position + 1
+    return blocks if len(blocks) <= _ROWS_MAX else excerpt(finding)
 
 
 def _is_notable(step: Step) -> bool:

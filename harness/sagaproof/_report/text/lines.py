@@ -9,7 +9,7 @@ from sagaproof._report.findings import group_by_run
 from sagaproof._report.formatting import plural
 from sagaproof._report.problems import problems_of
 from sagaproof._report.schema import ProblemPart, ScenarioPart
-from sagaproof._report.text.card import card, problem_card
+from sagaproof._report.text.card import brief_card, card, is_of_agent, problem_card
 from sagaproof._search.levels import next_level
 
 __all__ = [
@@ -141,13 +141,20 @@ def _with_reason(problem: ProblemPart) -> str:
     return f"{problem.title} [{problem.id}]  ({problem.known})"
 
 
-def problems_text(scenario: ScenarioPart, *, width: int = 100, in_full: bool = False) -> list[str]:
-    """Render each problem as a card, or as a line if it is accepted. `in_full` adds all findings."""
+def problems_text(
+    scenario: ScenarioPart, *, width: int = 100, in_full: bool = False, brief: bool = False
+) -> list[str]:
+    """Render each problem as a card, or as a line if it is accepted.
+
+    `in_full` adds all findings. `brief` shortens the cards of an agent, and says how pytest shows the rest.
+    """
     problems = problems_of(scenario)
+    new = [problem for problem in problems if problem.known is None]
+    is_shortened = brief and bool(new) and all(map(is_of_agent, new))
+    render = brief_card if is_shortened else problem_card
     lines: list[str] = []
-    for problem in problems:
-        if problem.known is None:
-            lines += ["", *problem_card(problem, width=width)]
+    for problem in new:
+        lines += ["", *render(problem, width=width)]
     by_test = _accepted_by_test(scenario)
     by_baseline = [problem for problem in problems if problem.known is not None and problem not in by_test]
     for source, known in (("the test", by_test), ("the baseline", by_baseline)):
@@ -155,6 +162,9 @@ def problems_text(scenario: ScenarioPart, *, width: int = 100, in_full: bool = F
             lines += ["", f" accepted by {source}:", *(f"   {_with_reason(problem)}" for problem in known)]
     if lines and any(row.after_failure for row in scenario.tally):
         lines += ["", " A failing plan gets no second fault, so a fix may reveal another problem."]
+    if is_shortened:
+        tests = "" if scenario.examples is None else " --saga-keep=FILE writes a regression test for each."
+        lines += ["", f" -v shows the problems in full.{tests}"]
     groups = group_by_run(finding for finding in scenario.findings if finding.known is None)
     if in_full and groups:
         lines += ["", " all findings:"]

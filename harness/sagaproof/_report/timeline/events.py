@@ -63,10 +63,11 @@ def _agent_row(asked: ToolRequested, answered: ToolReturned | None) -> Step:
     if answered is not None:
         text = shorten(one_line(answered.text), _TEXT_MAX)
         response = f"{answered.outcome}: {text}" if text else answered.outcome
+    when = ", after the end" if asked.after_end else ""
     return Step(
         kind="asked",
         at=round_time(asked.at),
-        what=one_line(f"agent, step {asked.step}: {asked.tool} {brief}"),
+        what=one_line(f"agent, step {asked.step}{when}: {asked.tool} {brief}"),
         n=asked.step,
         args=args_text(asked.args),
         brief=brief,

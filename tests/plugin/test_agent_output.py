@@ -1,0 +1,84 @@
+"""The failure of an agent is short by default, and complete with -v."""
+
+import sagaproof._api.agent_machine  # noqa: F401  # a nested run would unload half of Hypothesis afterwards
+
+AGENT = """
+    from hypothesis import settings
+    from sagaproof import AgentMachine, Script, ToolCall, explore
+
+    class Dispatcher:
+        def __init__(self, world):
+            self.billing = world.direct.billing
+
+        def call(self, tool, args, call_id):
+            if tool == "credit":
+                self.billing.issue_credit(customer="cus_7", amount=5)
+
+        def give_up(self):
+            return "compensated"
+
+        def finish(self):
+            return "completed"
+
+    def set_up(world):
+        world.billing.add_customer("cus_7")
+"""
+MACHINE = """
+    class Agent(AgentMachine):
+        agent = Dispatcher
+        tools = {"credit": {}}
+        options = {"faults": 0}
+        set_up = staticmethod(set_up)
+
+        def teardown(self):
+            print("chatter")
+            super().teardown()
+
+    TestAgent = Agent.TestCase
+    TestAgent.settings = settings(max_examples=20, stateful_step_count=4, database=None, derandomize=True)
+"""
+SCRIPTED = """
+    THINKING = tuple(ToolCall("think", {}) for _ in range(9))
+
+    @explore(agent=Dispatcher, scripts=[SCRIPT], faults=0)
+    def test_agent(world):
+        set_up(world)
+"""
+
+
+def output_of(example, test, *options):
+    return example({"test_it": AGENT + test}).run("-rN", *options).came_to(1, failed=1).output
+
+
+def card_in(output):
+    """Return the first card in which the agent gives up."""
+    return next(block for block in output.split("\n\n") if "> agent gives up" in block)
+
+
+def test_a_machine_prints_a_short_card_without_tests_or_captured_output(example):
+    output = output_of(example, MACHINE)
+    assert len(card_in(output).splitlines()) <= 12
+    assert "   fix     " in card_in(output)
+    assert "--saga-keep=FILE" in output
+    assert "def test_" not in output
+    assert "chatter" not in output
+
+
+def test_verbose_output_has_the_details(example):
+    output = output_of(example, MACHINE, "-v")
+    for detail in ("def test_", "chatter", "   because ", "   explain "):
+        assert detail in output
+
+
+def test_a_long_script_shows_only_the_tool_calls_that_matter(example):
+    script = 'Script("long", (*THINKING, ToolCall("credit", {})), give_up_after=10)'
+    card = card_in(output_of(example, SCRIPTED.replace("SCRIPT", script)))
+    assert len(card.splitlines()) <= 12
+    assert "... 9 more rows ...\n   > agent, step 10: credit" in card
+    assert "replay  pytest" in card
+
+
+def test_a_call_after_the_end_is_marked(example):
+    script = 'Script("late", (ToolCall("think", {}),), give_up_after=1, afterwards=(ToolCall("credit", {}),))'
+    card = card_in(output_of(example, SCRIPTED.replace("SCRIPT", script)))
+    assert "> agent gives up\n   = reported 'compensated'\n   > agent, step 2, after the end: credit" in card
