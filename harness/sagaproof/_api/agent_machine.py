@@ -25,6 +25,7 @@ from sagaproof._api.subjects import subject_of_exploration, systems_of_test
 from sagaproof._checks.campaign_check import Check
 from sagaproof._drivers.tool_dispatcher import FedSaga
 from sagaproof._intercept.world_handle import WorldHandle
+from sagaproof._machine.discovery import discover
 from sagaproof._machine.drawing import hidden_rules
 from sagaproof._machine.profiles import PROFILES, at_leisure, promoted_at_most, register, usual
 from sagaproof._machine.rules import AgentRules
@@ -32,7 +33,6 @@ from sagaproof._machine.run_script import Trial, Trials, kind_of
 from sagaproof._machine.runner import failures_of
 from sagaproof._machine.session import SearchEnded, Session, Violation
 from sagaproof._machine.stages import stages_of
-from sagaproof._machine.vocabulary import discover
 from sagaproof._model.event import Called
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import Script

@@ -120,6 +120,7 @@ class MachineResult:
             "unchecked": {
                 gap.subject: self._redacted(gap.text) for gap in self.session.trials.runner.unchecked()
             },
+            "write_tools": {name: asdict(count) for name, count in sorted(tables.write_tools.items())},
             "steps": {name: asdict(count) for name, count in sorted(tables.steps.items())},
             "sometimes": {slug: count.count for slug, count in sometimes.items()},
             "promoted": None if self.session.promotion is None else asdict(self.session.promotion),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import Any, NamedTuple, Protocol
 
 from sagaproof._model.event import Called
@@ -20,16 +20,11 @@ class Progress(NamedTuple):
         results: The results of its successful calls, by call id.
         failed: A call of the last turn has failed, and the script does not say how to react.
         ended: The saga has ended, so only `afterwards` can grow.
-        offered: The `OfferedTool`s of the request that the model is answering, including `give_up`, or None
-            if there is no model. A call of another tool is not sent. The model responds with text instead,
-            which usually ends the agent as completed. In a pipeline of agents, a later request may offer
-            the tool, and then gets the call.
     """
 
     results: Mapping[str, Any]
     failed: bool = False
     ended: bool = False
-    offered: Sequence[Any] | None = None
 
 
 class Live(Protocol):
@@ -41,6 +36,13 @@ class Live(Protocol):
 
     def extend(self, progress: Progress) -> None:
         """Block until the script has changed or is final."""
+
+    def note_offer(self, tools: frozenset[str]) -> None:
+        """Note the tools of a request to the model, including `give_up`.
+
+        A call of another tool is not sent. The model responds with text instead, which usually ends the
+        agent. In a pipeline of agents, a later request may offer the tool, and then gets the call.
+        """
 
     def injection_at(self, point: Point, called: Called | None) -> Injection | None:
         """Return the fault to add at a point that has none. `called` is None for a write or an event."""

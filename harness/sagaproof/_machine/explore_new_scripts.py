@@ -13,6 +13,8 @@ from dataclasses import dataclass, replace
 from itertools import chain, zip_longest
 from typing import Final
 
+from sagaproof._machine.arguments import ResultField
+from sagaproof._machine.live_run import LiveRun
 from sagaproof._machine.run_script import classes_by_point
 from sagaproof._machine.session import Session, Violation
 from sagaproof._model.history import History
@@ -23,34 +25,65 @@ from sagaproof._model.script import Script, ToolCall
 __all__ = ["Promotion", "fill_matrix", "give_up_after_each_tool", "promote", "reach_compensations"]
 
 RUNS_MAX: Final = 4000
+_STACK_MAX: Final = 8
 
 
 def give_up_after_each_tool(session: Session) -> Iterator[Violation]:
-    """Call each tool after those that have succeeded and are reversible, and give up without any fault.
+    """Call each tool after the reversible writes that have succeeded, and give up without any fault.
 
     This shows the order in which several steps are compensated, and what happens to them after each pivot.
+    The stack of writes begins anew when the agent's turn limit or its handoffs leave no way to go on.
     """
-    stack: list[ToolCall] = []
-    waiting = list(session.vocabulary.tools)
+    stack: list[str] = []
+    vocabulary = session.vocabulary
+    waiting = [tool for tool in vocabulary.tools if tool not in vocabulary.routes.handoffs]
     while waiting:
-        depth, postponed = len(stack), []
+        has_grown, postponed = False, []
         for tool in waiting:
-            run = session.start_run()
-            for earlier in stack:
-                run.take_turn(earlier)
-            request = session.choices.plausible_call_of(tool, run)
-            call = run.draft.new_call(tool, session.choices.with_references(request, run))
-            run.take_turn(call)
-            has_succeeded = run.is_running and not run.progress.failed
+            run, below = session.start_run(), stack[-_STACK_MAX:]
+            for earlier in below:
+                _call(session, run, earlier)
+            call = _call(session, run, tool)
+            if call is None and below:
+                run, below = session.start_run(), []
+                call = _call(session, run, tool)
+            has_succeeded = call is not None and run.is_running and not run.progress.failed
+            is_needed = call is not None and _is_needed_later(session, run, call)
             run.end(gives_up=True)
             trial = session.end_run()
             if (violation := session.count_systematic(trial)) is not None:
                 yield violation
-            if has_succeeded and not _has_pivot(trial.history):
-                stack.append(call)
-            else:  # a pivot belongs after all the others, and a call that failed may need their results
+            if not has_succeeded or _has_pivot(trial.history):
+                # A pivot belongs after all the others, and a call that failed may need their results.
                 postponed.append(tool)
-        waiting = postponed if len(stack) > depth else []
+            elif is_needed:
+                stack, has_grown = [*below, tool], True
+        waiting = postponed if has_grown else []
+
+
+def _call(session: Session, run: LiveRun, tool: str) -> ToolCall | None:
+    """Call a tool after the handoffs and calls that it needs. Return None if it is out of reach."""
+    choices = session.choices
+    for _ in range(_STACK_MAX):
+        name, args = choices.next_call_towards(tool, run)
+        if not (choices.is_ready(name, run) and run.can_call(name) and run.reach(name)):
+            break
+        call = run.draft.new_call(name, choices.with_references((name, args), run))
+        run.take_turn(call)
+        if name == tool:
+            return call
+    return None
+
+
+def _is_needed_later(session: Session, run: LiveRun, call: ToolCall) -> bool:
+    """Return whether a call belongs on the stack: it had an effect, or a script passes its result on."""
+    if call.call_id in run.activity and run.activity[call.call_id].has_effect:
+        return True
+    arguments = (
+        argument for signature in session.vocabulary.tools.values() for argument in signature.values()
+    )
+    first_values = (argument.values[0] for argument in arguments)
+    return any(isinstance(value, ResultField) and value.tool == call.tool for value in first_values)
 
 
 def _has_pivot(history: History) -> bool:

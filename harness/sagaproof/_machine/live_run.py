@@ -12,17 +12,19 @@ from contextlib import suppress
 from typing import Any, Final, NamedTuple
 
 from sagaproof._inject.live import Progress
+from sagaproof._machine.routes import Offer, Routes
 from sagaproof._machine.run_script import Trials
 from sagaproof._machine.script_draft import Draft
-from sagaproof._model.event import Called, Wrote
+from sagaproof._machine.tool_effects import Activity, activity_in
+from sagaproof._model.event import Called, ToolRequested, Wrote
 from sagaproof._model.history import History
 from sagaproof._model.plan import Injection
 from sagaproof._model.point import Phase, Point
-from sagaproof._model.script import AfterRestart, IfFailed, OtherWrite, Script, ToolCall, Turn
+from sagaproof._model.script import AfterRestart, IfFailed, OtherWrite, Script, ToolCall, Turn, calls_of
 from sagaproof._sandbox.suspendable import InGreenlet, InThread, Suspendable
 from sagaproof.errors import SagaproofError, UsageError
 
-__all__ = ["ArmedFault", "LiveRun"]
+__all__ = ["ArmedFault", "LiveRun", "MadeCall"]
 
 _AFTERWARDS_MAX: Final = 3
 
@@ -36,22 +38,39 @@ class ArmedFault(NamedTuple):
     phase: Phase | None = None
 
 
+class MadeCall(NamedTuple):
+    """A call that has succeeded, with its arguments as they were sent."""
+
+    call_id: str
+    tool: str
+    args: Mapping[str, Any]
+    result: Any
+    has_effect: bool
+
+
 class LiveRun:
     """One run. Each action extends the script, and returns when the run is waiting for the next one.
 
-    With `in_thread`, the run has its own thread. Otherwise it ends early if another thread asks for a turn,
-    which sets `was_cut_short`. A run that is `fault_free` injects no fault, even if one is armed.
+    If `routes.needs_thread`, the run has its own thread. Otherwise it ends early if another thread asks for a
+    turn, which sets `was_cut_short`. A run that is `fault_free` injects no fault, even if one is armed.
+
+    `offers` has the tools of each request to the model so far, and `activity` what happened in the turn of
+    each call.
     """
 
-    def __init__(self, trials: Trials, *, in_thread: bool = False, fault_free: bool = False) -> None:
+    def __init__(self, trials: Trials, routes: Routes, *, fault_free: bool = False) -> None:
         self.draft = Draft()
         self.armed: list[ArmedFault] = []
         self.progress = Progress({})
         self.was_cut_short = False
+        self.offers: list[Offer] = []
+        self.activity: dict[str, Activity] = {}
+        self._sent: dict[str, Mapping[str, Any]] = {}
+        self._routes = routes
         self._trials = trials
         self._faults_max = 0 if fault_free else trials.settings.faults
         self._world = trials.runner.world
-        self._function: Suspendable = InThread(self._run) if in_thread else InGreenlet(self._run)
+        self._function: Suspendable = InThread(self._run) if routes.needs_thread else InGreenlet(self._run)
         self._history: History | None = None
         self._is_final = self._has_returned = False
         self._logged = 0
@@ -64,6 +83,39 @@ class LiveRun:
     def is_running(self) -> bool:
         """Whether the saga still takes turns."""
         return not (self._has_returned or self.draft.has_ending)
+
+    @property
+    def offer(self) -> Offer | None:
+        """The tools that the model can call now, or None if the agent has no model."""
+        return self.offers[-1] if self.offers else None
+
+    @property
+    def turns(self) -> int:
+        """How many turns of calls the script has, counting each retry."""
+        turns = filter(None, map(calls_of, self.draft.script.calls))
+        return sum(1 + isinstance(calls[0].if_failed, tuple) for calls in turns)
+
+    def can_call(self, tool: str) -> bool:
+        """Return whether a tool can be reached and called within the turns that the agent allows."""
+        if not self.is_running:
+            return False
+        path, limit = self._routes.path_to(self.offer, tool), self._routes.turns_max
+        return path is not None and (limit is None or self.turns + len(path) < limit)
+
+    def made(self) -> list[MadeCall]:
+        """Return the calls that have succeeded so far, in order."""
+        results = self.progress.results
+        return [
+            MadeCall(
+                call.call_id,
+                call.tool,
+                self._sent.get(call.call_id, call.args),
+                results[call.call_id],
+                self.activity.get(call.call_id, Activity()).has_effect,
+            )
+            for call in (self.draft.script.every_call() if results else ())
+            if call.call_id in results
+        ]
 
     @property
     def accepts_late_call(self) -> bool:
@@ -99,6 +151,18 @@ class LiveRun:
         if self.is_running:
             self._append(turn)
             self._resume()
+
+    def reach(self, tool: str) -> bool:
+        """Make the handoffs that lead to a tool. Return whether it can then be called."""
+        for _ in range(len(self._routes.offers) + 1):
+            before = self.offer
+            path = self._routes.path_to(before, tool)
+            if not path or not self.is_running:
+                return path is not None and self.is_running
+            self.take_turn(self.draft.new_call(*path[0]))
+            if self.offer == before:  # the handoff has failed
+                break
+        return False
 
     def retry(self, call: ToolCall) -> None:
         """Make a call in place of the one that has just failed."""
@@ -189,7 +253,18 @@ class LiveRun:
     def _resume(self) -> None:
         if not self._has_returned:
             self._function.resume()
+            self._note_activity()
         self._logged, self._ids = len(self._world.state.log), dict(self._world.state.ids.state())
+
+    def _note_activity(self) -> None:
+        state = self._world.state
+        events = state.log[self._logged :]
+        requests = [event for event in events if isinstance(event, ToolRequested)]
+        for request in requests:
+            if request.call_id not in self.activity:  # or else it is repeated after a restart
+                succeeded = request.call_id in self.progress.results
+                activity = activity_in(events, state.operations, state.tables, succeeded=succeeded)
+                self.activity[request.call_id], self._sent[request.call_id] = activity, request.args
 
     # The side of the run
 
@@ -218,6 +293,10 @@ class LiveRun:
         self.progress = progress
         with self._trials.runner.suspended():
             self._function.suspend()
+
+    def note_offer(self, tools: Offer) -> None:
+        """Note the tools of a request to the model."""
+        self.offers.append(tools)
 
     def injection_at(self, point: Point, called: Called | None) -> Injection | None:
         """Return the first armed fault that is due at this point."""

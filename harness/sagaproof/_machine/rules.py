@@ -31,6 +31,10 @@ _RESTARTS: Final = {"resume": AfterRestart.GO_ON, "give up": AfterRestart.GIVE_U
 _SKIP: Final = drawn_by(lambda _, draw: draw.weighted({0: 4, 1: 2, 2: 1, 3: 1, 5: 1}))
 _PLAUSIBLE: Final = drawn_by(lambda self, draw: self._choices.plausible_call(draw, self._run))
 _VARIED: Final = drawn_by(lambda self, draw: self._choices.varied_call(draw, self._run))
+_PARALLEL: Final = drawn_by(lambda self, draw: self._choices.parallel_call(draw, self._run))
+_LATE: Final = drawn_by(
+    lambda self, draw: self._choices.varied_call(draw, self._run, self._choices.vocabulary.tools)
+)
 
 
 class AgentRules(RuleBasedStateMachine):
@@ -56,7 +60,10 @@ class AgentRules(RuleBasedStateMachine):
         return self._run.is_running
 
     def call(self, tool: str, /, **args: Any) -> Any:
-        """Make a tool call as the agent. Return its result, or None if it failed or the saga has ended."""
+        """Make a tool call as the agent, after the handoffs that lead to the tool.
+
+        Return its result, or None if it failed, the tool cannot be reached or the saga has ended.
+        """
         offered = self._session.vocabulary.offered
         if offered and tool not in (*offered, *self._session.vocabulary.tools):
             raise UsageError(f"the agent has no tool {tool!r}", advice=suggest(tool, offered))
@@ -75,12 +82,20 @@ class AgentRules(RuleBasedStateMachine):
     def _request(self, request: Call) -> ToolCall:
         """Make a call with a new id. If the same request has just failed, this is its retry."""
         self._run.record_writes()
+        is_reached = self._reach(request[0])
         call, failed = self._new_call(request), self._run.failed_call
+        if not is_reached:
+            return call
         if failed is not None and failed[:2] == call[:2]:
             self._run.retry(call._replace(if_failed=IfFailed.GO_ON))
         else:
             self._run.take_turn(call)
         return call
+
+    def _reach(self, tool: str) -> bool:
+        """Make the handoffs to a tool. The call of one that no probe has seen waits for a request with it."""
+        offers = self._session.vocabulary.routes.offers
+        return self._run.reach(tool) or not any(tool in offer for offer in offers)
 
     def _new_call(self, call: Call) -> ToolCall:
         args = self._choices.with_references(call, self._run)
@@ -94,6 +109,29 @@ class AgentRules(RuleBasedStateMachine):
 
     def _has_called(self) -> bool:
         return self._run.is_running and bool(self._run.draft.calls)
+
+    def _can_call(self, *, irreversible: bool = False) -> bool:
+        vocabulary = self._session.vocabulary
+        return any(map(self._run.can_call, vocabulary.irreversible if irreversible else vocabulary.tools))
+
+    def _can_follow_script(self) -> bool:
+        if not self._run.is_running or not self._known_turns:
+            return False
+        tools = self._session.vocabulary.tools
+        return all(
+            self._run.can_call(call.tool) for call in calls_of(self._known_turns[0]) if call.tool in tools
+        )
+
+    def _can_retry(self) -> bool:
+        failed = self._run.failed_call
+        return failed is not None and self._run.can_call(failed.tool)
+
+    def _inclination_to_repeat(self) -> float:
+        """A repetition tests little if it is known to have no effect."""
+        calls, working = self._run.draft.calls, self._session.vocabulary.working
+        if not calls or not self._run.can_call(calls[-1].tool):
+            return 0
+        return 1 if calls[-1].tool not in working or working[calls[-1].tool].is_repeatable else 0.25
 
     def _can_arm(self) -> bool:
         run = self._run
@@ -113,40 +151,43 @@ class AgentRules(RuleBasedStateMachine):
         if not self._has_called():
             return 0
         is_armed = any(armed.phase is Phase.UNDO for armed in self._run.armed)
+        if not self._can_call():  # the agent allows no more turns
+            return 0.2
         return 1 if self._run.progress.failed else 0.4 if is_armed else 0.05
 
     # Tool calls
 
     @rule(call=_PLAUSIBLE)
-    @weight(6, lambda self: self._run.is_running)
+    @weight(6, _can_call)
     def call_tool(self, call: Call) -> None:
         """Call a tool with plausible arguments."""
         self._request(call)
 
     @rule()
-    @weight(12, lambda self: self._run.is_running and self._known_turns)
+    @weight(12, _can_follow_script)
     def follow_script(self) -> None:
         """Play the next turn of the first known script."""
         if self._known_turns:
             turn = self._known_turns.pop(0)
             for call in calls_of(turn):
                 self._counted(call)
-            self._run.take_turn(turn)
+            if all(self._reach(call.tool) for call in calls_of(turn)):
+                self._run.take_turn(turn)
 
     @rule(call=_VARIED)
-    @weight(6, lambda self: self._run.is_running, optional=True)
+    @weight(6, _can_call, optional=True)
     def call_with_other_arguments(self, call: Call) -> None:
         """Call a tool with other ids, an unknown id, an extreme amount or a value from its schema."""
         self._request(call)
 
     @rule(call=drawn_by(lambda self, draw: self._choices.plausible_call(draw, self._run, irreversible=True)))
-    @weight(3, lambda self: self._run.is_running and self._session.vocabulary.irreversible, optional=True)
+    @weight(3, lambda self: self._can_call(irreversible=True), optional=True)
     def call_irreversible_tool(self, call: Call) -> None:
         """Call an irreversible tool, however early it is."""
         self._request(call)
 
     @rule()
-    @weight(16, lambda self: self._run.failed_call is not None)
+    @weight(16, _can_retry)
     def retry_failed_call(self) -> None:
         """Request the call that has just failed again, with a new call id."""
         failed = self._run.failed_call
@@ -157,7 +198,7 @@ class AgentRules(RuleBasedStateMachine):
         return not self._session.plays_model and draw.one_of((False, False, True))
 
     @rule(back=st.sampled_from(range(4)), same_id=drawn_by(_draw_same_id))
-    @weight(4, _has_called, optional=True)
+    @weight(4, _inclination_to_repeat, optional=True)
     def repeat_call(self, back: int, *, same_id: bool) -> None:
         """Repeat the last call, or the one `back` calls before it."""
         calls = self._run.draft.calls
@@ -167,15 +208,23 @@ class AgentRules(RuleBasedStateMachine):
         # No server can recognize a call that failed without a trace and was then retried under another id.
         if same_id and not isinstance(earlier.if_failed, tuple):
             self._run.take_turn(earlier._replace(if_failed=IfFailed.GO_ON))
-        else:
+        elif self._run.can_call(earlier.tool):
             self._request((earlier.tool, earlier.args))
 
-    @rule(first=_VARIED, second=_VARIED)
-    @weight(4, lambda self: self._run.is_running and self._session.trials.is_orderly, optional=True)
+    @rule(first=_PARALLEL, second=_PARALLEL)
+    @weight(4, lambda self: self._can_call() and self._session.trials.is_orderly, optional=True)
     def call_in_parallel(self, first: Call, second: Call) -> None:
-        """Make two calls in one turn. Two identical requests count as one."""
+        """Make two calls in one turn. Two identical requests count as one.
+
+        The second is dropped if it cannot share the turn: it belongs to another agent, or one is a handoff.
+        """
+        if not self._reach(first[0]):
+            return
+        offer, tools = self._run.offer, {first[0], second[0]}
+        handoffs = self._session.vocabulary.routes.handoffs
+        can_share = offer is None or (tools <= offer and tools.isdisjoint(handoffs))
         call = self._new_call(first)
-        self._run.take_turn(call if first == second else (call, self._new_call(second)))
+        self._run.take_turn((call, self._new_call(second)) if can_share and first != second else call)
 
     # Endings
 
@@ -191,7 +240,7 @@ class AgentRules(RuleBasedStateMachine):
         """Declare the task complete, even if the last call failed."""
         self._run.end(gives_up=False)
 
-    @rule(call=_VARIED)
+    @rule(call=_LATE)
     @weight(1, lambda self: self._run.accepts_late_call and not self._session.plays_model, optional=True)
     def call_after_end(self, call: Call) -> None:
         """Call a tool although the saga has ended."""
@@ -216,7 +265,13 @@ class AgentRules(RuleBasedStateMachine):
         self._arm(fault, skip, Phase.UNDO)
 
     def _draw_reaction(self, draw: Draw) -> str | Call:
-        return draw.one_of(("resume", "resume", "give up", "")) or self._choices.varied_call(draw, self._run)
+        # It is not known which agent the restart begins with, so the call must be one that all of them offer.
+        vocabulary = self._session.vocabulary
+        tools = [
+            tool for tool in vocabulary.tools if all(tool in offer for offer in vocabulary.routes.offers)
+        ]
+        reaction = draw.one_of(("resume", "resume", "give up", "" if tools else "give up"))
+        return reaction or self._choices.varied_call(draw, self._run, tools)
 
     @rule(
         fault=drawn_by(lambda self, draw: draw.weighted(self._choices.crashes)),

@@ -1,7 +1,8 @@
-"""Generate the values of a tool's argument from its JSON schema."""
+"""Read the JSON schema of a tool's argument, and generate values from it."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Any, Final
 
@@ -11,13 +12,29 @@ from hypothesis.strategies import SearchStrategy, uuids
 
 from sagaproof.errors import UsageError
 
-__all__ = ["ArgumentSchema"]
+__all__ = ["ArgumentSchema", "CannotGenerate", "schema_of"]
 
-_ANNOTATIONS: Final = frozenset({"title", "description", "default", "examples", "deprecated"})
+_ANNOTATIONS: Final = frozenset({"title", "description", "default", "examples", "example", "deprecated"})
 _SCALARS: Final = ("string", "integer", "number", "boolean")
 _DEFINITIONS: Final = ("$defs", "definitions")
 _TRIES: Final = 200
 _FORMATS: Final = {"uuid": uuids().map(str)}
+_QUOTED: Final = re.compile(r"""(?<!\w)(["'`])([^"'`\n]{1,40})\1(?!\w)""")
+_LISTED: Final = re.compile(
+    r"\b(?:e\.g\.|for example|examples?:|such as|one of|options:)[,:]?\s*(.+?)(?:\.\s|\.$|[);\n]|$)",
+    re.IGNORECASE,
+)
+_SEPARATOR: Final = re.compile(r",\s*(?:or\s+)?|\s+or\s+|\s*\|\s*")
+
+
+class CannotGenerate(UsageError):
+    """No value can be generated from the schema of an argument."""
+
+
+def schema_of(tool: Any) -> Mapping[str, Any]:
+    """Return the schema of the arguments of a declared tool. It is empty if there is none."""
+    json_schema = getattr(tool, "json_schema", None)
+    return json_schema() if callable(json_schema) else {}
 
 
 class ArgumentSchema:
@@ -27,24 +44,58 @@ class ArgumentSchema:
         own = dict(schema) if isinstance(schema, Mapping) else {}
         self._whole = {**{key: tool_schema[key] for key in _DEFINITIONS if key in tool_schema}, **own}
         inner = _unwrapped(own, tool_schema)
-        self.type: Any = inner.get("type")
-        self.enum: tuple[Any, ...] = tuple(inner.get("enum", ()))
+        self._inner, self._tool_schema = inner, tool_schema
+        self.type: Any = _type_of(inner)
+        self.enum: tuple[Any, ...] = tuple(inner.get("enum", [inner["const"]] if "const" in inner else ()))
+        annotations = {**inner, **own}
+        self.description = str(annotations.get("description") or "")
+        examples = annotations.get("examples")
+        given = [
+            *(examples if isinstance(examples, list) else ()),
+            *map(annotations.get, ("example", "default")),
+        ]
+        self.examples = [value for value in given if value not in (None, "", [], {})]
+        """Its examples and its default."""
         self.format: str = inner.get("format", "")
         self.is_plain = bool(self.enum) or (
             inner.keys() - _ANNOTATIONS <= {"type"} and self.type in (None, *_SCALARS)
         )
         """Whether it is an enumeration or an unconstrained scalar, which needs no generator."""
 
+    def hints(self) -> list[Any]:
+        """Return its `examples`, and the values that its description quotes or lists."""
+        texts = [text for _, text in _QUOTED.findall(self.description)]
+        for listed in () if texts else _LISTED.findall(self.description):
+            texts += filter(None, map(str.strip, _SEPARATOR.split(listed)))
+        if self.type in ("integer", "number"):
+            return [*self.examples, *(int(text) for text in texts if text.isdecimal())]
+        return [*self.examples, *texts]
+
+    def items(self) -> ArgumentSchema:
+        """Return the schema of the items of a list."""
+        return ArgumentSchema(self._inner.get("items"), self._tool_schema)
+
+    def fields(self) -> dict[str, ArgumentSchema]:
+        """Return the schemas of the required fields of an object."""
+        properties = self._inner.get("properties", {})
+        required = self._inner.get("required", ())
+        return {name: ArgumentSchema(properties.get(name), self._tool_schema) for name in required}
+
     def accepts(self, value: Any) -> bool:
         """Return whether a value is valid. Remote references are never fetched."""
         from jsonschema import Draft202012Validator as Validator  # noqa: PLC0415  # slow to import
+        from jsonschema.exceptions import UnknownType  # noqa: PLC0415
         from referencing import Registry  # noqa: PLC0415
+        from referencing.exceptions import Unresolvable  # noqa: PLC0415
 
         validator = Validator(self._whole, registry=Registry(), format_checker=Validator.FORMAT_CHECKER)
-        return bool(validator.is_valid(value))
+        try:
+            return bool(validator.is_valid(value))
+        except (Unresolvable, UnknownType, re.error):  # `generator` reports such a schema
+            return False
 
     def generator(self, tool: str, argument: str) -> tuple[SearchStrategy[Any], Any]:
-        """Return a strategy for valid values, and a simple one. Raises `UsageError` if there is none."""
+        """Return a strategy for valid values, and a simple one. Raises `CannotGenerate` if there is none."""
         from hypothesis_jsonschema import from_schema  # noqa: PLC0415  # slow to import
 
         how = settings(
@@ -64,7 +115,7 @@ class ArgumentSchema:
         except Exception as error:
             is_empty = isinstance(error, NoSuchExample | Unsatisfiable)
             why = "no valid value was found" if is_empty else str(error).partition("\n")[0][:200]
-            raise UsageError(
+            raise CannotGenerate(
                 f"cannot generate the argument {argument!r} of the tool {tool!r} from its schema: {why}",
                 advice="Recursive and remote references are not supported. List values on the machine: "
                 f"tools = {{{tool!r}: {{{argument!r}: [...]}}, ...}}.",
@@ -79,6 +130,15 @@ def _unwrapped(schema: Mapping[str, Any], tool_schema: Mapping[str, Any]) -> Map
     root, _, name = str(schema.get("$ref", "")).removeprefix("#/").partition("/")
     found = tool_schema.get(root, {}).get(name) if root in _DEFINITIONS else None
     return found if isinstance(found, Mapping) else schema
+
+
+def _type_of(schema: Mapping[str, Any]) -> Any:
+    """Return the type of a schema, looking through `["string", "null"]`."""
+    given = schema.get("type")
+    if not isinstance(given, list):
+        return given
+    types = [name for name in given if name != "null"]
+    return types[0] if len(types) == 1 else given
 
 
 def _for_generator(schema: Any) -> Any:

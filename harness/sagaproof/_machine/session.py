@@ -14,7 +14,8 @@ from sagaproof._machine.codegen import source_of
 from sagaproof._machine.live_run import LiveRun
 from sagaproof._machine.run_script import Kind, Trial, Trials, kind_of
 from sagaproof._machine.shrinking import run_if_possible, shrunk
-from sagaproof._machine.statistics import Matrix, Tables
+from sagaproof._machine.statistics import Matrix, Tables, ToolCount
+from sagaproof._machine.untested_tools import untested_tools
 from sagaproof._machine.vocabulary import Vocabulary
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
@@ -77,7 +78,7 @@ class Session:
         self.begin_level(levels[-1])
         trials = self.trials
         self.plays_model = bool(getattr(trials.subject.driver, "plays_model", False))
-        self.tables = Tables()
+        self.tables = Tables(write_tools={tool: ToolCount() for tool in vocabulary.write_tools})
         self.notes: list[str] = []
         self.promotion: Promotion | None = None
         self._is_fault_free = self._only_counts = False
@@ -86,11 +87,6 @@ class Session:
         self._stalled = 0
         self._run: LiveRun | None = None
         self._tools_used: set[str] = set()
-        self._needs_thread = False
-        if self.plays_model:  # a framework may call its model from a worker thread
-            probe = LiveRun(trials)
-            probe.abandon()
-            self._needs_thread = probe.was_cut_short
 
     def begin_level(self, trials: Trials) -> None:
         """Search at one of the `levels`. What was found or tried at another does not count for it."""
@@ -116,7 +112,7 @@ class Session:
     def start_run(self) -> LiveRun:
         """Start the run of the next example."""
         self.abandon_run()
-        self._run = LiveRun(self.trials, in_thread=self._needs_thread, fault_free=self._is_fault_free)
+        self._run = LiveRun(self.trials, self.vocabulary.routes, fault_free=self._is_fault_free)
         return self._run
 
     def abandon_run(self, failure: BaseException | None = None) -> None:
@@ -231,16 +227,11 @@ class Session:
         return self.count_systematic(self.trials.judged(history))
 
     def note_untested(self) -> None:
-        """Report each tool that never succeeded as a gap, and note each compensation that never ran."""
-        errors = self.tables.tool_errors
-        for tool in dict.fromkeys((*errors, *self.vocabulary.tools)):
-            if tool not in self.tables.tools_ok:
-                advice = "No example called it without a fault. Raise max_examples"
-                if tool in errors:
-                    advice = "List valid arguments in `tools`, or add what it needs in set_up. "
-                    advice += f"It returned: {errors[tool]}"
-                self.trials.runner.note(f"the tool {tool} never succeeded. {advice}", f"the tool {tool}")
-        gaps = self.coverage.gaps(getattr(self.trials.subject.driver, "tools", ()))
+        """Report each tool that was not tested as a gap, and note each compensation that never ran."""
+        declared = getattr(self.trials.subject.driver, "tools", ())
+        for tool, text in untested_tools(self.vocabulary, self.tables, declared).items():
+            self.trials.runner.note(f"the tool {tool} {text}", f"the tool {tool}")
+        gaps = self.coverage.gaps(declared)
         self.notes += [gap.text for gap in gaps if gap.kind != "uncalled"]
 
     def _compared(self, history: History) -> History:

@@ -1,18 +1,19 @@
-"""Count what the examples of a machine did, by rule and by kind of step."""
+"""Count what the examples of a machine did, by rule, by tool and by kind of step."""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from sagaproof._machine.run_script import Trial, classes_by_point
+from sagaproof._machine.tool_effects import Activity, activity_in
 from sagaproof._model.event import ToolRequested, ToolReturned
 from sagaproof._model.history import History
 from sagaproof._model.plan import Injection
 from sagaproof._model.point import Phase
 
-__all__ = ["Matrix", "Tables"]
+__all__ = ["Matrix", "Tables", "ToolCount"]
 
 
 def _reason(told: ToolReturned) -> str:
@@ -77,6 +78,14 @@ class StepCount:
 
 
 @dataclass(slots=True)
+class ToolCount:
+    """The calls of a write tool, alone in their turn and before any fault, and those with an effect."""
+
+    calls: int = 0
+    effects: int = 0
+
+
+@dataclass(slots=True)
 class Tables:
     """Counted over all examples."""
 
@@ -86,6 +95,8 @@ class Tables:
     rules: dict[str, RuleCount] = field(default_factory=dict)
     steps: dict[str, StepCount] = field(default_factory=dict)
     tools_ok: set[str] = field(default_factory=set)
+    tools_with_effect: set[str] = field(default_factory=set)
+    write_tools: dict[str, ToolCount] = field(default_factory=dict)
     tool_errors: dict[str, str] = field(default_factory=dict)
     why_not: dict[str, Counter[str]] = field(default_factory=dict)
 
@@ -111,6 +122,25 @@ class Tables:
                     self.tool_errors.setdefault(asked[event.step].tool, _reason(event))
                 self._answer(rules_of.get(asked[event.step].call_id, ""), asked[event.step], event)
         self._faults(trial)
+        self._effects(history)
+
+    def _effects(self, history: History) -> None:
+        first_fault = _first_fault_at(history)
+        counted = []
+        for requests, end, activity in _turns(history):
+            if len(requests) > 1:  # the effects of parallel calls cannot be told apart
+                continue
+            tool = requests[0].tool
+            if activity.has_effect:
+                self.tools_with_effect.add(tool)
+            if end < first_fault and not requests[0].after_end:
+                counted.append((tool, activity))
+                if activity.tried_write:
+                    self.write_tools.setdefault(tool, ToolCount())
+        for tool, activity in counted:
+            if tool in self.write_tools:
+                self.write_tools[tool].calls += 1
+                self.write_tools[tool].effects += activity.has_effect
 
     def _answer(self, rule: str, asked: ToolRequested, told: ToolReturned) -> None:
         if not rule:
@@ -142,3 +172,27 @@ class Tables:
             for name, count in self.rules.items()
             if not count.ran and (count.refused or count.failed)
         }
+
+
+def _first_fault_at(history: History) -> int:
+    """Return the position of the first fault, or the length of the history."""
+    points = {injection.point for injection in history.plan}
+    events = enumerate(history.events if points else ())
+    return next((at for at, event in events if getattr(event, "point", None) in points), len(history.events))
+
+
+def _turns(history: History) -> Iterator[tuple[list[ToolRequested], int, Activity]]:
+    """Yield the requests of each turn, the position of its last result, and what happened in between."""
+    requests: list[ToolRequested] = []
+    start = waiting = 0
+    for at, event in enumerate(history.events):
+        if isinstance(event, ToolRequested):
+            if not waiting or event.step <= requests[-1].step:  # a new turn, perhaps after a crash
+                requests, start, waiting = [], at, 0
+            requests.append(event)
+            waiting += 1
+        elif isinstance(event, ToolReturned) and waiting:
+            waiting -= 1
+            if not waiting:
+                events, is_ok = history.events[start:at], event.outcome == "ok"
+                yield requests, at, activity_in(events, history.operations, history.tables, succeeded=is_ok)

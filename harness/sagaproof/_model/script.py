@@ -24,7 +24,8 @@ __all__ = [
 class Answer(NamedTuple):
     """An argument taken from an earlier result: `field` of the result of step `step`, counted from 1.
 
-    `step` may also be a call id, which refers to the latest result of that call.
+    `step` may also be a call id, which refers to the latest result of that call. `field` may be a path, such
+    as `order.lines.0.id`. In a text, `#0` is the first word with a digit, and `#0.int` that as a number.
     """
 
     step: int | str

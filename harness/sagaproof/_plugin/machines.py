@@ -74,12 +74,17 @@ def _lines(result: Mapping[str, Any], campaign: CampaignSummary, *, verbose: boo
         yield from (f"  {rule} never succeeded: {why}" for rule, why in result["never_went_through"].items())
     if verbose:
         yield from _table("rule", ("drawn", "ran", "refused", "failed"), result["rules"])
+        shares = {
+            name: {**count, "share": f"{count['effects'] / count['calls']:.0%}" if count["calls"] else "-"}
+            for name, count in result["write_tools"].items()
+        }
+        yield from _table("write tool", ("calls", "effects", "share"), shares) if shares else ()
         yield from _table("step", ("injected", "held", "violated"), result["steps"])
         reached = [f"{slug} {n}" for slug, n in result["sometimes"].items() if n]
         yield f"  reached: {', '.join(reached) or 'none'}"
 
 
-def _table(title: str, columns: Sequence[str], rows: Mapping[str, Mapping[str, int]]) -> list[str]:
+def _table(title: str, columns: Sequence[str], rows: Mapping[str, Mapping[str, object]]) -> list[str]:
     width = max([len(title), *map(len, rows)])
     head = f"  {title:{width}}" + "".join(f" {column:>9}" for column in columns)
     body = (f"  {name:{width}}" + "".join(f" {row[c]:>9}" for c in columns) for name, row in rows.items())

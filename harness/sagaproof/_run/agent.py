@@ -16,6 +16,7 @@ from sagaproof._inject.live import Progress
 from sagaproof._inject.logical_calls import RequestedCall
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import GaveUp, ToolRequested, ToolReturned
+from sagaproof._model.result_paths import value_at
 from sagaproof._model.script import AfterRestart, Answer, OtherWrite, Script, ToolCall, Wait, calls_of
 from sagaproof._run.concurrent_writes import apply_concurrent_write
 from sagaproof.errors import UsageError
@@ -45,8 +46,7 @@ class Agent:
         """Whether it makes the calls of its script, as opposed to others or none after a restart."""
         self.is_catching_up = False
         """Set while it goes through turns that a checkpoint has kept. Waits and other writes are skipped."""
-        self.offered: Sequence[OfferedTool] | None = None
-        """The tools that its model can call now. A turn is empty while it waits for others."""
+        self._offered: Sequence[OfferedTool] | None = None
         self._world = world
         self._fixed = script
         self._live = world.gate.hooks.live
@@ -66,6 +66,17 @@ class Agent:
         elif isinstance(script.after_restart, tuple):
             agent._fixed, agent._live = replace(script, calls=script.after_restart, give_up_after=None), None
         return agent
+
+    @property
+    def offered(self) -> Sequence[OfferedTool] | None:
+        """The tools that its model can call now. A turn is empty while it waits for others."""
+        return self._offered
+
+    @offered.setter
+    def offered(self, tools: Sequence[OfferedTool]) -> None:
+        self._offered = tools
+        if self._live is not None:
+            self._live.note_offer(frozenset(tool.name for tool in tools))
 
     @property
     def _script(self) -> Script:
@@ -204,7 +215,7 @@ class Agent:
         self._world.gate.actor.process.raise_if_dead()
         results = {call_id: self._answers[step - 1] for call_id, step in self._by_id.items()}
         successes = {call_id: result for call_id, result in results.items() if result is not _FAILED}
-        return Progress(successes, failed, ended, self.offered)
+        return Progress(successes, failed, ended)
 
     def _with_results(self, call: ToolCall) -> ToolCall:
         """Return the call with each `Answer` argument replaced by the result of an earlier step."""
@@ -220,8 +231,8 @@ class Agent:
             raise UsageError(f"the script uses the result of step {value.step} before that step has run")
         answer = answers[step - 1]
         try:
-            return answer[value.field]
-        except (KeyError, TypeError) as error:
+            return value_at(answer, value.field)
+        except LookupError as error:
             said = "no result to continue with" if answer is _FAILED else repr(answer)
             raise UsageError(
                 f"step {value.step} returned {said}, which has no {value.field!r}",

@@ -267,6 +267,15 @@ class Environment:
         """Describe the journal's leases and the files in `world.path`."""
         return (self.journals.leases(), self.world.files())
 
+    @property
+    def has_leaked(self) -> bool:
+        """Whether a connection to a real host was refused."""
+        return bool(self._leaks.leaks)
+
+    def forget_leaks(self) -> None:
+        """Let further runs take place after `raise_leak` has raised."""
+        self._leaks.leaks.clear()
+
     def raise_leak(self) -> None:
         """Raise for a connection to a real host, even if the saga caught the error."""
         for leak in self._leaks.leaks:

@@ -145,6 +145,15 @@ class Runner:
         """Whether all runs use the same database, so that they cannot be made in parallel."""
         return self._env.databases.is_shared
 
+    @property
+    def has_leaked(self) -> bool:
+        """Whether a run has tried to reach a real host. It raises `LeakError` when it ends."""
+        return self._env.has_leaked
+
+    def forget_leaks(self) -> None:
+        """Let further runs take place after a `LeakError`."""
+        self._env.forget_leaks()
+
     def unchecked(self) -> list[Notice]:
         """Return a notice for each thing that happened without being checked."""
         return self._env.unchecked()

@@ -15,6 +15,7 @@ from sagaproof import AgentMachine, Answer
 from sagaproof._api.machine_results import RESULTS
 from sagaproof._api.registry import planted, scenario
 from sagaproof._machine.live_run import ArmedFault, LiveRun
+from sagaproof._machine.routes import Routes
 from sagaproof._machine.session import Session
 from sagaproof._model.point import Phase
 from sagaproof._model.script import ToolCall
@@ -71,7 +72,9 @@ SELL = ToolCall("sell", {"amount": 5}, "c1")
 @pytest.mark.parametrize("in_thread", [False, True])
 def test_each_action_takes_effect_before_it_returns(in_thread):
     with Shop._trials() as trials:
-        run, sales = LiveRun(trials, in_thread=in_thread), trials.runner.world.till.sales
+        routes = Routes()
+        routes.needs_thread = in_thread
+        run, sales = LiveRun(trials, routes), trials.runner.world.till.sales
         run.take_turn(SELL)
         assert sales["sale_1"]["status"] == "open"
         run.end(gives_up=True)
@@ -81,7 +84,7 @@ def test_each_action_takes_effect_before_it_returns(in_thread):
 
 def test_a_fault_waits_for_its_phase_and_skips_points():
     with Shop._trials() as trials:
-        run = LiveRun(trials)
+        run = LiveRun(trials, Routes())
         run.armed.append(ArmedFault("503", 1, skip=1, phase=Phase.UNDO))
         run.take_turn(SELL)
         run.take_turn(SELL._replace(call_id="c2"))
@@ -94,7 +97,7 @@ def test_below_strict_a_second_fault_goes_only_to_a_compensation():
         options = {"level": "basic"}  # noqa: RUF012
 
     with Basic._trials() as trials:
-        run = LiveRun(trials)
+        run = LiveRun(trials, Routes())
         run.armed += [ArmedFault("503", 1), ArmedFault("503", 1)]
         run.take_turn(SELL)
         run.take_turn(ToolCall("sell", {"amount": 7}, "c2"))
@@ -118,7 +121,7 @@ def test_code_between_steps_is_outside_the_sandbox_and_does_not_disturb_it():
 
     started = time.time()
     with Machine._trials() as trials:
-        run = LiveRun(trials)
+        run = LiveRun(trials, Routes())
         random.random()
         assert asyncio.run(now()) >= started
         run.take_turn(SELL)

@@ -37,10 +37,14 @@ class ModelUnavailable(Exception):
 
 
 class OfferedTool(NamedTuple):
-    """A tool that the model may call. `json_schema()` returns the schema of its arguments."""
+    """A tool that the model may call. `json_schema()` returns the schema of its arguments.
+
+    `writes` is None unless the tool declares whether it does, as with the annotations of MCP.
+    """
 
     name: str
     json_schema: Callable[[], dict[str, Any]]
+    writes: bool | None = None
 
 
 class ToolOutput(NamedTuple):

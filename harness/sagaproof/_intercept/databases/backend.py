@@ -123,8 +123,8 @@ class Backend(ABC):
         """Execute and commit a statement, and return its rows."""
 
     @abstractmethod
-    def select(self, table: str) -> list[dict[str, Any]]:
-        """Return the committed rows of a table."""
+    def select(self, table: str, limit: int | None = None) -> list[dict[str, Any]]:
+        """Return the committed rows of a table, or the first `limit` of them."""
 
     @abstractmethod
     def owns(self, connection: Any) -> bool:

@@ -181,10 +181,11 @@ class PostgresqlBackend(Backend):
                 self.install_through(link)  # its rows are not the saga's
         return rows
 
-    def select(self, table: str) -> list[dict[str, Any]]:
+    def select(self, table: str, limit: int | None = None) -> list[dict[str, Any]]:
         """Return the committed rows of a table, in the order of their keys."""
         order = ", ".join(map(quoted, self.schema()[table].key)) or "ctid"
-        return self.execute(f"SELECT * FROM {self._quoted[table]} ORDER BY {order}", ())  # noqa: S608  # quoted names
+        sql = f"SELECT * FROM {self._quoted[table]} ORDER BY {order} LIMIT {limit or 'ALL'}"  # noqa: S608  # quoted names
+        return self.execute(sql, ())
 
     def owns(self, connection: Any) -> bool:
         """Return whether a connection of the user's leads to this database."""

@@ -212,9 +212,9 @@ class SqliteBackend(Backend):
             self.schema()
         return rows
 
-    def select(self, table: str) -> list[dict[str, Any]]:
+    def select(self, table: str, limit: int | None = None) -> list[dict[str, Any]]:
         """Return the committed rows of a table."""
-        return self.execute(f"SELECT * FROM {quoted(table)}", ())  # noqa: S608  # a quoted name
+        return self.execute(f"SELECT * FROM {quoted(table)} LIMIT {limit or -1}", ())  # noqa: S608  # a quoted name
 
     def rewind_ids(self, earlier: Any) -> Any:
         """Set back the counters of AUTOINCREMENT. SQLite still skips the ids that are in use."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from sagaproof._inject.gate import Gate
@@ -22,6 +22,8 @@ __all__ = ["Database"]
 _CANCELLED: Final = "(cancelled)"
 """The field that marks a row which counts as absent."""
 
+_SAMPLED_ROWS_MAX: Final = 50_000
+
 
 class Database(System):
     """The user's database, as `world.db`. Its methods are for set-up and invariants, and get no faults."""
@@ -34,6 +36,8 @@ class Database(System):
         """None outside the body of a test. Without a target, there is one for each database written to."""
         self.before_run: Callable[[], None] = lambda: None
         self.is_setting_up = False
+        self.write_statements = 0
+        """How many statements of the saga have written to business tables, even if they changed no row."""
         self.normalizer = Normalizer()
         commit = database_commit(spec.name)
         self._declared = {COMMIT: Declared(commit, dict, "", 200, {}, frozenset(), takes_if_match=False)}
@@ -54,6 +58,13 @@ class Database(System):
     def execute(self, sql: str, parameters: Sequence[Any] | Mapping[str, Any] = ()) -> list[dict[str, Any]]:
         """Execute and commit one statement on a connection of its own, and return its rows as dicts."""
         return self._open()[0].execute(sql, parameters)
+
+    def sample(self, size: int) -> Iterator[tuple[str, list[dict[str, Any]]]]:
+        """Yield each business table with up to `size` rows: the first, the last, and others from all over."""
+        for backend in self.backends or ():
+            for table in backend.schema():
+                if self.spec.role_of(table) == "business":
+                    yield table, _spread(backend.select(table, _SAMPLED_ROWS_MAX), size)
 
     def _open(self) -> list[Backend]:
         if self.backends is None:
@@ -122,6 +133,15 @@ class Database(System):
                 if any(later and _takes_back(info(later), earlier, later) for earlier, later in pairs):
                     return effect.call
         return None
+
+
+def _spread(rows: list[dict[str, Any]], size: int) -> list[dict[str, Any]]:
+    """Neighbouring rows are often alike, such as all flights of one day."""
+    if len(rows) <= 2:
+        return rows
+    positions = dict.fromkeys(round(step * (len(rows) - 1) / (size - 1)) for step in range(size))
+    first, *others = positions
+    return [rows[position] for position in (first, *reversed(others))]
 
 
 def _takes_back(info: TableInfo, earlier: Change, later: Change) -> bool:

@@ -136,7 +136,10 @@ class Watched(ABC):
     def wrote(self, parsed: Statement) -> None:
         """Note a statement that has succeeded."""
         if parsed.writes:
-            self.written |= dict.fromkeys(parsed.written(self.backend.schema(self.connection)))
+            tables = parsed.written(self.backend.schema(self.connection))
+            self.written |= dict.fromkeys(tables)
+            database = self.database
+            database.write_statements += any(database.spec.role_of(table) == "business" for table in tables)
             self.saga = self.gate.scheduler.saga()
 
     def commit(self, apply: Callable[[], T], discard: Callable[[], object], *, is_step: bool = True) -> T:

@@ -1,0 +1,313 @@
+"""Discover the vocabulary of a machine, with fault-free probe runs that are the same in each session.
+
+Each tool is called once, which shows the handoffs, the tools behind them and the results of reads. Then the
+arguments are searched for with which the write tools have an effect.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
+from difflib import get_close_matches
+from typing import Any, Final
+
+from sagaproof._drivers.frameworks.messages import GIVE_UP
+from sagaproof._machine.argument_search import ArgumentSearch, first_arguments
+from sagaproof._machine.arguments import Arguments, Signature
+from sagaproof._machine.known_values import VALUES_MAX, KnownValues, Label, nouns
+from sagaproof._machine.live_run import LiveRun
+from sagaproof._machine.probes import Prober
+from sagaproof._machine.references import by_call_id
+from sagaproof._machine.routes import Offer
+from sagaproof._machine.run_script import Trials
+from sagaproof._machine.schemas import ArgumentSchema, CannotGenerate, schema_of
+from sagaproof._machine.tool_effects import is_declared_write, is_named_write
+from sagaproof._machine.vocabulary import Signatures, Vocabulary
+from sagaproof._model.claim import Claim
+from sagaproof._model.event import Wrote
+from sagaproof._model.history import History
+from sagaproof._model.operation import EffectClass
+from sagaproof._model.script import Script
+from sagaproof.errors import UsageError, suggest
+
+__all__ = ["discover"]
+
+_JSON_TYPES: Final = {str: "string", int: "integer", bool: "boolean"}
+_HANDOFF_WORDS: Final = frozenset({"transfer", "handoff", "delegate", "route", "to"})
+_OFFERS_MAX: Final = 32
+_TURNS_PROBED: Final = 26
+"""More turns than the common limits allow, and than an example with default settings takes."""
+
+Listed = Mapping[str, Mapping[str, Sequence[Any]]]
+
+
+def discover(
+    trials: Trials, tools: Listed, irreversible: Iterable[str], scripts: Sequence[Script]
+) -> Vocabulary:
+    """Return the vocabulary of a machine. If the user lists `tools`, only those are called.
+
+    Raises `UsageError` if no tool can be called, or if a name is wrong.
+    """
+    return _Discovery(trials, tools, tuple(irreversible), scripts).vocabulary()
+
+
+class _Discovery:
+    def __init__(
+        self, trials: Trials, listed: Listed, irreversible: Sequence[str], scripts: Sequence[Script]
+    ) -> None:
+        self._trials = trials
+        self._listed = listed
+        self._irreversible = irreversible
+        self._scripts = scripts
+        self._plays_model = bool(getattr(trials.subject.driver, "plays_model", False))
+        self._known = KnownValues()
+        self._arguments = Arguments(listed, scripts, self._known)
+        self._prober = Prober(trials)
+        self._routes = self._prober.routes
+        self._search = ArgumentSearch(self._prober, self._is_write)
+        self._declared: dict[str, Any] = {}
+        self._unsupported: dict[str, UsageError] = {}
+        self._surveyed: set[tuple[str, Offer | None]] = set()
+        self._deferred: set[str] = set()
+        """The tools whose effect comes only when the saga ends."""
+        self._usual_effects = 0
+
+    def vocabulary(self) -> Vocabulary:
+        history = self._trials.fault_free(Script("nothing"))
+        self._usual_effects = len(history.effects)
+        self._update_declared()
+        for event in history.of(Wrote):
+            self._known.add_write(event)
+        writes = self._concurrent_writes(history)
+        raised = next((f"{error.type}: {error.text}" for error in history.ending.errors), "")
+        if not self._names():
+            raise UsageError(
+                f"the agent raised {raised}" if raised else "the agent has no declared tools",
+                where=self._trials.subject.name,
+                advice="Set tools = {name: {argument: [values]}}, or scripts= with some calls. If the agent "
+                "takes a model, wrap it for its framework, as in agents.langgraph(factory).",
+            )
+        if self._plays_model or self._prober.databases or self._open_signatures():
+            self._probe()
+        self._reject_wrong_names()
+        signatures = self._signatures(filter(self._is_reachable, self._names()))
+        errors = {**self._unsupported, **self._prober.errors}
+        self._reject_if_nothing_is_left(signatures, errors)
+        return Vocabulary(
+            tools=signatures,
+            irreversible=tuple(filter(self._is_irreversible, signatures)),
+            writes=writes,
+            scripts=tuple(map(by_call_id, self._scripts)),
+            offered=tuple(self._declared),
+            raised=raised,
+            routes=self._routes,
+            working={name: calls for name, calls in self._search.working.items() if name not in errors},
+            write_tools={name: why for name in signatures if (why := self._why_write(name))},
+            excluded={
+                name: str(errors.get(name, "no request to the model offered it"))
+                for name in self._names()
+                if name not in signatures and (name in errors or name not in self._declared or self._listed)
+            },
+            is_restricted=bool(self._listed),
+        )
+
+    # Probe runs
+
+    def _probe(self) -> None:
+        self._begin()
+        self._survey()
+        self._find_turn_limit()
+        while True:
+            # Reads come first, since their results supply the arguments of the others.
+            for tool in sorted(self._open_signatures(), key=lambda name: self._is_write(name) is not False):
+                self._search.alone(tool, self._signatures([tool]).get(tool, {}))
+                if (made := self._search.succeeded.get(tool)) and not self._is_write(tool):
+                    self._known.add_result(tool, made.args, made.result)
+            self._search.after_others(self._open_signatures())
+            if not self._survey():  # or else a call with the right arguments has unlocked more tools
+                return
+
+    def _begin(self) -> None:
+        """Find the first offer and the stages of a pipeline, and read the rows that the set-up leaves."""
+        if self._plays_model:
+            run = LiveRun(self._trials, self._routes)
+            run.abandon()
+            self._routes.needs_thread = run.was_cut_short
+        with self._prober.run():
+            for database in self._prober.databases:
+                for table, rows in database.sample(VALUES_MAX):
+                    self._known.add_rows(table, rows)
+
+    def _survey(self) -> bool:
+        """Call each new tool, and each handoff in each offer. Return whether there was any."""
+        count = len(self._surveyed)
+        while (pending := self._next_to_survey()) is not None:
+            self._surveyed.add(pending)
+            self._call_once(*pending)
+        return len(self._surveyed) > count
+
+    def _next_to_survey(self) -> tuple[str, Offer | None] | None:
+        self._update_declared()
+        if not self._plays_model:
+            names = (name for name in self._open_signatures() if (name, None) not in self._surveyed)
+            return next(((name, None) for name in names), None)
+        # A tool that the user has left out is called only in search of one that is listed.
+        is_searching = not all(map(self._is_reachable, self._listed))
+        wanted, called = self._names(), {name for name, _ in self._surveyed}
+        pending = [
+            (name, offer)
+            for offer in self._routes.offers[:_OFFERS_MAX]
+            for name in self._declared
+            if name in offer and (name, offer) not in self._surveyed
+            if name in self._routes.handoffs or (name not in called and (is_searching or name in wanted))
+        ]
+        if is_searching:
+            pending.sort(key=lambda pair: _HANDOFF_WORDS.isdisjoint(nouns(pair[0])))
+        return pending[0] if pending else None
+
+    def _call_once(self, tool: str, offer: Offer | None) -> None:
+        signature = self._signatures([tool]).get(tool)
+        if signature is None:
+            return
+        with self._prober.run() as run:
+            if run.offer is not None and offer is not None:
+                for handoff in self._routes.paths_from(run.offer).get(offer, ()):
+                    self._prober.call(run, *handoff)
+            probed = self._prober.call(run, tool, first_arguments(signature))
+            has_more_effects = self._prober.finish(run) > self._usual_effects
+            if has_more_effects and not probed.activity.has_effect and probed.made is not None:
+                self._deferred.add(tool)
+            if probed.made is not None:
+                self._search.succeeded.setdefault(tool, probed.made)
+                if not self._is_write(tool):
+                    self._known.add_result(tool, probed.made.args, probed.made.result)
+
+    def _find_turn_limit(self) -> None:
+        """Repeat a call until the agent stops asking the model, which most do after a number of turns."""
+        calls = [made for made in self._search.succeeded.values() if made.tool not in self._routes.handoffs]
+        if not self._plays_model or not calls:
+            return
+        made = min(calls, key=lambda call: bool(self._is_write(call.tool)))
+        with self._prober.run() as run:
+            has_completed = False
+            # An agent that returns in the middle of the conversation may have no known outcome.
+            with suppress(UsageError):
+                while run.can_call(made.tool) and run.turns < _TURNS_PROBED:
+                    self._prober.call(run, made.tool, made.args)
+                if not run.is_running:
+                    has_completed = run.finish().claim is Claim.COMPLETED
+            if not run.is_running:
+                has_give_up = any(GIVE_UP in offer for offer in self._routes.offers)
+                self._routes.turns_max = max(1, run.turns - (not has_completed) - has_give_up)
+
+    # The tools
+
+    def _update_declared(self) -> None:
+        tools = getattr(self._trials.subject.driver, "tools", ())
+        self._declared.update((tool.name, tool) for tool in tools if hasattr(tool, "name"))
+
+    def _names(self) -> list[str]:
+        return list(self._listed or {**self._arguments.seen, **self._declared})
+
+    def _is_reachable(self, tool: str) -> bool:
+        return not self._routes.offers or any(tool in offer for offer in self._routes.offers)
+
+    def _signatures(self, tools: Iterable[str]) -> dict[str, Signature]:
+        """Return the signatures of those tools that can be called, with the values that are known by now."""
+        signatures = {}
+        for tool in tools:
+            if tool not in self._unsupported and tool not in self._prober.errors:
+                try:
+                    signatures[tool] = self._arguments.signature(tool, self._declared.get(tool))
+                except CannotGenerate as error:
+                    self._unsupported[tool] = error
+        return signatures
+
+    def _open_signatures(self) -> dict[str, Signature]:
+        """Return the signatures of the tools whose arguments are left to the machine."""
+        return self._signatures(
+            tool
+            for tool in self._names()
+            if self._is_reachable(tool) and tool not in self._routes.handoffs and tool not in self._deferred
+            if not self._arguments.are_given(tool, self._declared.get(tool))
+        )
+
+    def _is_irreversible(self, tool: str) -> bool:
+        declared = getattr(self._declared.get(tool), "cls", None)
+        return tool in self._irreversible or declared == EffectClass.IRREVERSIBLE
+
+    def _is_write(self, tool: str) -> bool | None:
+        """Return whether a tool writes, or None if nothing says so or denies it."""
+        if self._why_write(tool):
+            return True
+        says = (is_declared_write(self._declared.get(tool)), is_named_write(tool))
+        return False if False in says else None
+
+    def _why_write(self, tool: str) -> str:
+        """Return the reason to expect an effect while a tool runs, or an empty string."""
+        if tool in self._deferred:
+            return ""
+        if tool in self._prober.writers:
+            return "it sends writes"
+        declared = is_declared_write(self._declared.get(tool))
+        if declared or tool in self._irreversible:
+            return "it is declared as one"
+        if declared is None and tool not in self._routes.handoffs and is_named_write(tool):
+            return "its name suggests it"
+        return ""
+
+    # Errors
+
+    def _reject_wrong_names(self) -> None:
+        where, declared = self._trials.subject.name, self._declared
+        for tool, names in self._listed.items() if self._plays_model else ():
+            # Another name may be offered in a state that the probes did not reach.
+            if tool not in declared and get_close_matches(tool, declared, cutoff=0.9):
+                raise UsageError(
+                    f"tools names {tool!r}, which is not a tool", where=where, advice=suggest(tool, declared)
+                )
+            known = schema_of(declared.get(tool)).get("properties", {})
+            for name in names if known else ():
+                if name not in known:
+                    raise UsageError(
+                        f"{tool} has no argument {name!r}", where=where, advice=suggest(name, known)
+                    )
+        for name in self._irreversible:
+            if name not in self._names():
+                raise UsageError(
+                    f"irreversible names {name!r}, which is not a tool",
+                    where=where,
+                    advice=suggest(name, self._names()),
+                )
+
+    def _reject_if_nothing_is_left(self, signatures: Signatures, errors: Mapping[str, UsageError]) -> None:
+        """A tool that cannot be called is a gap, unless the user asked for it or no write is left to test."""
+        can_write = self._deferred or any(map(self._is_write, signatures))
+        for tool, error in errors.items():
+            is_demanded = tool in self._listed or tool in self._arguments.seen
+            if not signatures or (tool in self._prober.errors and (is_demanded or not can_write)):
+                raise error
+        if not signatures:
+            raise UsageError(
+                f"the model was never offered {' or '.join(self._names())}",
+                where=self._trials.subject.name,
+                advice=f"List some of these in tools: {', '.join(self._declared)}.",
+            )
+
+    def _concurrent_writes(self, history: History) -> Signatures:
+        """Return the operations that set a state or can be reversed, except those of a vendor."""
+        found = {}
+        for system in self._trials.subject.systems.values():
+            for declared in system.declarations().values():
+                operation = declared.operation
+                is_ordinary = operation.cls in {EffectClass.CONVERGENT, EffectClass.REVERSIBLE}
+                if operation.escalates or operation.undoes or operation.vendor or not is_ordinary:
+                    continue
+                arguments = {}
+                for name in sorted(declared.required):
+                    json_type = _JSON_TYPES.get(next(iter(declared.types[name] or ()), object))
+                    schema = ArgumentSchema({"type": json_type}, {})
+                    arguments[name] = self._arguments.argument(Label(name, operation.name), schema)
+                if arguments and operation.full in history.operations:
+                    found[operation.full] = arguments
+        return found

@@ -1,0 +1,100 @@
+"""Make tool calls in fault-free runs that are not judged, in order to learn how the agent works."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from itertools import pairwise
+from typing import Any, Final, NamedTuple
+
+from sagaproof._intercept.databases.system import Database
+from sagaproof._machine.live_run import LiveRun, MadeCall
+from sagaproof._machine.routes import Handoff, Routes
+from sagaproof._machine.run_script import Trials
+from sagaproof._machine.tool_effects import Activity
+from sagaproof._wire.vendor import NotModelled
+from sagaproof.errors import LeakError, UsageError
+
+__all__ = ["Probed", "Prober"]
+
+_CALLS_MAX: Final = 600
+"""The search for arguments ends after this many calls in all."""
+
+
+class Probed(NamedTuple):
+    """The outcome of a call. `made` is None unless the model received a successful result."""
+
+    made: MadeCall | None = None
+    activity: Activity = Activity()
+
+
+class Prober:
+    """Makes the probe runs of one machine, and collects what they show.
+
+    Attributes:
+        routes: The offers to the model, and the ways between them.
+        writers: The tools that sent a write, even one that changed nothing.
+        errors: The tools that reach for a host or a route that the test lacks, with that error.
+    """
+
+    def __init__(self, trials: Trials) -> None:
+        self.routes = Routes()
+        self.writers: set[str] = set()
+        self.errors: dict[str, UsageError] = {}
+        self._trials = trials
+        self._calls = 0
+        self._last_tool = ""
+        systems = trials.runner.world.state.systems.values()
+        self.databases = [system for system in systems if isinstance(system, Database)]
+
+    @property
+    def is_exhausted(self) -> bool:
+        """Whether the budget of calls is used up."""
+        return self._calls >= _CALLS_MAX
+
+    @contextmanager
+    def run(self) -> Iterator[LiveRun]:
+        """Enclose a run. If it reaches for something that the test lacks, its last tool gets the error."""
+        self._last_tool = ""
+        run = LiveRun(self._trials, self.routes, fault_free=True)
+        if run.offer is not None:
+            self.routes.add_offer(run.offer)
+        try:
+            yield run
+            self.finish(run)
+        except (LeakError, NotModelled) as error:
+            if not self._last_tool:
+                raise
+            self.errors[self._last_tool] = error
+        finally:
+            run.abandon()
+            self._trials.runner.forget_leaks()
+
+    def finish(self, run: LiveRun) -> int:
+        """End a run, and note the later stages of a pipeline. Return the number of its effects."""
+        stage = max(len(run.offers) - 1, 0)
+        run.end(gives_up=False)
+        history = run.finish()
+        for before, after in pairwise(run.offers[stage:]):
+            self.routes.add(before, after, None)
+        return len(history.effects)
+
+    def call(self, run: LiveRun, tool: str, args: Mapping[str, Any]) -> Probed:
+        """Call a tool, after the handoffs that lead to it."""
+        if not run.reach(tool):
+            return Probed()
+        self._calls += 1
+        self._last_tool = tool
+        call, statements = run.draft.new_call(tool, args), self._write_statements()
+        run.take_turn(call)
+        if self._trials.runner.has_leaked:
+            run.finish()  # raises, before a later call could be blamed
+        activity = run.activity.get(call.call_id, Activity())
+        if activity.tried_write or self._write_statements() > statements:
+            self.writers.add(tool)
+        if run.is_running and len(run.offers) > 1 and tool in run.offers[-2]:
+            self.routes.add(run.offers[-2], run.offers[-1], Handoff(tool, args))
+        return Probed(next((made for made in run.made() if made.call_id == call.call_id), None), activity)
+
+    def _write_statements(self) -> int:
+        return sum(database.write_statements for database in self.databases)

@@ -1,0 +1,67 @@
+"""Decide whether a tool writes, and whether one of its calls had an effect, whatever text it returned."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any, NamedTuple
+
+from sagaproof._model.event import Applied, Called, Event
+from sagaproof._model.operation import EffectClass, Operation, TableInfo
+from sagaproof._model.point import Phase
+from sagaproof._wire.messages import Effect
+from sagaproof._wire.verbs import effect_of
+
+__all__ = ["Activity", "activity_in", "is_declared_write", "is_named_write"]
+
+
+class Activity(NamedTuple):
+    """What a tool did to the world: whether it sent a write, changed anything, and deleted a row."""
+
+    tried_write: bool = False
+    has_effect: bool = False
+    deletes: bool = False
+
+
+def activity_in(
+    events: Iterable[Event],
+    operations: Mapping[str, Operation],
+    tables: Mapping[tuple[str, str], TableInfo],
+    *,
+    succeeded: bool,
+) -> Activity:
+    """Return the activity in the events of one call.
+
+    Rows of a journal are bookkeeping. So are the compensations and escalations that follow a failure.
+    """
+    tried_write = has_effect = deletes = False
+    for event in events:
+        if isinstance(event, Called):
+            operation = operations[event.point.operation]
+            is_step = event.phase is Phase.FORWARD and not (operation.escalates or operation.is_commit)
+            tried_write |= operation.writes and is_step
+        elif isinstance(event, Applied):
+            effect, operation = event.effect, operations[event.effect.full]
+            changes = effect.changes
+            if operation.is_commit:
+                changes = tuple(row for row in changes if tables[effect.system, row.table].role != "journal")
+                counts = bool(changes)
+            else:
+                counts = succeeded or (effect.undoes is None and not operation.escalates)
+            has_effect |= counts
+            deletes |= counts and any(row.after is None for row in changes)
+    return Activity(tried_write or has_effect, has_effect, deletes)
+
+
+def is_declared_write(tool: Any) -> bool | None:
+    """Return whether a tool writes, by its effect class or its MCP annotations. None if it has neither."""
+    effect_class = getattr(tool, "cls", None)
+    if isinstance(effect_class, EffectClass):
+        return effect_class > EffectClass.READ
+    writes = getattr(tool, "writes", None)
+    return writes if isinstance(writes, bool) else None
+
+
+def is_named_write(name: str) -> bool | None:
+    """Return whether the verb in a tool's name is that of a write. None if it has no known verb."""
+    effect = effect_of(name)
+    return None if effect is Effect.UNKNOWN else effect is Effect.WRITE

@@ -1,0 +1,47 @@
+"""Name the tools that the examples of a machine did not test, with the reason and a remedy."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any
+
+from sagaproof._machine.statistics import Tables
+from sagaproof._machine.vocabulary import Vocabulary
+
+__all__ = ["untested_tools"]
+
+
+def untested_tools(vocabulary: Vocabulary, tables: Tables, declared: Iterable[Any]) -> dict[str, str]:
+    """Return the rest of a sentence about each tool. `declared` are all that the agent has shown by now."""
+    names = [*tables.tool_errors, *vocabulary.tools, *vocabulary.excluded]
+    if not vocabulary.is_restricted:
+        names += [tool.name for tool in declared if hasattr(tool, "name")]
+    return {name: text for name in dict.fromkeys(names) if (text := _gap(name, vocabulary, tables))}
+
+
+def _gap(tool: str, vocabulary: Vocabulary, tables: Tables) -> str:
+    if tool in tables.tools_with_effect:
+        is_tested = tool in tables.tools_ok or tool not in tables.tool_errors
+    else:
+        is_tested = tool in tables.tools_ok and tool not in tables.write_tools
+    if is_tested or (tool in vocabulary.routes.handoffs and tool not in tables.write_tools):
+        return ""
+    if tool in tables.tools_ok:
+        why = vocabulary.write_tools.get(tool, "it sends writes")
+        return (
+            f"never had an effect, whatever it returned. It counts as a write tool because {why}. List valid "
+            "arguments in `tools`, add what it needs in set_up, or add what it writes to in `systems`"
+        )
+    if tool in tables.tool_errors:
+        return (
+            "never succeeded. List valid arguments in `tools`, or add what it needs in set_up. "
+            f"It returned: {tables.tool_errors[tool]}"
+        )
+    if tool in vocabulary.excluded:
+        return f"was left out: {vocabulary.excluded[tool]}"
+    if tool not in vocabulary.tools:
+        return (
+            "was never called, because no known handoff leads to it. If it belongs to an agent that another "
+            "one uses as a tool, test that agent with a machine of its own"
+        )
+    return "never succeeded. No example called it without a fault. Raise max_examples"
