@@ -98,6 +98,6 @@ def test_tool_call_after_the_end(give_up_after, ending):
         "agent, step 1",
         "depot.count",
         *ending,
-        "agent, step 2",
+        "agent, step 2, after the end",
         "depot.ship",
     ]
