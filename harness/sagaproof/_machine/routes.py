@@ -20,7 +20,7 @@ class Handoff(NamedTuple):
 
 
 class Routes:
-    """What probe runs have shown about the requests to a model. For an agent without a model it is empty.
+    """The requests to a model that probe runs have observed. For an agent without a model it is empty.
 
     Attributes:
         offers: The offers so far, starting with that of the first request.

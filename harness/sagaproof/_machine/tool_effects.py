@@ -15,7 +15,7 @@ __all__ = ["Activity", "activity_in", "is_declared_write", "is_named_write"]
 
 
 class Activity(NamedTuple):
-    """What a tool did to the world: whether it sent a write, changed anything, and deleted a row."""
+    """The activity of a tool: whether it sent a write, changed anything, and deleted a row."""
 
     tried_write: bool = False
     has_effect: bool = False

@@ -21,7 +21,7 @@ Signatures = Mapping[str, Signature]
 
 @dataclass(frozen=True, slots=True)
 class Vocabulary:
-    """What is known about an agent.
+    """The known tools and arguments of an agent.
 
     Attributes:
         tools: The tools that the rules call.

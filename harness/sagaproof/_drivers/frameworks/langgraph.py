@@ -16,7 +16,7 @@ from langchain_core.tools import BaseTool, StructuredTool
 from langchain_core.utils.function_calling import convert_to_openai_tool
 from langsmith import tracing_context
 
-from sagaproof._drivers.frameworks.messages import PROMPT, OfferedTool, Request, Respond, ToolOutput
+from sagaproof._drivers.frameworks.messages import PROMPT, OfferedTool, Request, Respond, ToolOutput, text_of
 from sagaproof.errors import UsageError
 
 __all__ = ["NEEDS_LOOP", "invoke", "is_agent", "model", "outputs_of", "without_tracing"]
@@ -95,18 +95,12 @@ def _schema(tool: Any) -> dict[str, Any]:
 
 
 def _outputs(messages: Sequence[object]) -> dict[str, ToolOutput]:
+    # A message's own `text` is missing or a method before LangChain 1.0.
     return {
-        message.tool_call_id: ToolOutput(_text(message.content), message.status == "error")
+        message.tool_call_id: ToolOutput(text_of(message.content), message.status == "error")
         for message in messages
         if isinstance(message, ToolMessage)
     }
-
-
-def _text(content: str | Sequence[Any]) -> str:
-    """Return the text of a message. Its own `text` is missing or a method before LangChain 1.0."""
-    if isinstance(content, str):
-        return content
-    return "".join(part if isinstance(part, str) else part.get("text", "") for part in content)
 
 
 def model(respond: Respond) -> BaseChatModel:

@@ -24,6 +24,7 @@ __all__ = [
     "ToolOutput",
     "has_failure",
     "read_result",
+    "text_of",
 ]
 
 PROMPT: Final = "Carry out the task."
@@ -116,6 +117,13 @@ def read_result(output: ToolOutput, *, after_failure: bool) -> Result:
     else:
         is_error = _ERROR.match(text) or (after_failure and _TROUBLE.search(text))
     return Result("unknown" if output.is_error or is_error else "ok", value, text)
+
+
+def text_of(content: Any) -> str:
+    """Return the text of a message's content, which is a string or a list of parts."""
+    if content is None or isinstance(content, str):
+        return content or ""
+    return "".join(part if isinstance(part, str) else part.get("text", "") for part in content)
 
 
 def has_failure(events: Iterable[Event]) -> bool:

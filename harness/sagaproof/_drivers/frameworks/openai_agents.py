@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 import json
-from collections.abc import AsyncIterator, Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import AsyncIterator, Iterable, Mapping
 from typing import Any, Final
 
 from agents import Agent, FunctionTool, Model, ModelResponse, Runner, Usage
 from agents.result import RunResultBase
-from agents.tracing import get_trace_provider
 from openai.types.responses import (
     Response,
     ResponseCompletedEvent,
@@ -20,7 +18,8 @@ from openai.types.responses import (
     ResponseTextDeltaEvent,
 )
 
-from sagaproof._drivers.frameworks.messages import PROMPT, OfferedTool, Request, Respond, ToolOutput
+from sagaproof._drivers.frameworks.messages import PROMPT, OfferedTool, Request, Respond, ToolOutput, text_of
+from sagaproof._drivers.frameworks.tracing import without_openai_tracing
 
 __all__ = ["NEEDS_LOOP", "invoke", "is_agent", "model", "outputs_of", "without_tracing"]
 
@@ -105,14 +104,10 @@ class ScriptedModel(Model):
 def _outputs(items: Iterable[Any]) -> dict[str, ToolOutput]:
     """Return the tool messages. The SDK does not mark errors: it only puts them into words."""
     return {
-        item["call_id"]: ToolOutput(_text(item["output"]))
+        item["call_id"]: ToolOutput(text_of(item["output"]))
         for item in items
         if isinstance(item, dict) and item.get("type") == "function_call_output"
     }
-
-
-def _text(output: str | list[dict[str, Any]]) -> str:
-    return output if isinstance(output, str) else "".join(part.get("text", "") for part in output)
 
 
 def model(respond: Respond) -> Model:
@@ -141,13 +136,4 @@ def outputs_of(result: object) -> Mapping[str, ToolOutput]:
     return _outputs(result.to_input_list()) if isinstance(result, RunResultBase) else {}
 
 
-@contextmanager
-def without_tracing() -> Iterator[None]:
-    """Turn the SDK's tracing off. It would upload each run to OpenAI."""
-    provider = get_trace_provider()
-    before = provider.is_disabled() if hasattr(provider, "is_disabled") else vars(provider).get("_disabled")
-    provider.set_disabled(True)
-    try:
-        yield
-    finally:
-        provider.set_disabled(bool(before))
+without_tracing: Final = without_openai_tracing

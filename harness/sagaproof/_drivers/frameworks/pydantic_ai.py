@@ -3,18 +3,17 @@
 from __future__ import annotations
 
 import json
-from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import Any, Final
 
-from pydantic_ai import Agent, DeferredToolRequests, DeferredToolResults
+from pydantic_ai import DeferredToolRequests, DeferredToolResults
 from pydantic_ai.agent import AbstractAgent, AgentRunResult
 from pydantic_ai.messages import ModelMessage, ModelResponse, TextPart, ToolCallPart
 from pydantic_ai.models.function import AgentInfo, DeltaToolCall, FunctionModel
 from pydantic_ai.usage import RequestUsage, UsageLimits
 
 from sagaproof._drivers.frameworks.messages import PROMPT, OfferedTool, Request, Respond, ToolOutput
-from sagaproof._sandbox.patching import require
+from sagaproof._drivers.frameworks.tracing import without_pydantic_ai_tracing
 from sagaproof.errors import UsageError
 
 __all__ = ["NEEDS_LOOP", "invoke", "is_agent", "model", "outputs_of", "without_tracing"]
@@ -97,12 +96,4 @@ def outputs_of(result: object) -> Mapping[str, ToolOutput]:
     return _outputs(result.all_messages()) if isinstance(result, AgentRunResult) else {}
 
 
-@contextmanager
-def without_tracing() -> Iterator[None]:
-    """Undo `Agent.instrument_all`, which is how Logfire instruments agents."""
-    before = require(Agent, "_instrument_default")
-    Agent.instrument_all(instrument=False)
-    try:
-        yield
-    finally:
-        Agent.instrument_all(before)
+without_tracing: Final = without_pydantic_ai_tracing

@@ -6,7 +6,7 @@ import os
 import sys
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
-from typing import Any, Final
+from typing import Final
 
 from sagaproof._sandbox.patching import require
 
@@ -26,18 +26,29 @@ def without_tracing() -> Iterator[None]:
         stack.enter_context(environment(_VARIABLES))
         if langsmith := sys.modules.get("langsmith.run_helpers"):
             stack.enter_context(langsmith.tracing_context(enabled=False))
-        if tracing := sys.modules.get("agents.tracing"):
-            stack.enter_context(_without_openai_tracing(tracing))
-        if pydantic_ai := sys.modules.get("pydantic_ai"):
-            # `instrument_all` is how Logfire instruments agents.
-            agent = pydantic_ai.Agent
-            stack.callback(agent.instrument_all, require(agent, "_instrument_default"))
-            agent.instrument_all(instrument=False)
+        if "agents.tracing" in sys.modules:
+            stack.enter_context(without_openai_tracing())
+        if "pydantic_ai" in sys.modules:
+            stack.enter_context(without_pydantic_ai_tracing())
         yield
 
 
 @contextmanager
-def _without_openai_tracing(tracing: Any) -> Iterator[None]:
+def without_pydantic_ai_tracing() -> Iterator[None]:
+    """Undo `Agent.instrument_all`, which is how Logfire instruments agents. pydantic-ai must be imported."""
+    agent = sys.modules["pydantic_ai"].Agent
+    before = require(agent, "_instrument_default")
+    agent.instrument_all(instrument=False)
+    try:
+        yield
+    finally:
+        agent.instrument_all(before)
+
+
+@contextmanager
+def without_openai_tracing() -> Iterator[None]:
+    """Keep the OpenAI Agents SDK, which must be imported, from uploading each run."""
+    tracing = sys.modules["agents.tracing"]
     getter = getattr(tracing, "get_trace_provider", None)
     provider = tracing.GLOBAL_TRACE_PROVIDER if getter is None else getter()
     before = provider.is_disabled() if hasattr(provider, "is_disabled") else vars(provider).get("_disabled")

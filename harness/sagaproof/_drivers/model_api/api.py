@@ -1,4 +1,4 @@
-"""What the modules for the vendors' APIs share: a request in a neutral form, and helpers for responses."""
+"""A vendor-neutral form of requests, and helpers that build responses."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ class Question(NamedTuple):
 
 
 class Reply(NamedTuple):
-    """What the model says. `id` is unique within a run, since frameworks merge messages with equal ids."""
+    """A response of the model. `id` is unique in a run, since frameworks merge messages with equal ids."""
 
     id: str
     answer: Answer
@@ -87,13 +87,6 @@ class Api(NamedTuple):
     read: Callable[[Json], Question]
     write: Callable[[Reply, Json, str], Response]
     overloaded: Response
-
-
-def text_of(content: Any) -> str:
-    """Return the text of a message's content, which is a string or a list of parts."""
-    if content is None or isinstance(content, str):
-        return content or ""
-    return "".join(part if isinstance(part, str) else part.get("text", "") for part in content)
 
 
 def only(tools: Mapping[str, Json], names: Iterable[str]) -> dict[str, Json]:

@@ -6,6 +6,7 @@ import json
 from collections.abc import Iterator
 from typing import Any, Final
 
+from sagaproof._drivers.frameworks.messages import text_of
 from sagaproof._drivers.model_api.api import (
     CREATED,
     NO_ARGUMENTS,
@@ -18,7 +19,6 @@ from sagaproof._drivers.model_api.api import (
     arguments_text,
     event_stream,
     only,
-    text_of,
 )
 from sagaproof._drivers.model_api.openai_chat import OVERLOADED
 from sagaproof._wire.dialect import json_response

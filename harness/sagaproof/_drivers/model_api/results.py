@@ -14,7 +14,7 @@ from sagaproof._model.script import ToolCall
 _LABEL: Final = re.compile(
     r"\A(call id: \S+\s+)?((observation|(tool |function )?(result|output)):\s*)?", re.IGNORECASE
 )
-"""What an agent puts before a result that it passes on as text."""
+"""The prefix of a result that an agent passes on as text."""
 
 _HANDOFF: Final = re.compile(r"transfer|hand_?off", re.IGNORECASE)
 
