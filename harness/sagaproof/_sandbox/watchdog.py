@@ -8,7 +8,7 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from threading import get_ident
-from types import FrameType
+from types import CodeType, FrameType
 from typing import Any, Final, NamedTuple, Self
 
 from sagaproof._sandbox import real_time
@@ -112,11 +112,15 @@ class _Look(NamedTuple):
 
 
 class WaitSampler:
-    """Records a wait if two samples find an idle thread at the same instruction."""
+    """Records a wait once it has twice found a thread idle at the same instruction between two samples.
+
+    Once is not enough: when the whole process or its virtual machine is paused, any instruction looks idle.
+    """
 
     def __init__(self) -> None:
         self.found: dict[RealWait, None] = {}
         self._last = _Look(0, 0, 0, 0.0, 0.0)
+        self._suspected: set[tuple[CodeType, int]] = set()
 
     def look(self, run: int, thread: int, frame: FrameType, until: FrameType | None, at: float) -> CpuTimes:
         """Sample a live thread, up to the frame `until`. Return its CPU statistics."""
@@ -128,7 +132,10 @@ class WaitSampler:
         last, self._last = self._last, look
         is_asleep = look[:3] == last[:3] and 0 <= look.used - last.used < _ASLEEP * (look.at - last.at)
         if is_asleep and thread not in parked and not _is_own_wait(frame, until):
-            self.found.setdefault(RealWait(site_of_frame(frame, until), _called_by_user(frame, until)))
+            instruction = (frame.f_code, frame.f_lasti)
+            if instruction in self._suspected:
+                self.found.setdefault(RealWait(site_of_frame(frame, until), _called_by_user(frame, until)))
+            self._suspected.add(instruction)
         return share
 
 

@@ -345,7 +345,7 @@ def test_a_callback_that_hangs_is_stopped(watchdog: Watchdog) -> None:
 @pytest.mark.parametrize("in_main_thread", [True, False])
 def test_a_real_wait_is_noted_with_its_place(in_main_thread: bool) -> None:
     def saga() -> None:
-        threading.Event().wait(0.2)
+        threading.Event().wait(0.4)
 
     here = line(-2)
 
@@ -366,7 +366,7 @@ def test_a_real_wait_is_noted_with_its_place(in_main_thread: bool) -> None:
 
 def test_a_real_wait_for_an_executor_is_noted_with_who_awaits_it() -> None:
     async def main() -> None:
-        await asyncio.to_thread(take, 0.2)
+        await asyncio.to_thread(take, 0.4)
 
     here = line(-2)
     with Watchdog() as watchdog:
@@ -393,6 +393,8 @@ def test_a_thread_that_uses_the_processor_between_two_looks_does_not_wait(
 
     sampler = WaitSampler()
     saga()
+    assert not sampler.found  # a pause of the machine looks the same
+    saga()
     assert bool(sampler.found) == is_wait
 
 
@@ -400,7 +402,7 @@ def test_a_thread_that_uses_the_processor_between_two_looks_does_not_wait(
 def test_a_thread_that_others_keep_from_the_processor_does_not_wait(
     queued_ns: int, is_wait: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    told = iter(["1000 0 1", f"1000 {queued_ns} 2"])
+    told = iter(["1000 0 1", f"1000 {queued_ns} 2", f"1000 {2 * queued_ns} 3"])
     own = str(threading.get_native_id())  # threads that earlier tests left are sampled too
     monkeypatch.setattr(Path, "read_bytes", lambda at: next(told).encode() if own in at.parts else b"0 0 0")
     sampler = WaitSampler()
@@ -408,7 +410,7 @@ def test_a_thread_that_others_keep_from_the_processor_does_not_wait(
     def saga() -> None:
         frame = inspect.currentframe()
         assert frame is not None
-        for at in (0.0, 0.05):
+        for at in (0.0, 0.05, 0.1):
             sampler.look(1, threading.get_ident(), frame, None, at)
 
     saga()
@@ -469,7 +471,7 @@ def test_two_looks_at_two_runs_are_no_wait() -> None:
     def saga() -> None:
         frame = inspect.currentframe()
         assert frame is not None
-        for run in (1, 2):
+        for run in (1, 2, 3):
             sampler.look(run, threading.get_ident(), frame, None, 60.0 * run)
 
     sampler = WaitSampler()
