@@ -6,4 +6,11 @@ from support_tools import runtime
 
 
 def build_server(journal):
-    return server(runtime(journal), "ticket-9104", name="support", instructions=INSTRUCTIONS, log_level=None)
+    return server(
+        runtime(journal),
+        "ticket-9104",
+        deduplicate=True,
+        name="support",
+        instructions=INSTRUCTIONS,
+        log_level=None,
+    )

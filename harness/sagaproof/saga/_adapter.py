@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import AsyncIterator, Collection, Iterable, Iterator, Mapping
+from contextlib import asynccontextmanager, contextmanager
+from dataclasses import replace
 from importlib import metadata
 from typing import Any, Final
 from uuid import uuid4
@@ -13,6 +14,7 @@ from sagaproof.saga._engine import calls, ending
 from sagaproof.saga._engine.admission import Call
 from sagaproof.saga._engine.ending import Status
 from sagaproof.saga._engine.ports import Latch, run_sync, shielded
+from sagaproof.saga._journal.state import UndoState
 from sagaproof.saga._tools.result import Outcome, Result, refused
 from sagaproof.saga._tools.schema import BadArguments
 from sagaproof.saga.aio import AsyncSaga
@@ -99,15 +101,20 @@ class Adapter:
 
     Frameworks execute the calls of a turn separately, in any order. To refuse an irreversible call next to
     another write, as `Saga.call_all` does, each call is given the tool names of its whole `turn`.
+
+    With `deduplicate`, a compensable or irreversible call that equals a successful one gets its result.
     """
 
-    def __init__(self, saga: Saga | AsyncSaga, endings: Iterable[Tool] = (GIVE_UP,)) -> None:
+    def __init__(
+        self, saga: Saga | AsyncSaga, endings: Iterable[Tool] = (GIVE_UP,), *, deduplicate: bool = False
+    ) -> None:
         given: object = saga
         if not isinstance(given, Saga | AsyncSaga):
             raise SagaMisuse(
                 f"{saga!r} is not a saga. Pass the result of runtime.resume(id), awaited for an AsyncRuntime"
             )
         self.saga = saga
+        self._deduplicates = deduplicate
         self.tools = offered_tools(saga.tools, endings)
         self._core = saga._core  # noqa: SLF001 - the public `call` cannot be told about the turn
         self._overlaps: dict[object, tuple[str, str, dict[str, str]]] = {}
@@ -159,22 +166,39 @@ class Adapter:
             return await self._end(tool, args, alone=alone)
         call = Call(name, args, call_id)
         if tool.cls in {EffectClass.CONVERGENT, EffectClass.REVERSIBLE}:
-            return await self._call_in_line(call)
+            # Two of these may write the same field. If they overlapped, they could be applied in another
+            # order than the journal's, and undoing them in reverse would then restore the wrong value.
+            async with self._in_line():
+                return await calls.call(self._core, call)
+        if self._deduplicates and tool.cls is not EffectClass.READ:
+            # A client that has timed out asks again while its first call is still running.
+            async with self._in_line():
+                return await calls.call(self._core, self._with_earlier_id(tool, call), alone=alone)
         return await calls.call(self._core, call, alone=alone)
 
-    async def _call_in_line(self, call: Call) -> Result:
-        """Make a call that sets state after the earlier ones have returned.
+    def _with_earlier_id(self, tool: Tool, call: Call) -> Call:
+        """Give a call the id of an equal one that has succeeded, so that it gets the recorded result."""
+        try:
+            _, args = tool.schema.check(call.args)
+        except BadArguments:
+            return call  # the saga refuses it
+        with self._core.lock:
+            for step in self._core.state.steps.values():
+                is_in_place = step.outcome is Outcome.OK and step.undo_state is UndoState.NONE
+                if is_in_place and step.tool == tool.name and tool.schema.is_same_call(step.args, args):
+                    return replace(call, call_id=step.call_id)
+        return call
 
-        Two of them may write the same field. If they overlapped, they could be applied in another order than
-        the journal's, and undoing them in reverse would then restore the wrong value.
-        """
+    @asynccontextmanager
+    async def _in_line(self) -> AsyncIterator[None]:
+        """Wait until the calls that came earlier have left this context."""
         done = self._core.config.port.latch()
         with self._core.lock:
             earlier, self._last_in_line = self._last_in_line, done
         try:
             if earlier is not None:
                 await earlier.wait()
-            return await calls.call(self._core, call)
+            yield
         finally:
             done.open()
 

@@ -6,6 +6,7 @@ import asyncio
 import logging
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager, nullcontext
+from functools import partial
 from typing import Any, Final
 from weakref import WeakValueDictionary
 
@@ -37,6 +38,8 @@ _LOG: Final = logging.getLogger("sagaproof.saga")
 def server(
     runtime: Runtime | AsyncRuntime,
     saga: str | Callable[[Context[Any, Any]], str] | None = None,
+    *,
+    deduplicate: bool = False,
     **options: Any,
 ) -> MCPServer[Any]:
     """Return a server that offers the runtime's tools, `give_up` and `finish`.
@@ -50,6 +53,8 @@ def server(
         runtime: Runs the sagas.
         saga: The id of the saga for all requests, or a function that returns it for a request's `Context`.
             By default each request names its saga in `_meta["sagaproof/saga"]`.
+        deduplicate: Return the recorded result for a compensable or irreversible call that has the same
+            arguments as a successful one of its saga, whatever its call id.
         options: Passed to `MCPServer`, or to `FastMCP` in `mcp` 1.x, such as `name` and `instructions`.
 
     Raises:
@@ -58,7 +63,7 @@ def server(
     given: object = runtime
     if not isinstance(given, Runtime | AsyncRuntime):
         raise SagaMisuse(f"{runtime!r} is not a runtime. Pass a Runtime or an AsyncRuntime")
-    return _SagaServer(runtime, saga, options)
+    return _SagaServer(runtime, saga, options, deduplicate=deduplicate)
 
 
 class _SagaServer(ServerWithOwnTools):
@@ -69,9 +74,12 @@ class _SagaServer(ServerWithOwnTools):
         runtime: Runtime | AsyncRuntime,
         saga: str | Callable[[Context[Any, Any]], str] | None,
         options: dict[str, Any],
+        *,
+        deduplicate: bool,
     ) -> None:
         self._runtime = runtime
         self._saga = saga
+        self._adapt = partial(Adapter, endings=(GIVE_UP, FINISH), deduplicate=deduplicate)
         self._saga_tools = offered_tools(runtime.tools, (GIVE_UP, FINISH))
         self._running: dict[str, Adapter] = {}
         self._resuming: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
@@ -122,7 +130,7 @@ class _SagaServer(ServerWithOwnTools):
     async def _adapter(self, saga: str) -> Adapter:
         async with self._resuming.setdefault(saga, asyncio.Lock()):
             if saga not in self._running:
-                self._running[saga] = Adapter(await _run(self._runtime.resume, saga), (GIVE_UP, FINISH))
+                self._running[saga] = self._adapt(await _run(self._runtime.resume, saga))
             return self._running[saga]
 
     @asynccontextmanager
@@ -131,7 +139,7 @@ class _SagaServer(ServerWithOwnTools):
         async with nullcontext({}) if self._own_lifespan is None else self._own_lifespan(self) as state:
             try:
                 for saga in await _run(self._runtime.recover):
-                    self._running.setdefault(saga.id, Adapter(saga, (GIVE_UP, FINISH)))
+                    self._running.setdefault(saga.id, self._adapt(saga))
             except ExceptionGroup:  # the other sagas can still be served
                 _LOG.exception("some sagas could not be recovered")
             yield state
