@@ -77,7 +77,7 @@ def _problems(_argument: str) -> str:
 
 def _faults(family: str) -> str:
     kinds = [fault for fault in FAULTS.values() if fault.family == family]
-    if all(fault.is_choice for fault in kinds):
+    if all(fault.is_choice or Phase.MODEL in fault.phases for fault in kinds):
         return table(
             ["in plans", "effect", "tried"], ([f"`{f.name}`", f.meaning, _stands_for(f)] for f in kinds)
         )
@@ -185,6 +185,7 @@ def _stands_for(fault: Fault) -> str:
 
 
 _ENABLED_BY: Final = {
+    "agent": "with a wrapper of `sagaproof.agents`",
     "commit": "with `database()`",
     "early event": 'with `database()` or `families=["+early event"]`',
     "redelivery": "with `redeliver=`",

@@ -1,15 +1,19 @@
 """The example agents under `@explore`: the naive ones fail, and those behind an adapter pass."""
 
 import re
+import sys
 from importlib import import_module
 from pathlib import Path
+from types import ModuleType
 
 import pytest
+from hypothesis import settings
 from tests.frameworks.example_agents import EXAMPLES, FRAMEWORKS, behind_adapter, naive
 
 from sagaproof import AfterRestart, Answer, Script, ToolCall, agents, explore
 from sagaproof._api.campaigns import campaign_of_call
 from sagaproof._api.explored_test import exploration_of
+from sagaproof._api.machine_results import RESULTS
 from sagaproof.machine import IfFailed, around
 
 pytestmark = pytest.mark.integration
@@ -125,3 +129,27 @@ def test_guide(pytester, name, plan, check):
     result = pytester.runpytest_subprocess(f"{name}.py", f"--saga-plan=billing.issue_credit.1={plan}", "-v")
     result.assert_outcomes(failed=1)
     assert check in result.stdout.str()
+
+
+def guide_module(guide, name, monkeypatch):
+    monkeypatch.setenv("OPENAI_API_KEY", "made-up")
+    text = (Path(__file__).parents[2] / f"docs/guides/{guide}.md").read_text(encoding="utf-8")
+    module = ModuleType(name)
+    monkeypatch.setitem(sys.modules, name, module)
+    exec(re.search(rf"(?s)```python\n# {name}\.py\n(.*?)```", text)[1], vars(module))
+    return module
+
+
+def test_the_plain_loop_of_the_guide_has_no_rollback(monkeypatch):
+    guide_module("frameworks", "support_loop", monkeypatch)
+    machine = guide_module("frameworks", "test_support_loop", monkeypatch).Support
+    with pytest.raises(AssertionError, match=r"\[no-rollback\]"):
+        machine.run(settings(max_examples=10, stateful_step_count=12, database=None, derandomize=True))
+    assert [kind.problem for kind in RESULTS.pop().session.found] == ["no-rollback"]
+
+
+def test_the_plain_loop_behind_a_saga_passes(monkeypatch):
+    handle = guide_module("adapters", "loop_saga", monkeypatch).handle
+    agent = agents.model_api(lambda prompt, world: handle(prompt, world.journal))
+    script = Script("short", (READ, CREDIT, REPLY))
+    require_clean(campaign_of(agent, [script], faults=1, families=["agent", "lost answer"]))

@@ -28,7 +28,7 @@ from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.fault import applicable
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.notice import Notice, harness_error
-from sagaproof._model.operation import STORE_HOOKS, durable_write
+from sagaproof._model.operation import RELAYS, STORE_HOOKS, durable_write
 from sagaproof._model.plan import Injection, Plan
 from sagaproof._model.point import Phase
 from sagaproof._model.script import OPAQUE, Script
@@ -262,15 +262,15 @@ _JOURNAL: Final = "journal.append"
 def deferred_operations(plan: Plan, systems: Collection[str]) -> set[str]:
     """Return the operations of a plan that exist only once the body runs.
 
-    These are the functions that `world.tool` wraps, the stores of `world.durable` and the points of choices.
-    None belongs to one of `systems`. Raises `UsageError` for a fault that does not apply to a write to a
-    store.
+    These are the functions that `world.tool` wraps, the stores of `world.durable`, and the points of choices
+    and of an agent's model. None belongs to one of `systems`. Raises `UsageError` for a fault that does not
+    apply to a write to a store.
     """
     found = set()
     for injection in plan:
         operation = injection.point.operation
         owner = operation.partition(".")[0]
-        if owner == "tools" or FAULTS[injection.fault].is_choice:
+        if owner == "tools" or operation in RELAYS or FAULTS[injection.fault].is_choice:
             found.add(operation)
         elif owner not in systems and (_is_crash(injection) or operation == _JOURNAL):
             _require_applicable(injection, plan)

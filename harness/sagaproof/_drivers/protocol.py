@@ -57,6 +57,9 @@ class Driver(Protocol):
     the same unless the driver `recovers`. Then it is also called once more after the end of a restarted saga,
     unless `recovers_at_rest` is false. A transient failure is always redelivered, unless `repeats_failures`
     is false.
+
+    If results travel to a model, `relay` is the operation for that. `can_roll_back` is false if `give_up` has
+    nothing to call.
     """
 
     @property

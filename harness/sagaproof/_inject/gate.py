@@ -25,7 +25,7 @@ from sagaproof._inject.retriers import Retriers
 from sagaproof._inject.scheduler import Scheduler
 from sagaproof._inject.storage_faults import NO_HOOKS, Store, Write
 from sagaproof._model.claim import Claim
-from sagaproof._model.event import Called, Choice, Responded
+from sagaproof._model.event import Applied, Called, Choice, Relayed, Responded
 from sagaproof._model.fault import Application, Fault, Lands, Observed
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import Operation
@@ -243,6 +243,24 @@ class Gate:
         self.world.log.append(Choice(at, point, option, option if is_taken else None, preempts, site))
         return is_taken
 
+    # The model of an agent
+
+    def relay(self, operation: Operation, since: int) -> bool:
+        """Pass the results of a turn on to the model, and return whether they arrive.
+
+        The turn began at position `since` of the log. If it wrote nothing, there is no point for a fault.
+        """
+        with self._lock:
+            self.actor.process.raise_if_dead()
+            log = self.world.log
+            if not any(isinstance(event, Applied) for event in log[since:]):
+                return True
+            number = 1 + sum(isinstance(event, Relayed) for event in log)
+            point = Point(operation.full, number, restart=self.actor.process.restarts)
+            fault = self._fault_at(point)
+            log.append(Relayed(self.world.clock.elapsed, point, None if fault is None else fault.name))
+            return fault is None
+
     # Durable writes
 
     def begin_write(self, operation: Operation, record: object, store: Store = NO_HOOKS) -> Write:
@@ -388,7 +406,7 @@ class Gate:
         return Admission(system, delivery, operation, logical, point, fault, timeout_s)
 
     def _fault_at(self, point: Point) -> Fault | None:
-        """Return the fault of a durable write or an event."""
+        """Return the fault of a point that is no call."""
         fault = self._injector.fault_at_write(point) if self._has_faults else None
         if fault is None and self._adds_fault(point, None):
             fault = self._injector.fault_at_write(point)

@@ -8,7 +8,7 @@ from math import inf
 from sagaproof._inject.logical_calls import LogicalCall
 from sagaproof._model.fault import CALLABLE, FORWARDED, REDIRECTS, Fault, applicable, can_forward
 from sagaproof._model.fault_table import FAULTS
-from sagaproof._model.operation import COMMIT, Operation
+from sagaproof._model.operation import COMMIT, RELAYS, Operation
 from sagaproof._model.plan import ALL, Injection, Plan
 from sagaproof._model.point import Phase, Point
 from sagaproof.errors import UsageError
@@ -39,10 +39,11 @@ def require_applicable(fault: Fault, point: Point, operation: Operation, *, over
             f"{fault.name!r} cannot be injected at {point}, because {vendor.name} does not fail in that way",
             advice=f"Use one of these faults: {', '.join(fitting)}.",
         )
-    if fault.is_choice or (
-        (operation.is_commit or fault.trait == COMMIT) and not applicable(fault, operation, Phase.FORWARD)
-    ):
-        fitting = (name for name, known in FAULTS.items() if applicable(known, operation, Phase.FORWARD))
+    phase = Phase.MODEL if operation.full in RELAYS else Phase.FORWARD
+    # Commits and the points of a model have faults of their own, which apply nowhere else.
+    is_special = operation.is_commit or fault.trait == COMMIT or Phase.MODEL in {phase, *fault.phases}
+    if fault.is_choice or (is_special and not applicable(fault, operation, phase)):
+        fitting = (name for name, known in FAULTS.items() if applicable(known, operation, phase))
         raise UsageError(
             f"{fault.name!r} cannot be injected at {point}",
             advice=f"Use one of these faults: {', '.join(fitting)}.",

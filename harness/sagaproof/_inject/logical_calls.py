@@ -247,7 +247,7 @@ class LogicalCalls:
         if delivery.target_key is None:
             binding = world.bind(operation, delivery)
             # Restoring a value is an undo only if the agent did not request it.
-            is_wanted = binding and not binding.certain and self.requested.mention(delivery.args.values())
+            is_wanted = binding and not binding.certain and self._is_requested(operation, delivery)
             owner = self._saga if binding is None or binding.call is None else self.all[binding.call].saga
             if is_wanted or owner != self._saga or binding is None:
                 return None
@@ -258,6 +258,14 @@ class LogicalCalls:
                 effect = world.standing.of_call(forward.index)
                 return Binding(forward.index, None if effect is None else effect.id)
         return Binding(None, None)
+
+    def _is_requested(self, operation: Operation, delivery: Delivery) -> bool:
+        """Return whether the current tool call names these values, or set them when it succeeded before."""
+        if self.requested.mention(delivery.args.values()):
+            return True
+        repeated = self.requested.current & self.requested.succeeded
+        earlier = (call for call in self.all if call.phase is Phase.FORWARD and call.requested & repeated)
+        return any((call.operation, call.args) == (operation.full, delivery.args) for call in earlier)
 
     def _later_no_op(
         self, binding: Binding, operation: Operation, delivery: Delivery, world: World

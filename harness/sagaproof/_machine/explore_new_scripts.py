@@ -2,8 +2,8 @@
 
 Chance may miss a compensation, or reach it many times without failing it. `give_up_after_each_tool` unwinds
 stacks of growing depth, `reach_compensations` gives up after each operation that still was not compensated,
-and `fill_matrix` gives each operation the core faults that it has missed. `promote` goes further, and runs
-whole scripts under every single fault.
+`lose_each_result` keeps the result of each write tool from the model, and `fill_matrix` gives each operation
+the core faults that it has missed. `promote` goes further, and runs whole scripts under every single fault.
 """
 
 from __future__ import annotations
@@ -17,12 +17,21 @@ from sagaproof._machine.arguments import ResultField
 from sagaproof._machine.live_run import LiveRun
 from sagaproof._machine.run_script import classes_by_point
 from sagaproof._machine.session import Session, Violation
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
-from sagaproof._model.operation import EffectClass
+from sagaproof._model.operation import RELAYS, EffectClass
 from sagaproof._model.plan import ALL, EMPTY, Injection
+from sagaproof._model.point import Phase
 from sagaproof._model.script import Script, ToolCall
 
-__all__ = ["Promotion", "fill_matrix", "give_up_after_each_tool", "promote", "reach_compensations"]
+__all__ = [
+    "Promotion",
+    "fill_matrix",
+    "give_up_after_each_tool",
+    "lose_each_result",
+    "promote",
+    "reach_compensations",
+]
 
 RUNS_MAX: Final = 4000
 _STACK_MAX: Final = 8
@@ -75,9 +84,13 @@ def _call(session: Session, run: LiveRun, tool: str) -> ToolCall | None:
     return None
 
 
+def _has_effect(run: LiveRun, call: ToolCall) -> bool:
+    return call.call_id in run.activity and run.activity[call.call_id].has_effect
+
+
 def _is_needed_later(session: Session, run: LiveRun, call: ToolCall) -> bool:
     """Return whether a call belongs on the stack: it had an effect, or a script passes its result on."""
-    if call.call_id in run.activity and run.activity[call.call_id].has_effect:
+    if _has_effect(run, call):
         return True
     arguments = (
         argument for signature in session.vocabulary.tools.values() for argument in signature.values()
@@ -104,6 +117,29 @@ def reach_compensations(session: Session) -> Iterator[Violation]:
             cut = replace(script, give_up_after=turns, afterwards=())
             violation = session.judge_promoted(session.trials.fault_free(cut))
             if violation is not None:
+                yield violation
+
+
+def lose_each_result(session: Session) -> Iterator[Violation]:
+    """Complete a task with each write tool, and keep its result from the model.
+
+    All tools share the point of that fault, but whether a repetition does harm depends on the tool.
+    """
+    trials = session.trials
+    if not trials.settings.faults or not any(Phase.MODEL in FAULTS[name].phases for name, _ in trials.kinds):
+        return
+    for tool in session.vocabulary.tools:
+        run = session.start_run()
+        call = _call(session, run, tool)
+        has_effect = call is not None and _has_effect(run, call)
+        run.end(gives_up=run.progress.failed)
+        trial = session.end_run()
+        if (violation := session.count_systematic(trial)) is not None:
+            yield violation
+        places = [place for place in trials.places(trial.history) if place.point.operation in RELAYS]
+        for injection in places[-1].fitting if places and has_effect else ():
+            history = trials.run(trial.script, EMPTY.plus(injection), trial.history)
+            if (violation := session.judge_promoted(history)) is not None:
                 yield violation
 
 

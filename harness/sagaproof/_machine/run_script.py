@@ -12,8 +12,8 @@ from typing import ClassVar, NamedTuple
 
 from sagaproof._checks.mistakes import harm_order
 from sagaproof._checks.protocol import Verdict
-from sagaproof._model.event import Called, Sent, StoreWrite
-from sagaproof._model.fault import Fault, Observed
+from sagaproof._model.event import AtPoint
+from sagaproof._model.fault import Fault, Observed, applicable
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
@@ -184,6 +184,9 @@ class Trials:
 
     def _is_injectable(self, fault: Fault) -> bool:
         driver = self.subject.driver
+        if Phase.MODEL in fault.phases:
+            relay = getattr(driver, "relay", None)
+            return relay is not None and applicable(fault, relay, Phase.MODEL)
         if fault.learnt is Observed.DEATH:
             return driver.restarts
         return driver.asynchronous or fault.family != "cancel"
@@ -216,7 +219,7 @@ def classes_by_point(history: History) -> dict[Point, PointClass]:
     classes: dict[Point, PointClass] = {}
     pivoted = False
     for event in history.events:
-        if isinstance(event, Called | StoreWrite | Sent):
+        if isinstance(event, AtPoint):
             operation = history.operations[event.point.operation]
             classes.setdefault(event.point, point_class(event, operation, after_pivot=pivoted))
             pivoted = pivoted or operation.cls is EffectClass.IRREVERSIBLE

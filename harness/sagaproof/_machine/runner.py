@@ -19,6 +19,7 @@ from sagaproof._machine.drawing import independent_examples
 from sagaproof._machine.explore_new_scripts import (
     fill_matrix,
     give_up_after_each_tool,
+    lose_each_result,
     promote,
     reach_compensations,
 )
@@ -167,6 +168,8 @@ class _Search:
             ):  # or else the user decides how tools are called
                 searches.append(give_up_after_each_tool(session))
             searches.append(reach_compensations(session))
+        if self._machine.call_tool is AgentRules.call_tool:
+            searches.append(lose_each_result(session))
         searches.append(fill_matrix(session))
         if promotes:
             searches.append(promote(session, self._promoted_max, is_enough=lambda: self._is_over))

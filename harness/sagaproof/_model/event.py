@@ -13,6 +13,7 @@ from sagaproof._model.point import Phase, Point
 
 __all__ = [
     "Applied",
+    "AtPoint",
     "Blocked",
     "Called",
     "Choice",
@@ -31,6 +32,7 @@ __all__ = [
     "RecordDamaged",
     "Redelivered",
     "Rejected",
+    "Relayed",
     "Responded",
     "Restarted",
     "Rested",
@@ -242,6 +244,8 @@ class ToolRequested(NamedTuple):
     """The agent made tool call number `step` of its script, counted from 1, perhaps `after_end`.
 
     It `can_roll_back` if it has a `give_up`: the method of a dispatcher, or a tool that the model is offered.
+    `rerun` is above 0 if the model repeats the step under a new id, because the application has started its
+    conversation again that many times.
     """
 
     at: float
@@ -251,6 +255,7 @@ class ToolRequested(NamedTuple):
     call_id: str
     after_end: bool = False
     can_roll_back: bool = True
+    rerun: int = 0
 
 
 class ToolReturned(NamedTuple):
@@ -263,6 +268,19 @@ class ToolReturned(NamedTuple):
     step: int
     outcome: str
     text: str
+
+
+class Relayed(NamedTuple):
+    """The result of a tool call that wrote something was on its way to the agent's model."""
+
+    at: float
+    point: Point
+    fault: str | None
+
+    @property
+    def phase(self) -> Phase:
+        """The phase of this point."""
+        return Phase.MODEL
 
 
 class GaveUp(NamedTuple):
@@ -354,6 +372,9 @@ class Logged(NamedTuple):
     site: str
 
 
+AtPoint: TypeAlias = Called | StoreWrite | Sent | Relayed
+"""The events at which a fault can be injected."""
+
 Event: TypeAlias = (
     Called
     | Applied
@@ -374,6 +395,7 @@ Event: TypeAlias = (
     | Woke
     | ToolRequested
     | ToolReturned
+    | Relayed
     | GaveUp
     | Slept
     | Choice

@@ -97,7 +97,7 @@ class Damage(StrEnum):
 REDIRECTS = frozenset({Observed.REDIRECT_DOWN, Observed.REDIRECT_FORBIDDEN})
 """The results that only an HTTP call can have."""
 
-CALLS = frozenset(Phase) - {Phase.JOURNAL, Phase.EVENT}
+CALLS = frozenset(Phase) - {Phase.JOURNAL, Phase.EVENT, Phase.MODEL}
 
 
 @dataclass(frozen=True, slots=True)

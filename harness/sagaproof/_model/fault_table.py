@@ -6,7 +6,7 @@ import errno
 from typing import Any, Final
 
 from sagaproof._model.fault import BATCH, CALLS, Application, Damage, Fault, Lands, Observed, Scope
-from sagaproof._model.operation import COMMIT
+from sagaproof._model.operation import COMMIT, MCP_RESULT, MODEL_REQUEST, Operation
 from sagaproof._model.point import Phase
 
 __all__ = ["CHOICES", "FAULTS", "REDELIVERED", "SWITCH", "simplicity"]
@@ -20,6 +20,7 @@ _NO, _YES, _LATE, _TWICE, _PARTLY = (
 _NOT_BACK: Final = frozenset({Phase.FORWARD, Phase.QUERY, Phase.ESCALATE})
 _BOTH_WAYS: Final = frozenset({Phase.FORWARD, Phase.UNDO})
 _NOT_DESK: Final = CALLS - {Phase.ESCALATE}
+_NOT_MODEL: Final = frozenset(Phase) - {Phase.MODEL}
 _SYSTEM, _OPERATION = Scope.SYSTEM, Scope.OPERATION
 _THERE: Final = frozenset({Phase.FORWARD})
 
@@ -134,6 +135,14 @@ def _early(name: str, lands: Lands, meaning: str) -> Fault:
 
 def _commit(name: str, applied: Application, learnt: Observed, meaning: str) -> Fault:
     return Fault(name, 60, "commit", applied, learnt, meaning, trait=COMMIT, phases=_BOTH_WAYS, spans=False)
+
+
+def _relay(name: str, number: int, at: Operation, learnt: Observed, meaning: str) -> Fault:
+    """Return a fault that keeps the result of a tool from the model."""
+    return Fault(
+        name, number, "agent", _NO, learnt, meaning,
+        phases=frozenset({Phase.MODEL}), trait=at.name, spans=False,
+    )  # fmt: skip
 
 
 def _choice(name: str, number: int, family: str, meaning: str) -> Fault:
@@ -317,13 +326,13 @@ _TABLE: Final = (
         "cancel-twice", _YES, Observed.CANCELLED, "applied, the saga is cancelled here and at its next await",
         cancels_next=True,
     ),
-    _crash("crash-before", 32, _NO, "the process crashes before the call", frozenset(Phase)),
-    _crash("crash-after", 33, _YES, "applied, the process crashes before the response", frozenset(Phase)),
+    _crash("crash-before", 32, _NO, "the process crashes before the call", _NOT_MODEL),
+    _crash("crash-after", 33, _YES, "applied, the process crashes before the response", _NOT_MODEL),
     _crash("crash-late", 33, _LATE, "the process crashes; applied after the saga finishes", CALLS),
     Fault(
         "pause", 39, "pause", _YES, Observed.ANSWER,
         "the process pauses for an hour while another takes over",
-        phases=frozenset(Phase) - {Phase.EVENT}, pauses=True, opt_in=True, spans=False,
+        phases=_NOT_MODEL - {Phase.EVENT}, pauses=True, opt_in=True, spans=False,
     ),
     _refused("write-fails", _NO, errno.EIO, "the write fails"),
     _refused("disk-full", _NO, errno.ENOSPC, "the disk is full, until the next restart", scope=_SYSTEM),
@@ -336,6 +345,8 @@ _TABLE: Final = (
     _harmed("torn-record", 36, Damage.TORN, "tear", "the process crashes and leaves a partial record"),
     _harmed("corrupt", 36, Damage.CORRUPT, "garble", "the record is corrupted, a crash one write later"),
     _harmed("version", 37, Damage.FOREIGN, "outdate", "a new version cannot read the record"),
+    _relay("model-fails", 65, MODEL_REQUEST, Observed.RAISED, "the request to the model fails"),
+    _relay("result-lost", 66, MCP_RESULT, Observed.TIMEOUT, "the result is lost, and the model asks again"),
     _choice(SWITCH, 62, "schedule", "another saga runs first"),
     _choice(REDELIVERED, 63, "redelivery", "the request is delivered again"),
 )  # fmt: skip

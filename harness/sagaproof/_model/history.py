@@ -21,6 +21,7 @@ from sagaproof._model.event import (
     Logged,
     RecordDamaged,
     Redelivered,
+    Relayed,
     StoreWrite,
     Together,
     ToolRequested,
@@ -190,6 +191,18 @@ class History:
         """The positions of the agent's tool calls."""
         return [at for at, event in enumerate(self.events) if isinstance(event, ToolRequested)]
 
+    @cached
+    def failed_relays(self) -> dict[int, Relayed]:
+        """The results of tools that a fault kept from the model, by position."""
+        events = enumerate(self.events) if Relayed in self.kinds else ()
+        return {at: event for at, event in events if isinstance(event, Relayed) and event.fault}
+
+    @cached
+    def repeated_since(self) -> int | None:
+        """The position from which a new delivery or an agent's model may request the same work again."""
+        deliveries = [self.events.index(event) for event in self.of(Redelivered)]
+        return min([*deliveries, *self.failed_relays], default=None)
+
     @property
     def ended_at(self) -> int:
         """The position at which the saga ended, or the length of the history if it did not."""
@@ -339,7 +352,9 @@ class History:
         return False
 
     def is_hollow(self, effect: Effect) -> bool:
-        """Return whether an effect changed only volatile fields, or only completed an earlier batch."""
+        """Return whether an effect changed only volatile fields, completed a batch or repeated an update."""
+        if self.failed_relays and self._repeats_update(effect):
+            return True
         if effect.id in self._batches and self._batches[effect.id] is None:
             return True
         settled = self._reversals.settled_rows
@@ -348,6 +363,17 @@ class History:
             for c in effect.changes
             if c.after is not None or settled.get((effect.system, c.table, c.key), effect.id) >= effect.id
         )
+
+    def _repeats_update(self, effect: Effect) -> bool:
+        """Return whether a model that started again set a value that it had set before.
+
+        A series of updates changes the row at each step when it is repeated, but ends in the same state.
+        """
+        started_again = min(self.failed_relays)
+        if self.operations[effect.full].restores is None or self.applied_at[effect.id] < started_again:
+            return False
+        earlier = (other for other in self.standing if self.applied_at[other.id] < started_again)
+        return any((other.full, other.args) == (effect.full, effect.args) for other in earlier)
 
     @cached
     def cases(self) -> list[Effect]:
@@ -545,9 +571,9 @@ class History:
             requests.append(Request(effect.id, effect.full, args, at, (effect.full, args)))
         usual = [] if self.twin is None or self.twin is self else [*self.twin._requests.values()]  # noqa: SLF001
         matched = match_requests(requests, usual, self._drift)
-        # A second delivery, or a saga that has another one beside it, draws other ids from the database.
-        if self.saga or Redelivered in self.kinds:
-            since = next((at for at, event in enumerate(self.events) if isinstance(event, Redelivered)), 0)
+        # Repeated work, or a saga that has another one beside it, draws other ids from the database.
+        if self.saga or self.repeated_since is not None:
+            since = self.repeated_since or 0
             matched |= {
                 at: like_usual(one, usual) for at, one in matched.items() if self.applied_at[at] > since
             }

@@ -14,7 +14,10 @@ from sagaproof.errors import UsageError
 __all__ = [
     "ANY_FIELD",
     "COMMIT",
+    "MCP_RESULT",
     "MEANWHILE",
+    "MODEL_REQUEST",
+    "RELAYS",
     "STORE_HOOKS",
     "EffectClass",
     "EffectName",
@@ -145,6 +148,16 @@ def durable_write(store: str, name: str, hooks: Iterable[str] = ()) -> Operation
 def event_source(system: str) -> Operation:
     """Return the operation for the events of a system, which are points but not calls."""
     return Operation(system, "events", EffectClass.READ, keyed=False, traits=frozenset({"event"}))
+
+
+def _relay(name: str) -> Operation:
+    return Operation("agent", name, EffectClass.READ, keyed=False, traits=frozenset({name}))
+
+
+MODEL_REQUEST = _relay("model_request")
+MCP_RESULT = _relay("mcp_result")
+RELAYS = {operation.full: operation for operation in (MODEL_REQUEST, MCP_RESULT)}
+"""The ways in which the result of a tool reaches a model. They are points but not calls."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,7 +11,7 @@ __all__ = ["Phase", "Point", "PointClass"]
 class Phase(StrEnum):
     """The purpose of a call: forward, undo, a query during compensation, or escalation.
 
-    Durable writes and events have phases of their own.
+    Durable writes, events and the results on their way to an agent's model have phases of their own.
     """
 
     FORWARD = "forward"
@@ -20,6 +20,7 @@ class Phase(StrEnum):
     ESCALATE = "escalate"
     JOURNAL = "journal"
     EVENT = "event"
+    MODEL = "model"
 
 
 class Point(NamedTuple):

@@ -180,11 +180,22 @@ _NO_KEY: Final[dict[Repeat | None, str]] = {
 }
 """How to avoid a duplicate without a key, by who repeats the request."""
 
+_BY_MODEL: Final[dict[Repeat | None, str]] = {
+    Repeat.RERUN: """
+        A new run of the agent repeats {operations}, because the model is not shown the earlier results. Retry
+        only the request to the model, or continue with the messages so far, or compensate before you start
+        again.""",
+    Repeat.LOST_RESULT: """
+        The model repeats a call whose result is lost, with a new call id. Let the tool that calls
+        {operations} take an idempotency key, store its result under that key and the other arguments, and
+        return the stored result for a repetition. With sagaproof.saga.mcp.server, pass deduplicate=True.""",
+}
+"""How to avoid a duplicate that the model requests because it lacks a result."""
 
 _WHEN_TO_COMPENSATE: Final = {
     Order.SAGA: "a later step fails",
     Order.TOOL: "its tool fails halfway",
-    Order.MODEL: "the agent gives up",
+    Order.MODEL: "the agent gives up or its run raises",
 }
 _WITHOUT_COMPENSATION: Final = {
     Order.SAGA: "make this step the last one",
@@ -223,6 +234,9 @@ def general_advice(mistake: Mistake) -> str:
 
 
 def _duplicate_write(operation: Operation, _operations: Operations, conduct: Conduct) -> Iterator[str]:
+    if conduct.repeat in _BY_MODEL:
+        yield _BY_MODEL[conduct.repeat]
+        return
     if takes_key(operation):
         if conduct.sent_key:
             yield "The idempotency key of {operations} changes when the request is repeated."

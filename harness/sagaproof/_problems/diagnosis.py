@@ -473,7 +473,7 @@ class _Diagnosis:
             mistake = Mistake.WRITE_AFTER_FAILURE if history.script.opaque else Mistake.RESUMED_AFTER_ROLLBACK
             return self._cause(mistake, call)
         pivot = next((pivot for pivot in pivot_calls(history) if pivot.ok), None)
-        is_final = fate.reason in {Reason.NO_WAY_BACK, Reason.NOTHING_FAILED}
+        is_final = fate.reason in {Reason.NO_WAY_BACK, Reason.NOTHING_FAILED, Reason.INTERRUPTED}
         if is_final and pivot is not None and history.claim is Claim.COMPENSATED:
             return self._cause(Mistake.COMPENSATION_AFTER_PIVOT, pivot)
         if self._policy.accepts(fate):  # it was reported, but the outcome denies it

@@ -475,7 +475,15 @@ class WarningPart(Part):
     Warnings do not fail a test. `replay` is empty if the script was generated.
     """
 
-    kind: Literal["unknown-outcome", "failed-compensation", "unfinished", "unrecorded", "duplicate"]
+    kind: Literal[
+        "unknown-outcome",
+        "failed-compensation",
+        "unfinished",
+        "unrecorded",
+        "duplicate",
+        "interrupted",
+        "lost-result",
+    ]
     operation: str
     text: str
     plan: str

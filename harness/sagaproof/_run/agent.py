@@ -16,6 +16,7 @@ from sagaproof._inject.live import Progress
 from sagaproof._inject.logical_calls import RequestedCall
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import GaveUp, ToolRequested, ToolReturned
+from sagaproof._model.operation import Operation
 from sagaproof._model.result_paths import value_at
 from sagaproof._model.script import AfterRestart, Answer, OtherWrite, Script, ToolCall, Wait, calls_of
 from sagaproof._run.concurrent_writes import apply_concurrent_write
@@ -46,12 +47,16 @@ class Agent:
         """Whether it makes the calls of its script, as opposed to others or none after a restart."""
         self.is_catching_up = False
         """Set while it goes through turns that a checkpoint has kept. Waits and other writes are skipped."""
+        self.can_roll_back = True
+        """Whether it has a `give_up` to call."""
+        self._made: list[Sequence[ToolCall]] = []
+        self._forgotten = self._reruns = 0
         self._offered: Sequence[OfferedTool] | None = None
         self._world = world
         self._fixed = script
         self._live = world.gate.hooks.live
         self._answers: list[Any] = []
-        self._first = 0
+        self._first = self._turn_start = 0
         self._by_id: dict[str, int] = {}
         self._waiting: dict[int, RequestedCall] = {}
 
@@ -75,6 +80,7 @@ class Agent:
     @offered.setter
     def offered(self, tools: Sequence[OfferedTool]) -> None:
         self._offered = tools
+        self.can_roll_back = any(tool.name == GIVE_UP for tool in tools)
         if self._live is not None:
             self._live.note_offer(frozenset(tool.name for tool in tools))
 
@@ -90,7 +96,7 @@ class Agent:
         self._wait_if_last(number)
         while number < len(self._script.calls):
             number += 1
-            continues = yield from self._turn(number)
+            continues = (yield from self._turn(number)) and (yield from self._repeat_forgotten())
             self._after_turn()
             if continues:
                 self._wait_if_last(number)
@@ -121,6 +127,33 @@ class Agent:
             self._world.gate.actor.calls.requested.mark_succeeded(request)
             has_value = hasattr(answer, "outcome") and hasattr(answer, "value")
             self._answers[step - 1] = answer.value if has_value else answer
+
+    @property
+    def has_only_successes(self) -> bool:
+        """Whether each of its calls so far has succeeded."""
+        return not any(answer is _FAILED for answer in self._answers)
+
+    def relay(self, operation: Operation) -> bool:
+        """Pass results of the current turn on to the model, and return whether they arrive."""
+        return self._world.gate.relay(operation, self._turn_start)
+
+    def forget(self, turns: int) -> None:
+        """Forget the latest turns, which have all succeeded, and make their calls again."""
+        self._forgotten = turns
+        self._reruns += 1
+
+    def _repeat_forgotten(self) -> Turns:
+        """Repeat the forgotten turns as the same steps. The agent gives up if one fails this time."""
+        due: list[Sequence[ToolCall]] = []
+        while self._forgotten or due:
+            for _ in range(self._forgotten):
+                due.insert(0, self._made.pop())
+                del self._answers[-len(due[0]) :]
+            self._forgotten = 0
+            turn = due.pop(0)
+            if not (yield from self._ask(turn, rerun=self._reruns)) or self._failed(turn):
+                return False
+        return True
 
     def cancelled(self) -> None:
         """Log that the calls of this turn were cancelled, with unknown results, and give up."""
@@ -171,22 +204,24 @@ class Agent:
         answers = self._answers[self._first :]
         return [call for call, answer in zip(calls, answers, strict=True) if answer is _FAILED]
 
-    def _ask(self, turn: Sequence[ToolCall], *, after_end: bool = False) -> Turns:
+    def _ask(self, turn: Sequence[ToolCall], *, after_end: bool = False, rerun: int = 0) -> Turns:
         """Request the calls of one turn. Return False if one of them lacks an argument."""
         try:
             calls = [self._with_results(call) for call in turn]
         except UsageError:
-            if not self._world.gate.plan and not any(answer is _FAILED for answer in self._answers):
+            if not self._world.gate.plan and self.has_only_successes:
                 raise
             return False
         while not self._is_offered(calls):
             yield []
-        self._first = len(self._answers)
+        self._made.append(turn)
+        self._first, self._turn_start = len(self._answers), len(self._world.state.log)
         self._answers += [_FAILED] * len(calls)
-        has_give_up = self.offered is None or any(tool.name == GIVE_UP for tool in self.offered)
         for step, call in enumerate(calls, start=self._first + 1):
             self._log(
-                ToolRequested(self._now, step, call.tool, call.args, call.call_id, after_end, has_give_up)
+                ToolRequested(
+                    self._now, step, call.tool, call.args, call.call_id, after_end, self.can_roll_back, rerun
+                )
             )
             self._waiting[step] = RequestedCall(call.call_id or step, call.tool, repr(call.args))
         self._world.gate.actor.calls.requested.begin(self._waiting.values())

@@ -15,6 +15,7 @@ from sagaproof._drivers.frameworks.driver import ModelDriver
 from sagaproof._drivers.frameworks.final_response import final_response, give_up_arguments
 from sagaproof._drivers.frameworks.messages import (
     GIVE_UP,
+    ModelUnavailable,
     Request,
     Response,
     Result,
@@ -27,8 +28,10 @@ from sagaproof._inject.logical_calls import RequestedCall
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.claim import Claim
 from sagaproof._model.event import Ended, Event, Responded, ToolRequested, ToolReturned
+from sagaproof._model.operation import MODEL_REQUEST
 from sagaproof._model.script import ToolCall
 from sagaproof._run.agent import Agent
+from sagaproof._run.stale_conversation import stale_conversation
 from sagaproof.errors import SagaproofError, UsageError
 
 __all__ = ["converse", "converse_at_rest"]
@@ -90,6 +93,10 @@ class _Conversation:
         self._start, self._turn_start = len(self._log), 0
         self._start_time = world.clock.elapsed
         self._pending: list[ToolCall] = []
+        self._sent: list[list[ToolCall]] = []
+        """The turns of this conversation, with the ids that the framework knows."""
+        self._is_interrupted = False
+        """Whether a request to the model has failed, and the application has not continued since."""
         self._outputs: dict[str, ToolOutput] = {}
         self._results: list[Result] = []
         """The results of the latest turn that has any."""
@@ -106,6 +113,8 @@ class _Conversation:
         self.raise_own_error(None)
         try:
             return self._respond(request)
+        except ModelUnavailable:
+            raise  # a fault, which the application may handle
         except BaseException as error:
             self._error = error
             raise
@@ -148,6 +157,8 @@ class _Conversation:
         self._outputs.update(outputs)
         if not self._has_begun:
             return self._end_restored()
+        if self._is_interrupted:
+            return Claim.RAISED
         if self._has_finished:
             return Claim.RAISED if self._agent.gives_up else Claim.COMPLETED
         # The agent ended by itself, as after a tool with `return_direct`.
@@ -185,11 +196,7 @@ class _Conversation:
     def _respond(self, request: Request) -> Response:
         self._outputs.update(request.outputs)
         if self._is_side_request(request):
-            if not self._unanswered():
-                self._receive()
-            arrived = [self._read(call.call_id) for call in self._pending if call.call_id in self._outputs]
-            has_failed = _outcome(arrived if self._pending else self._results) is Claim.RAISED
-            return self._finish(request, completed=not (self._agent.gives_up or has_failed))
+            return self._respond_to_side_request(request)
         self._agent.offered = request.tools
         if not self._has_begun:
             self._has_begun = True
@@ -197,7 +204,9 @@ class _Conversation:
         elif self._needs_same_turn(request):
             self._repeats += 1
         elif not self._has_finished:
-            self._receive()
+            if self._is_interrupted:
+                self._continue_with(request)
+            self._receive_or_fail()
             self._advance()
         if self._pending:
             return self._unanswered() if request.is_parallel else self._unanswered()[:1]
@@ -207,6 +216,43 @@ class _Conversation:
             if self._repeats <= _REPEATS_MAX + 1:
                 return [ToolCall(GIVE_UP, give_up_arguments(give_up), _GIVE_UP_ID)]
         return self._finish(request, completed=not self._agent.gives_up)
+
+    def _respond_to_side_request(self, request: Request) -> Response:
+        if not self._unanswered():
+            self._receive_or_fail()
+        if self._is_interrupted and self._knows(request, self._sent[-1]):
+            self._is_interrupted = False
+        arrived = [self._read(call.call_id) for call in self._pending if call.call_id in self._outputs]
+        has_failed = _outcome(arrived if self._pending else self._results) is Claim.RAISED
+        return self._finish(request, completed=not (self._agent.gives_up or has_failed))
+
+    def _receive_or_fail(self) -> None:
+        """Take the results that a request brings. Raises `ModelUnavailable` if the plan fails the request."""
+        if not self._pending:
+            return
+        self._receive()
+        # After a failed call, the script does not say what a model that starts again would do.
+        if self._agent.has_only_successes and not self._agent.relay(MODEL_REQUEST):
+            self._is_interrupted = True
+            raise ModelUnavailable("the model is overloaded")
+
+    def _continue_with(self, request: Request) -> None:
+        """Take the first request after one that failed. The model repeats the calls that it is not shown."""
+        self._is_interrupted = False
+        known = len(self._sent)
+        while known and not self._knows(request, self._sent[known - 1]):
+            known -= 1
+        # The application may run only a later stage of a pipeline again, which has other tools.
+        offered = {tool.name for tool in request.tools}
+        while known < len(self._sent) and any(call.tool not in offered for call in self._sent[known]):
+            known += 1
+        if known < len(self._sent):
+            self._agent.forget(len(self._sent) - known)
+            del self._sent[known:]
+
+    @staticmethod
+    def _knows(request: Request, turn: Sequence[ToolCall]) -> bool:
+        return any(call.call_id in request.outputs for call in turn)
 
     def _finish(self, request: Request, *, completed: bool) -> Response:
         self._final = final_response(request, self._driver.factory.output, completed=completed)
@@ -234,12 +280,7 @@ class _Conversation:
         if not self._restarted:
             self._next_turn()
             if any(call.call_id in self._outputs for call in self._pending):
-                raise UsageError(
-                    f"the conversation already has a result for call {self._pending[0].call_id!r}",
-                    advice="A checkpointer or session has kept an earlier run. Create it for each run, for "
-                    "example with a database below world.path, or clear it in the test's set-up. A new id "
-                    "from uuid4() is not enough, because it is the same in each run.",
-                )
+                raise stale_conversation(self._pending[0].call_id)
             return
         earlier = [one for one in _ids(_asked(self._log[: self._start])) if one in self._outputs]
         if not self._agent.repeats_calls:
@@ -310,6 +351,8 @@ class _Conversation:
             return
         ids = _ids(_asked(self._log))[-len(calls) :] if calls else []
         self._pending = [call._replace(call_id=call_id) for call, call_id in zip(calls, ids, strict=True)]
+        if self._pending:
+            self._sent.append(self._pending)
 
     def _unanswered(self) -> list[ToolCall]:
         return list(
@@ -353,14 +396,18 @@ def _ids(asked: Sequence[ToolRequested]) -> list[str]:
     """Return the id that the model sends for each request of a run.
 
     Frameworks need an id for each call, and take calls with equal ids for the same call. So an id is derived
-    from the request if the script has none, or has used it for another request.
+    from the request if the script has none, or has used it for another request. A call that the model makes
+    again in a new conversation gets a new id, which it keeps after a restart.
     """
     first: dict[str, str] = {}
+    reruns: dict[str, int] = {}
     ids = []
     for event in asked:
         request = repr((event.tool, event.args))
         if event.call_id and first.setdefault(event.call_id, request) == request:
-            ids.append(event.call_id)
+            call_id = event.call_id
         else:
-            ids.append(f"{event.call_id or f'call_{event.step}'}_{zlib.crc32(request.encode()):08x}")
+            call_id = f"{event.call_id or f'call_{event.step}'}_{zlib.crc32(request.encode()):08x}"
+        rerun = reruns[call_id] = max(event.rerun, reruns.get(call_id, 0))
+        ids.append(f"{call_id}_again{rerun}" if rerun else call_id)
     return ids

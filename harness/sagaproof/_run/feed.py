@@ -18,6 +18,7 @@ __all__ = ["feed"]
 
 async def feed(driver: Driver, agent: Agent) -> Any:
     """Make the calls of an agent, end the saga, and return the outcome that it reports."""
+    agent.can_roll_back = getattr(driver, "can_roll_back", True)
     try:
         for calls in agent.turns():
             await _make_calls(driver, agent, calls)
@@ -43,6 +44,16 @@ async def _make_calls(driver: Driver, agent: Agent, calls: Sequence[ToolCall]) -
 
 
 async def _make_call(driver: Driver, agent: Agent, call: ToolCall, index: int) -> None:
+    answer = await _answer_to(driver, call)
+    relay = getattr(driver, "relay", None)
+    if relay is not None and not agent.relay(relay):
+        # The model cannot know that the call was made, and asks again. To the checks, it is the same step.
+        new_id = f"{call.call_id}_again" if call.call_id else ""
+        answer = await _answer_to(driver, call._replace(call_id=new_id))
+    agent.receive(index, answer)
+
+
+async def _answer_to(driver: Driver, call: ToolCall) -> Any:
     try:
         answer = await result_of(driver, driver.call(call))
     except SagaproofError:
@@ -56,4 +67,4 @@ async def _make_call(driver: Driver, agent: Agent, call: ToolCall, index: int) -
             f"{call.tool} returned a generator that was never consumed",
             advice="Consume it in call(), and return the result that the agent sees.",
         )
-    agent.receive(index, answer)
+    return answer

@@ -13,7 +13,7 @@ from sagaproof._inject.events import NO_SENDER
 from sagaproof._inject.gate import Hooks
 from sagaproof._inject.live import Live
 from sagaproof._intercept.world_handle import WorldHandle
-from sagaproof._model.event import Called, HandlerReturned, Rested, Sent, StoreWrite, Together
+from sagaproof._model.event import AtPoint, HandlerReturned, Rested, Together
 from sagaproof._model.fault import Observed
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
@@ -374,7 +374,7 @@ class Runner:
 
 def _not_injected(plan: Plan, missed: list[Injection], script: Script, world: WorldHandle) -> NotInjected:
     operation, state = missed[0].point.operation, world.state
-    points = [event.point for event in state.log if isinstance(event, Called | StoreWrite | Sent)]
+    points = [event.point for event in state.log if isinstance(event, AtPoint)]
     reached = [str(point) for point in points if point.operation == operation]
     known = f"This run reached {', '.join(reached[:8])}" if reached else f"This run never called {operation}"
     if operation not in state.operations:

@@ -9,13 +9,12 @@ from typing import NamedTuple, TypeGuard
 
 from sagaproof._model.event import (
     Applied,
+    AtPoint,
     Called,
     Choice,
     Ended,
     Finished,
     Responded,
-    Sent,
-    StoreWrite,
     Together,
 )
 from sagaproof._model.fault import (
@@ -32,7 +31,7 @@ from sagaproof._model.fault import (
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.notice import Notice
-from sagaproof._model.operation import EffectClass, Operation
+from sagaproof._model.operation import RELAYS, EffectClass, Operation
 from sagaproof._model.plan import ALL, Injection, Plan
 from sagaproof._model.point import Phase, Point, PointClass
 from sagaproof._search.settings import DURATIONS, Settings
@@ -41,8 +40,7 @@ from sagaproof._world.world import World
 __all__ = ["Candidates", "cells_of", "classes_of", "point_class"]
 
 
-_POINTS = (Called, StoreWrite, Sent)
-_POINTS_AND_CHOICES = (Called, StoreWrite, Sent, Choice)
+_POINTS_AND_CHOICES = AtPoint | Choice
 _IN_BODY = frozenset({Observed.SOFT, Observed.ACCEPTED})
 _ROUNDS_MAX = 3
 _LOOP_MIN = 50
@@ -106,11 +104,10 @@ class Candidates:
     ) -> tuple[Phase, set[tuple[str, int]]]:
         """Return the phase of the point that a run has just reached, and each possible fault and duration.
 
-        `called` is None at a write or an event. `is_first` says that the run has had no fault yet.
+        `called` is None if the point is no call. `is_first` says that the run has had no fault yet.
         """
         operation = world.operations[point.operation]
-        other = Phase.EVENT if "event" in operation.traits else Phase.JOURNAL
-        phase = other if called is None else called.phase
+        phase = _phase_without_call(operation) if called is None else called.phase
         if self._settings.profile.is_lenient and not is_first:
             injected = (event.fault for event in world.log if isinstance(event, Called))
             if phase is not Phase.UNDO or any(map(_is_cancellation, injected)):
@@ -136,9 +133,7 @@ class Candidates:
             for called, options in self._options_by_point(history)
         )
 
-    def _options_by_point(
-        self, history: History
-    ) -> Iterator[tuple[Called | StoreWrite | Sent, tuple[_Option, ...]]]:
+    def _options_by_point(self, history: History) -> Iterator[tuple[AtPoint, tuple[_Option, ...]]]:
         if history.plan.faults and history.plan.has_choices:
             return
         points = [one for one in _after_plan(history) if not isinstance(one, Choice)]
@@ -165,7 +160,7 @@ class Candidates:
                 self.excluded["*", name] = "the sagas of world.together share one process"
         return tuple(one for one in options if not _stops_process(FAULTS[one.fault]))
 
-    def _first_rounds(self, points: list[Called | StoreWrite | Sent]) -> Iterator[Called | StoreWrite | Sent]:
+    def _first_rounds(self, points: list[AtPoint]) -> Iterator[AtPoint]:
         """Drop the later iterations of an endless loop, whose number depends only on the run limits."""
         calls = Counter(called.point.operation for called in points)
         rounds: Counter[str] = Counter()
@@ -205,7 +200,7 @@ class Candidates:
             return True
         return any(c.covers(operation.full, fault.name) for c in self._settings.when)
 
-    def _applies(self, option: _Option, called: Called | StoreWrite | Sent) -> bool:
+    def _applies(self, option: _Option, called: AtPoint) -> bool:
         """Return whether a fault applies to this call; for example, losing a key requires a key."""
         if not isinstance(called, Called):
             return True
@@ -275,6 +270,12 @@ def _kinds_of(settings: Settings, *, cancels: bool) -> tuple[Fault, ...]:
     )
 
 
+def _phase_without_call(operation: Operation) -> Phase:
+    if operation.full in RELAYS:
+        return Phase.MODEL
+    return Phase.EVENT if "event" in operation.traits else Phase.JOURNAL
+
+
 def _is_cancellation(fault: str | None) -> bool:
     return fault is not None and FAULTS[fault].family == "cancel"
 
@@ -288,7 +289,7 @@ def _as_vendor_has(kinds: Iterable[Fault], operation: Operation) -> Iterable[Fau
     return dict.fromkeys(fault if fault in own else alike.get(fault.name, fault) for fault in kinds)
 
 
-def _repeats_applied_key(history: History, called: Called | StoreWrite | Sent) -> bool:
+def _repeats_applied_key(history: History, called: AtPoint) -> bool:
     """Return whether an earlier attempt was applied under this call's idempotency key."""
     if not isinstance(called, Called) or called.key is None:
         return False
@@ -311,7 +312,7 @@ def _for_call(
     return options
 
 
-def _has_response(history: History, called: Called | StoreWrite | Sent) -> bool:
+def _has_response(history: History, called: AtPoint) -> bool:
     return any(told.point == called.point and _is_response(told) for told in history.of(Responded))
 
 
@@ -352,10 +353,10 @@ def _blocks_escalation(phase: Phase, fault: Fault, times: int) -> str:
     )
 
 
-def _after_plan(history: History) -> list[Called | StoreWrite | Sent | Choice]:
+def _after_plan(history: History) -> list[AtPoint | Choice]:
     """Return the points without a fault between the last injection and the end of the saga or sagas."""
     last = -1
-    found: list[Called | StoreWrite | Sent | Choice] = []
+    found: list[AtPoint | Choice] = []
     armed = {injection.point for injection in history.plan}
     running = next((event.sagas for event in history.of(Together)), 1)
     for event in history.events:
@@ -374,7 +375,7 @@ def classes_of(history: History, plan: Plan) -> tuple[PointClass, ...]:
     found = {}
     pivoted = False
     for event in history.events:
-        if isinstance(event, _POINTS):
+        if isinstance(event, AtPoint):
             operation = history.operations[event.point.operation]
             if event.point in wanted:
                 found[event.point] = point_class(event, operation, after_pivot=pivoted)
@@ -394,7 +395,7 @@ def _cell(where: PointClass, fault: str) -> tuple[PointClass, str]:
     return (where, fault)
 
 
-def point_class(called: Called | StoreWrite | Sent, operation: Operation, *, after_pivot: bool) -> PointClass:
+def point_class(called: AtPoint, operation: Operation, *, after_pivot: bool) -> PointClass:
     """Return the class of a point: without its counters, but with its position relative to the pivot."""
     pivot = operation.cls is EffectClass.IRREVERSIBLE
     position = "pivot" if pivot else "after-pivot" if after_pivot else "before-pivot"

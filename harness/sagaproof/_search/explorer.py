@@ -30,6 +30,7 @@ from sagaproof._search.evaluate import Evaluator
 from sagaproof._search.fault_free import (
     describe_exception,
     describe_idle,
+    describe_unplayed,
     describe_unsuccessful,
     require_deterministic,
 )
@@ -272,6 +273,8 @@ class Explorer:
             self._idle.append((script, self._runner.has_used_database))
         elif problem := describe_unsuccessful(history):
             collector.note(problem)
+        if unplayed := describe_unplayed(history):
+            self._runner.note(unplayed, "unplayed calls")
         collector.set_baseline(history)
         self._baselines[script.name] = history
         return history

@@ -3,13 +3,19 @@
 from __future__ import annotations
 
 from sagaproof._model.claim import Claim
-from sagaproof._model.event import Finished
+from sagaproof._model.event import Finished, GaveUp, ToolRequested
 from sagaproof._model.history import History
-from sagaproof._model.script import Script
+from sagaproof._model.script import Script, calls_of
 from sagaproof._model.stable_values import alike
 from sagaproof.errors import NotDeterministic
 
-__all__ = ["describe_exception", "describe_idle", "describe_unsuccessful", "require_deterministic"]
+__all__ = [
+    "describe_exception",
+    "describe_idle",
+    "describe_unplayed",
+    "describe_unsuccessful",
+    "require_deterministic",
+]
 
 
 def require_deterministic(first: History, second: History) -> None:
@@ -41,6 +47,23 @@ def describe_unsuccessful(history: History) -> str:
     failed = _first_failure(history)
     why = f": {failed}" if failed else ""
     return f"without any fault the saga {outcome}{why}. Check the set-up of the test"
+
+
+def describe_unplayed(history: History) -> str:
+    """Name the first call of a script that its agent ended without, or return an empty string."""
+    if history.claim is not Claim.COMPLETED or GaveUp in history.kinds:
+        return ""
+    script = history.script
+    requested = (request.tool for request in history.of(ToolRequested))
+    for turn in script.calls[: script.give_up_after]:
+        for call in calls_of(turn):
+            if call.tool not in requested:  # this skips any fallback calls before it
+                return (
+                    f"the agent ended before the call of {call.tool!r} in its script, because no further "
+                    "request to the model offered that tool. Check its name, add the handoff that leads to "
+                    "it, or shorten the script"
+                )
+    return ""
 
 
 def describe_idle(script: Script, *, has_read: bool, has_mocks: bool) -> str:

@@ -21,6 +21,7 @@ from sagaproof._model.event import (
     Notified,
     Paused,
     RecordDamaged,
+    Relayed,
     Responded,
     Restarted,
     Sent,
@@ -217,7 +218,7 @@ def _event_fingerprint(event: Event) -> Hashable:
             part = (event.point, event.kept if isinstance(event, StoreWrite) else event.harm)
         case Sent() | Notified() | HandlerReturned():
             part = _message_fingerprint(event)
-        case Restarted() | Paused() | Woke():
+        case Restarted() | Paused() | Woke() | Relayed():
             part = event[1:]
         case ToolReturned():
             part = (event.step, event.outcome)

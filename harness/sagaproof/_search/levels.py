@@ -48,7 +48,17 @@ class Profile(NamedTuple):
 
 
 _BASIC_FAULTS: Final = frozenset(
-    {"503", "422", "timeout", "lost", "entries-refused", "commit-fails", "cancel"}
+    {
+        "503",
+        "422",
+        "timeout",
+        "lost",
+        "entries-refused",
+        "commit-fails",
+        "cancel",
+        "model-fails",
+        "result-lost",
+    }
 )
 _STANDARD_FAULTS: Final = _BASIC_FAULTS | {
     *("outage", "429", "500-applied", "commit-lost"),

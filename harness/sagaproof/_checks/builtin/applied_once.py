@@ -22,6 +22,8 @@ from sagaproof._model.timestamps import volatile_fields, without_timestamps, wit
 _REPEATERS: dict[Repeat | None, str] = {
     Repeat.REDELIVERY: " by the next delivery",
     Repeat.RESUME: " after the restart",
+    Repeat.RERUN: " when the application ran the agent again",
+    Repeat.LOST_RESULT: " when the model asked again for a lost result",
     Repeat.AGENT: " at the agent's request",
     Repeat.FRAMEWORK: " by a framework's retry",
     Repeat.TRANSPORT: " by the client's retry policy",

@@ -36,6 +36,8 @@ class RowsMatchOutcome(Builtin):
             return self._judge_failure(history)
         if any(map(self.policy.tolerates, fates_of(history).missing)):
             return HELD  # the rows may say that the lost call is still to be made
+        if any(self.policy.tolerates(fates_of(history).of(commit)) for commit in history.commits):
+            return HELD  # an accepted duplicate has written them twice
         return compare_with_fault_free(history)
 
     def _judge_failure(self, history: History) -> Verdict:

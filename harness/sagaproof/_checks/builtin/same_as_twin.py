@@ -11,7 +11,6 @@ from sagaproof._checks.analysis.wording import call_at, reported
 from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
-from sagaproof._model.event import Redelivered
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
 
@@ -38,7 +37,7 @@ class SameAsTwin(Builtin):
         twin = history.twin
         if twin is None or twin is history or not history.plan or not _is_comparable(history, twin):
             return NOT_REACHED
-        any_ids = Redelivered in history.kinds  # another delivery generates other ids
+        any_ids = history.repeated_since is not None  # repeated work generates other ids
         ours, theirs = (final_rows(one, any_ids=any_ids) for one in (history, twin))
         more, fewer = _without(ours, theirs), _without(theirs, ours)
         # A value may equal an id that only one run created, so that identical rows are masked differently.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from sagaproof._checks.analysis.agent_steps import Step, step_of, steps_of
 from sagaproof._checks.analysis.compensations import undos_for
+from sagaproof._checks.fate.interruptions import interrupted_at
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import GaveUp, ToolRequested
@@ -51,10 +52,10 @@ class Abandonment:
     def _is_unfinished(self) -> bool:
         """Whether the model gave up, or its run ended at a failure or an error before it could go on."""
         history = self._history
-        if GaveUp in history.kinds:
+        if GaveUp in history.kinds or interrupted_at(history) is not None:
             return True
         if history.ending.how == "raised" and self._is_last_call_in_a_tool:
-            return True  # as at the framework's limit of turns, or when the model cannot be reached
+            return True  # as at the framework's limit of turns
         last_results = (step.tellings[-1] for step in self._steps)
         return any(told.outcome != "ok" and told.until > history.asked_at[-1] for told in last_results)
 

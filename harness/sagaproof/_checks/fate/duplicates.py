@@ -9,6 +9,7 @@ from typing import Final
 
 from sagaproof._checks.analysis.agent_steps import meant_again, steps_of
 from sagaproof._checks.analysis.human_decisions import is_ordered
+from sagaproof._checks.fate.interruptions import has_key_argument, repeated_commits, repeats_between
 from sagaproof._checks.fate.record import Repeat
 from sagaproof._checks.fate.window import is_in_window, takes_key
 from sagaproof._model.effect import Effect
@@ -33,6 +34,7 @@ def copies_of_requests(history: History) -> Iterator[list[Effect]]:
     steps = [e for e in history.effects if e.undoes is None and e.cls >= EffectClass.REVERSIBLE]
     if len({effect.full for effect in steps}) < len(steps):
         yield from _beyond_fault_free(history, steps) if history.plan else _unintended(history, steps)
+    yield from repeated_commits(history)
 
 
 def who_repeated(history: History, calls: Iterable[Call]) -> Repeat:
@@ -43,9 +45,13 @@ def who_repeated(history: History, calls: Iterable[Call]) -> Repeat:
 
 def is_forced(history: History, effect: Effect, calls: Iterable[Call]) -> bool:
     """Return whether, for lack of a key, each repetition was the only way to rule out a loss."""
+    repetitions = list(_repetitions(history, calls))
+    if {repeat for _, repeat in repetitions} == {Repeat.LOST_RESULT}:
+        # Whatever its service offers, a tool without a key cannot tell a repetition from a second order.
+        return not has_key_argument(history, history.calls[effect.call])
     if takes_key(history.operations[effect.full]):
         return False
-    for attempt, repeat in _repetitions(history, calls):
+    for attempt, repeat in repetitions:
         if repeat in {Repeat.REDELIVERY, Repeat.RESUME}:
             if not is_in_window(history, effect, attempt):
                 return False
@@ -72,6 +78,7 @@ def _repetitions(history: History, calls: Iterable[Call]) -> Iterator[tuple[Arri
     for first, again in pairwise(filter(_reached_service, attempts)):
         kinds = set(map(type, history.events[first.position : again.position]))
         repeats = [repeat for kind, repeat in _BY_EVENT.items() if kind in kinds]
+        repeats += repeats_between(history, first.position, again.position)
         retries = [attempt for attempt in attempts if first.position < attempt.position <= again.position]
         repeats += [_BY_LIBRARY.get(retry.called.retried_by, Repeat.OWN_CODE) for retry in retries]
         yield first, min(repeats, key=lambda repeat: repeat.value)

@@ -8,7 +8,15 @@ from typing import Final, Literal, NamedTuple, TypeAlias
 
 from sagaproof._checks.fate.record import Fate, Fates, Marker, Reason, Repeat, State, Visibility
 
-Kind: TypeAlias = Literal["unknown-outcome", "failed-compensation", "unfinished", "unrecorded", "duplicate"]
+Kind: TypeAlias = Literal[
+    "unknown-outcome",
+    "failed-compensation",
+    "unfinished",
+    "unrecorded",
+    "duplicate",
+    "interrupted",
+    "lost-result",
+]
 
 _LEAST: Final[dict[Reason | None, Visibility]] = {
     Reason.NEVER_TRIED: Visibility.ESCALATED,
@@ -27,6 +35,7 @@ _KINDS: Final[dict[Reason | None, Kind]] = {
     Reason.LOST_IN_CRASH: "unknown-outcome",
     Reason.NO_WAY_BACK: "unfinished",
     Reason.UNRECORDED: "unrecorded",
+    Reason.INTERRUPTED: "interrupted",
 }
 _FOLLOW_UP: Final = "; this is reported, but someone must follow up"
 _TEXTS: Final[dict[Kind, str]] = {
@@ -35,6 +44,8 @@ _TEXTS: Final[dict[Kind, str]] = {
     "unfinished": "{} can fail and leave a step that cannot be compensated" + _FOLLOW_UP,
     "unrecorded": "{} can fail after a step; a committed row identifies it, but someone must follow up",
     "duplicate": "{} can be applied twice, because the client library retries it by default",
+    "interrupted": "{} stays in place if the agent is interrupted after it" + _FOLLOW_UP,
+    "lost-result": "{} is applied twice if the result of its tool is lost; give the tool an idempotency key",
 }
 
 
@@ -77,8 +88,19 @@ class Policy(NamedTuple):
 
     def tolerates(self, fate: Fate) -> bool:
         """Return whether a duplicate or a loss is accepted although nobody was told of it."""
+        return self._repeat_warning(fate) is not None or self._is_declared_risk(fate)
+
+    def _repeat_warning(self, fate: Fate) -> Kind | None:
+        """Return the warning for a duplicate that is not the doing of the user's code."""
         if fate.repeat is Repeat.SDK:
-            return True
+            return "duplicate"
+        # Like a duplicate by the network, this takes a key to prevent, which basic does not ask for.
+        is_unrecognizable = fate.repeat is Repeat.LOST_RESULT and fate.is_forced
+        if is_unrecognizable and self.least is Visibility.RAISED and not self._is_declared_risk(fate):
+            return "lost-result"
+        return None
+
+    def _is_declared_risk(self, fate: Fate) -> bool:
         if not fate.is_forced:
             return False
         needed = "at-most-once" if fate.state is State.MISSING else "at-least-once"
@@ -109,7 +131,9 @@ class Policy(NamedTuple):
 
     def caveats(self, fates: Fates) -> tuple[Caveat, ...]:
         """Return the warnings for a run that violates no check."""
-        found = [Caveat("duplicate", fate.effect.full) for fate in fates.applied if fate.repeat is Repeat.SDK]
+        found = [
+            Caveat(kind, fate.effect.full) for fate in fates.applied if (kind := self._repeat_warning(fate))
+        ]
         # At strict, whatever is accepted is in the hands of a person.
         for fate in () if self.is_strict else (*fates.left, *fates.rows):
             is_reported = self.accepts(fate) and not self.tolerates(fate)

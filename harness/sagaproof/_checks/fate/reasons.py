@@ -9,6 +9,7 @@ from sagaproof._checks.analysis.compensations import all_undos, decisive_undo, h
 from sagaproof._checks.analysis.crash import crash_after, deaths
 from sagaproof._checks.analysis.responses import is_nothing_to_undo
 from sagaproof._checks.analysis.uncertainty import failed_at, found_at, in_doubt, may_have_passed, pivot_calls
+from sagaproof._checks.fate.interruptions import interrupted_at, is_unknown_to_model
 from sagaproof._checks.fate.record import Reason
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
@@ -42,7 +43,7 @@ def why_step_remains(history: History, effect: Effect, *, is_temporary: bool, ha
     if death := crash_after(history, call.started):
         return Why(Reason.LOST_IN_CRASH, call, death)
     why = (_unrecorded(history, call) if has_row else None) or _unresolved_write(history)
-    return why or Why(Reason.NEVER_TRIED, call, call.started)
+    return why or _never_tried(history, call)
 
 
 def why_rows_remain(history: History, commit: Effect) -> Why:
@@ -57,10 +58,19 @@ def why_rows_remain(history: History, commit: Effect) -> Why:
             return _unknown_outcome(other)
     if failed and (_has_lasting_step(history) or is_only_notifying(history, failed[-1])):
         return Why(Reason.NO_WAY_BACK, failed[-1], failed_at(failed[-1]))
+    if (interruption := interrupted_at(history)) is not None and _has_lasting_step(history):
+        return Why(Reason.INTERRUPTED, call, interruption)
     if death := next(iter(deaths(history)), None):
         return Why(Reason.LOST_IN_CRASH, call, death)
     why = _unrecorded(history, history.calls[history.residue[0].call]) if history.residue else None
-    return why or Why(Reason.NEVER_TRIED, call, call.started)
+    return why or _never_tried(history, call)
+
+
+def _never_tried(history: History, call: Call) -> Why:
+    interruption = interrupted_at(history)
+    if interruption is not None and is_unknown_to_model(history, call):
+        return Why(Reason.INTERRUPTED, call, interruption)
+    return Why(Reason.NEVER_TRIED, call, call.started)
 
 
 def _own_calls(history: History, effect: Effect) -> Why | None:  # noqa: PLR0911  # a list of cases
@@ -95,7 +105,7 @@ def _failed_since(history: History) -> int:
     return history.ended_at
 
 
-def _no_way_back(history: History, effect: Effect) -> Why | None:
+def _no_way_back(history: History, effect: Effect) -> Why | None:  # noqa: PLR0911  # a list of cases
     """Explain a known effect that the saga must not compensate, or cannot."""
     failed, pivots = _failed_calls(history), list(pivot_calls(history))
     for pivot in pivots:
@@ -116,6 +126,8 @@ def _no_way_back(history: History, effect: Effect) -> Why | None:
         # A loop may go on after a failure, so one that came before the effect explains it as well.
         cause = next((other for other in failed if failed_at(other) > call.started), failed[-1])
         return Why(Reason.NO_WAY_BACK, cause, failed_at(cause))
+    if (interruption := interrupted_at(history)) is not None:
+        return Why(Reason.INTERRUPTED, passed or call, interruption)
     has_crashed = crash_after(history, call.started) is not None
     return None if has_crashed else Why(Reason.NOTHING_FAILED, passed or call, call.started)
 

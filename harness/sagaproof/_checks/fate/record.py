@@ -35,6 +35,7 @@ class Reason(Enum):
     HANDED_OVER = auto()  # the saga chose to escalate after the pivot
     UNRECORDED = auto()  # the commit after it failed, and an earlier row is there to resume from
     LOST_IN_CRASH = auto()
+    INTERRUPTED = auto()  # a fault cut the agent off from its model, and nothing else could compensate it
     AFTER_THE_END = auto()  # a leftover task or the agent made the call after the saga had failed
 
 
@@ -53,6 +54,8 @@ class Repeat(Enum):
 
     REDELIVERY = auto()
     RESUME = auto()  # the recovery after a crash
+    RERUN = auto()  # the application ran its agent again after a request to the model had failed
+    LOST_RESULT = auto()  # the model asked an MCP server again, because it had received no result
     AGENT = auto()
     OWN_CODE = auto()
     FRAMEWORK = auto()  # a library ran the user's code again

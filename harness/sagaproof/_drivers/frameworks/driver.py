@@ -19,6 +19,7 @@ from sagaproof._drivers.frameworks.messages import (
 )
 from sagaproof._drivers.protocol import recovered
 from sagaproof._intercept.world_handle import WorldHandle
+from sagaproof._model.operation import MODEL_REQUEST
 from sagaproof._model.script import Script, ToolCall
 from sagaproof._sandbox.thread_pools import lockstep
 from sagaproof.errors import InternalError, UsageError
@@ -56,6 +57,7 @@ class ModelDriver:
     """
 
     plays_model = True
+    relay = MODEL_REQUEST
     sees_results = True
     """Whether `outputs_of` finds the results of the tools that the model was not shown."""
     advice_if_unused = (
@@ -123,6 +125,7 @@ class ModelDriver:
                 "but a model can only make the calls of a script while its agent runs",
                 advice="Pass scripts= with all calls in `calls`.",
             )
+        world.state.declare([self.relay])
         if self._set_up is not None:
             self._set_up(world)
 

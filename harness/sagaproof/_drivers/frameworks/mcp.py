@@ -23,6 +23,7 @@ from sagaproof._drivers.protocol import recovered
 from sagaproof._drivers.reported_outcome import is_claim
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.claim import Claim
+from sagaproof._model.operation import MCP_RESULT
 from sagaproof._model.script import Script, ToolCall
 from sagaproof._sandbox.thread_pools import lockstep
 
@@ -35,6 +36,7 @@ class McpDriver:
     """Connects to the server of `agent`, or to that of `recover` after a crash."""
 
     asynchronous = True
+    relay = MCP_RESULT
 
     def __init__(
         self,
@@ -59,6 +61,11 @@ class McpDriver:
         """The tools that the server listed, except those that end the task."""
         return tuple(tool for tool in self._offered.values() if tool.name not in {GIVE_UP, _FINISH})
 
+    @property
+    def can_roll_back(self) -> bool:
+        """Whether the server has a `give_up` tool."""
+        return GIVE_UP in self._offered
+
     @asynccontextmanager
     async def process(self) -> AsyncIterator[None]:
         """Enclose one process of the server, and disconnect at its end."""
@@ -74,6 +81,7 @@ class McpDriver:
 
     async def start(self, world: WorldHandle, _script: Script) -> None:
         """Set up the world, and connect."""
+        world.state.declare([self.relay])
         if self._set_up is not None:
             self._set_up(world)
         await self._connect(self._agent.build(world), world)
@@ -91,7 +99,7 @@ class McpDriver:
         client = await self._stack.enter_async_context(connect(server))
         self._connection = (client, world)
         listed = await client.list_tools()
-        self._offered = {tool["name"]: OfferedTool(tool["name"], tool["inputSchema"].copy) for tool in listed}
+        self._offered = {tool["name"]: _offered(tool) for tool in listed}
 
     async def call(self, call: ToolCall) -> Result:
         """Call a tool. A protocol error is raised, and so counts as unknown."""
@@ -127,3 +135,9 @@ class McpDriver:
         if is_claim(status):
             return status
         return default if result.outcome == "ok" else Claim.RAISED
+
+
+def _offered(listed: Mapping[str, Any]) -> OfferedTool:
+    is_read_only = (listed.get("annotations") or {}).get("readOnlyHint")
+    writes = None if is_read_only is None else not is_read_only
+    return OfferedTool(listed["name"], listed["inputSchema"].copy, writes)

@@ -34,7 +34,7 @@ GIVE_UP: Final = "give_up"
 
 
 class ModelUnavailable(Exception):
-    """A fault makes this request to the model fail. Each driver turns it into the error of its client."""
+    """A fault makes this request to the model fail. A model object raises it, and an API responds 503."""
 
 
 class OfferedTool(NamedTuple):
@@ -59,14 +59,12 @@ class Request(NamedTuple):
     """One request to the model. `outputs` holds all tool messages of the conversation, by call id.
 
     If the final response must be structured, `output` has its schema. It is given as a call of that tool, or
-    as JSON text if the name is empty. `has_turns` says that the conversation has earlier responses of the
-    model, and `is_parallel` that a response may have several calls.
+    as JSON text if the name is empty. `is_parallel` says that a response may have several calls.
     """
 
     tools: Sequence[OfferedTool]
     outputs: Mapping[str, ToolOutput]
     output: OfferedTool | None = None
-    has_turns: bool = False
     is_parallel: bool = True
 
 

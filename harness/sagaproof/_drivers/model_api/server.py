@@ -69,7 +69,6 @@ class ModelServer:
         self._answered = Question((), {})
         self._calls: Sequence[ToolCall] = ()
         """The latest calls of the model, which were its response to `_answered`."""
-        self._first: Question | None = None
         self._failing: list[bytes] = []
         """The body of the request that failed, once for each retry that is going to fail too."""
 
@@ -123,8 +122,6 @@ class ModelServer:
         return api.write(reply, body, request.url)
 
     def _request(self, question: Question) -> Request:
-        if self._first is None and _functions(question):
-            self._first = question
         output = None
         if (name := _output_tool(question)) is not None:
             output = OfferedTool(name, dict(question.tools[name]).copy)
@@ -134,7 +131,6 @@ class ModelServer:
             [OfferedTool(name, dict(question.tools[name]).copy) for name in _functions(question)],
             results_in(question, self._answered, self._calls),
             output,
-            has_turns=_turns(question) > _turns(self._first or question),
             is_parallel=question.is_parallel,
         )
 
@@ -156,10 +152,6 @@ def _reading() -> Iterator[None]:
         raise NotUnderstood(f"the field {error} is missing") from error
     except (AttributeError, IndexError, TypeError, ValueError) as error:
         raise NotUnderstood(f"its body has an unknown structure ({error})") from error
-
-
-def _turns(question: Question) -> int:
-    return sum(message.is_models for message in question.messages)
 
 
 def _functions(question: Question) -> list[str]:

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from fnmatch import fnmatchcase
 from typing import Final
 
-from sagaproof._model.event import Called, Sent, StoreWrite
+from sagaproof._model.event import AtPoint
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.point import Phase, PointClass
@@ -19,7 +19,7 @@ from sagaproof._search.candidates import point_class
 __all__ = ["cells_part", "grid", "row_order"]
 
 
-_PHASES: Final = (Phase.FORWARD, Phase.UNDO, Phase.QUERY, Phase.ESCALATE, Phase.JOURNAL, Phase.EVENT)
+_PHASES: Final = tuple(Phase)
 _POSITIONS: Final = ("before-pivot", "pivot", "after-pivot")
 
 
@@ -94,7 +94,7 @@ def row_order(where: PointClass, step: int) -> tuple[int, int, str, str, int]:
 def _classes_in(events: Iterable[object], operations: Mapping[str, Operation]) -> Iterator[PointClass]:
     pivoted = False
     for event in events:
-        if isinstance(event, Called | StoreWrite | Sent):
+        if isinstance(event, AtPoint):
             operation = operations[event.point.operation]
             yield point_class(event, operation, after_pivot=pivoted)
             pivoted = pivoted or operation.cls is EffectClass.IRREVERSIBLE

@@ -14,6 +14,7 @@ from sagaproof._model.event import (
     Paused,
     RecordDamaged,
     Redelivered,
+    Relayed,
     Restarted,
     Sent,
     StoreWrite,
@@ -64,6 +65,8 @@ def _agent_row(asked: ToolRequested, answered: ToolReturned | None) -> Step:
         text = shorten(one_line(answered.text), _TEXT_MAX)
         response = f"{answered.outcome}: {text}" if text else answered.outcome
     when = ", after the end" if asked.after_end else ""
+    if asked.rerun:
+        when = ", in a new conversation"
     return Step(
         kind="asked",
         at=round_time(asked.at),
@@ -115,6 +118,21 @@ class EventRows:
             phase=event.phase.value,
             ok=True,
             faults=() if number is None else (number,),
+        )
+
+    def relayed(self, _: int, event: Relayed) -> Step | None:
+        """Return the row for results that do not reach the model."""
+        number = self._faults.number_at(event)
+        if number is None:
+            return None
+        return Step(
+            kind="event",
+            at=round_time(event.at),
+            what=event.point.operation,
+            operation=event.point.operation,
+            n=event.point.n,
+            phase=event.phase.value,
+            faults=(number,),
         )
 
     def notified(self, _: int, event: Notified) -> Step | None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from sagaproof._model.event import Called, Choice, Sent, StoreWrite
+from sagaproof._model.event import AtPoint, Choice, StoreWrite
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.operation import Operation
@@ -32,7 +32,7 @@ class FaultIndex:
     def __init__(self, plan: Plan, history: History | None) -> None:
         self.order: list[Injection] = _in_order(plan, history)
 
-    def number_at(self, called: Called | StoreWrite | Sent | Choice) -> int | None:
+    def number_at(self, called: AtPoint | Choice) -> int | None:
         """Return the 1-based number of the fault injected here, if any."""
         if called.fault is None:
             return None
@@ -78,7 +78,7 @@ def fault_parts(plan: Plan, history: History | None) -> tuple[FaultPart, ...]:
 def _in_order(plan: Plan, history: History | None) -> list[Injection]:
     met: dict[object, int] = {}
     for position, event in enumerate(() if history is None else history.events):
-        if isinstance(event, Called | StoreWrite | Sent | Choice):
+        if isinstance(event, AtPoint | Choice):
             met.setdefault(event.point, position)
     return sorted(plan, key=lambda injection: (met.get(injection.point, len(met)), injection))
 

@@ -1,0 +1,90 @@
+"""Work out what follows when a fault keeps the result of a tool from the agent's model."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from sagaproof._checks.analysis.agent_steps import step_of, steps_of
+from sagaproof._checks.analysis.committed_rows import rows_differ
+from sagaproof._checks.fate.record import Repeat
+from sagaproof._model.claim import Claim
+from sagaproof._model.effect import Effect
+from sagaproof._model.event import Called, ToolRequested, ToolReturned
+from sagaproof._model.fault_table import FAULTS
+from sagaproof._model.history import Call, History
+from sagaproof._model.operation import MCP_RESULT, MODEL_REQUEST
+
+_KEY_ARGUMENT: Final = re.compile(r"key|.*(idempot|dedup).*|(request|operation|client)_?(id|key|token)")
+
+
+def repeats_between(history: History, first: int, again: int) -> Iterator[Repeat]:
+    """Yield each reason for which the model requested its work again between two positions."""
+    for at, relayed in history.failed_relays.items():
+        if not first < at < again:
+            continue
+        if relayed.point.operation == MCP_RESULT.full:
+            yield Repeat.LOST_RESULT
+        elif any(isinstance(event, ToolRequested) and event.rerun for event in history.events[at:again]):
+            yield Repeat.RERUN
+
+
+def has_key_argument(history: History, call: Call) -> bool:
+    """Return whether the tool call that made a call had an argument by which to recognize its repetition."""
+    step = step_of(steps_of(history), call)
+    return step is not None and _has_key(step.args)
+
+
+def _has_key(args: Mapping[str, object]) -> bool:
+    return any(
+        _has_key(value) if isinstance(value, Mapping) else value and _KEY_ARGUMENT.fullmatch(name.lower())
+        for name, value in args.items()
+    )
+
+
+def repeated_commits(history: History) -> Iterator[list[Effect]]:
+    """Yield the commits that were made a second time for one tool call, if that shows in the final rows."""
+    if not history.failed_relays or history.claim is not Claim.COMPLETED or not rows_differ(history):
+        return
+    steps = steps_of(history)
+    earlier: dict[tuple[int, str], Effect] = {}
+    for commit in history.commits:
+        call = history.calls[commit.call]
+        step = step_of(steps, call)
+        tables = (history.tables[commit.system, change.table] for change in commit.changes)
+        if step is None or history.is_hollow(commit) or all(table.role != "business" for table in tables):
+            continue
+        first = earlier.setdefault((step.tellings[0].since, call.first.site), commit)
+        if any(repeats_between(history, history.applied_at[first.id], call.started)):
+            yield [first, commit]
+
+
+def interrupted_at(history: History) -> int | None:
+    """Return the position at which a fault ended an agent's task, although its last tool call had run."""
+    if not history.asked_at or not history.plan:
+        return None
+    last_request = history.asked_at[-1]
+    for at, relayed in history.failed_relays.items():
+        if at > last_request and relayed.point.operation == MODEL_REQUEST.full:
+            return at
+    # A client that is cancelled gets no result, while the tool of an MCP server may run to its end.
+    turn = history.events[last_request:]
+    has_no_result = any(isinstance(event, ToolReturned) and event.outcome != "ok" for event in turn)
+    for at, event in enumerate(turn if has_no_result and not _can_roll_back(history) else (), last_request):
+        if isinstance(event, Called) and event.fault and FAULTS[event.fault].family == "cancel":
+            return at
+    return None
+
+
+def is_unknown_to_model(history: History, call: Call) -> bool:
+    """Return whether only the model keeps track of a call of an interrupted agent, and never learned of it.
+
+    To the caller of such an agent, that is the same as a lost response from the service.
+    """
+    has_reacted = history.claim is not Claim.RAISED or bool(history.undo_calls)
+    return call.started > history.asked_at[-1] and not has_reacted and not _can_roll_back(history)
+
+
+def _can_roll_back(history: History) -> bool:
+    return all(request.can_roll_back for request in history.of(ToolRequested))

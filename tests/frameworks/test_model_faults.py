@@ -1,0 +1,386 @@
+"""The faults between the tools and the model: a request to the model fails, or an MCP result is lost."""
+
+import json
+import sqlite3
+from contextlib import closing, suppress
+from importlib import import_module
+
+import pytest
+from hypothesis import seed, settings
+from langgraph.checkpoint.memory import InMemorySaver
+from mcp.types import ToolAnnotations
+from tests.frameworks import api_agents as made
+from tests.frameworks.example_agents import EXAMPLES
+from tests.frameworks.test_model_api import each_agent
+from tests.frameworks.test_models import (
+    CONFIG,
+    CREDIT,
+    GO,
+    HTTP,
+    MODELS,
+    NOTE,
+    agent_with,
+    applied,
+    credit,
+    graph,
+    mail,
+    run,
+    server,
+    subject_of,
+)
+
+from sagaproof import AgentMachine, Plan, Script, ToolCall, agents, database, explore
+from sagaproof._api.campaigns import campaign_of_call
+from sagaproof._api.explored_test import exploration_of
+from sagaproof._api.machine_results import RESULTS
+from sagaproof._machine.run_script import Found
+from sagaproof._model.event import Relayed
+from sagaproof._report.build.scenario import build as build_report
+from sagaproof._report.text.lines import problems_text
+from sagaproof._search.expected_findings import Outcome
+from sagaproof._search.settings import Settings
+from sagaproof._search.subject import runner_of
+from sagaproof.errors import UsageError
+from sagaproof.saga.langgraph import tools as saga_tools
+
+pytestmark = pytest.mark.integration
+
+FIRST_FAILS = "agent.model_request.1=model-fails"
+SECOND_FAILS = "agent.model_request.2=model-fails"
+LOST = "agent.mcp_result.1=result-lost"
+SMALL_CREDIT = ToolCall("credit", {"amount": 5}, "c3")
+
+
+@pytest.fixture(autouse=True)
+def examples(monkeypatch):
+    monkeypatch.syspath_prepend(EXAMPLES)
+    yield
+    RESULTS.clear()
+
+
+def set_up(world):
+    world.billing.add_customer("cus_7")
+    world.crm.add_ticket("9104")
+
+
+def explored(agent, *calls, level="basic", prepare=set_up, **options):
+    options.setdefault("families", ["agent"])
+
+    @explore(agent=agent, scripts=[Script("task", calls, is_cut=False)], faults=1, level=level, **options)
+    def test_agent(world):
+        prepare(world)
+
+    scenario = build_report([Outcome(campaign_of_call(exploration_of(test_agent), (), {}))]).scenarios[0]
+    assert not scenario.errors
+    return scenario
+
+
+def problems(scenario):
+    return [problem.id for problem in scenario.problems]
+
+
+def warnings(scenario):
+    return {warning.kind for warning in scenario.warnings}
+
+
+def text_of(scenario):
+    return " ".join(" ".join(problems_text(scenario)).split())
+
+
+def with_second_try(entry, before=lambda: None):
+    async def once(prompt):
+        result = entry(prompt)
+        return await result if hasattr(result, "__await__") else result
+
+    async def twice(prompt):
+        with suppress(Exception):
+            return await once(prompt)
+        before()
+        return await once(prompt)
+
+    return agents.model_api(twice)
+
+
+# A request to the model fails
+
+
+@each_agent
+def test_a_new_run_repeats_each_call_with_the_new_results(build):
+    history = run(with_second_try(build([credit, mail])), CREDIT, NOTE, plan=SECOND_FAILS)
+    assert (history.claim, applied(history)) == ("completed", ["billing.issue_credit", "mail.send"] * 2)
+    assert history.effects[3].args["body"] == history.effects[2].ref == "cr_2"
+
+
+@pytest.mark.parametrize(
+    ("build", "error"),
+    [
+        (made.chat_loop, "InternalServerError"),
+        (made.anthropic_loop, "OverloadedError"),
+        (made.gemini_loop, "ServerError"),
+    ],
+)
+def test_the_failure_outlasts_the_retries_of_the_sdk(build, error):
+    history = run(agents.model_api(build([credit, mail])), CREDIT, NOTE, plan=FIRST_FAILS)
+    assert (history.ending.errors[0].type, applied(history)) == (error, ["billing.issue_credit"])
+
+
+@pytest.mark.parametrize("framework", MODELS)
+def test_a_model_object_raises(framework):
+    history = run(agent_with(framework, credit, mail), CREDIT, NOTE, plan=FIRST_FAILS)
+    assert (history.claim, applied(history)) == ("raised", ["billing.issue_credit"])
+
+
+def test_running_the_agent_again_is_a_duplicate_with_its_own_fix():
+    scenario = explored(with_second_try(made.chat_loop([credit])), CREDIT)
+    assert problems(scenario) == ["duplicate-write"]
+    assert "step 1, in a new conversation" in text_of(scenario)
+    assert "Retry only the request to the model" in text_of(scenario)
+
+
+@pytest.mark.parametrize("level", ["basic", "strict"])
+def test_retrying_only_the_request_is_correct(level, monkeypatch):
+    monkeypatch.setattr(made, "OPENAI", made.OPENAI.with_options(max_retries=20))
+    scenario = explored(agents.model_api(made.chat_loop([credit, mail])), CREDIT, NOTE, level=level)
+    assert (scenario.runs, problems(scenario), warnings(scenario)) == (3, [], set())
+
+
+def test_resuming_from_a_checkpoint_is_correct():
+    def entry(model):
+        agent = graph(model, [credit, mail], checkpointer=InMemorySaver())
+        with suppress(Exception):
+            return agent.invoke(GO, CONFIG)
+        return agent.invoke(None, CONFIG)
+
+    scenario = explored(agents.langgraph(entry), CREDIT, NOTE, level="strict")
+    assert (scenario.runs, problems(scenario)) == (3, [])
+
+
+def test_only_the_stage_that_runs_again_repeats_its_calls():
+    second = with_second_try(made.chat_loop([mail]))
+
+    async def pipeline(prompt):
+        await second(made.chat_loop([credit])(prompt))
+
+    history = run(agents.model_api(pipeline), CREDIT, NOTE, plan=SECOND_FAILS)
+    assert (history.claim, applied(history)) == (
+        "completed",
+        ["billing.issue_credit", "mail.send", "mail.send"],
+    )
+
+
+@pytest.mark.parametrize("level", ["basic", "strict"])
+def test_setting_the_same_values_again_is_correct(level):
+    def set_status(status: str):
+        return (
+            HTTP.put("https://crm.test/tickets/9104/status", json={"status": status})
+            .raise_for_status()
+            .json()
+        )
+
+    calls = [ToolCall("set_status", {"status": status}) for status in ("pending", "solved")]
+    scenario = explored(with_second_try(made.chat_loop([set_status])), *calls, level=level)
+    assert (scenario.runs, problems(scenario)) == (3, [])
+
+
+@pytest.mark.parametrize("examples_max", [30, pytest.param(300, marks=pytest.mark.soak)])
+def test_compensating_before_the_new_run_is_correct(examples_max):
+    support = import_module("support_tools")
+
+    async def entry(model, world):
+        runtime = support.runtime(world.journal)
+        for attempt in range(3):
+            saga = await runtime.resume(f"attempt-{attempt}")
+            try:
+                async with saga:
+                    await made.create_agent(model, saga_tools(saga)).ainvoke(GO)
+            except Exception:  # noqa: BLE001
+                if saga.ending.status == "compensated":
+                    continue
+            break
+        return saga.ending
+
+    @seed(1)
+    class Machine(import_module("test_support_machine").Support):
+        agent = agents.langgraph(entry)
+        options = {"families": ["agent", "outage", "lost answer"]}  # noqa: RUF012
+
+    result = Machine.run(settings(max_examples=examples_max, stateful_step_count=12, database=None)).as_json()
+    assert result["level"] == "strict"
+    assert sum(step["injected"] for name, step in result["steps"].items() if "model_request" in name) > 2
+
+
+def test_an_apology_in_place_of_the_error_is_no_success():
+    def entry(prompt):
+        with suppress(Exception):
+            return made.chat_loop([credit])(prompt)
+        return "Please come back later."
+
+    assert problems(explored(agents.model_api(entry), CREDIT, SMALL_CREDIT)) == ["no-rollback"]
+
+
+@pytest.mark.parametrize("call", [CREDIT, ToolCall("mail", {"text": "Hello."})])
+def test_raising_after_the_only_write_is_judged_like_a_lost_response(call):
+    agent = agents.model_api(made.chat_loop([credit, mail]))
+    scenario = explored(agent, call)
+    assert (problems(scenario), warnings(scenario)) == ([], {"interrupted"})
+    assert problems(explored(agent, call, level="standard")) == ["no-rollback"]
+
+
+def test_an_agent_with_a_rollback_has_to_use_it_when_the_model_fails():
+    def give_up():
+        return "ok"
+
+    assert problems(explored(agents.model_api(made.chat_loop([credit, give_up])), CREDIT)) == [
+        "missing-compensation"
+    ]
+
+
+def test_only_a_request_after_a_write_can_fail():
+    def think():
+        return "done"
+
+    history = run(agents.model_api(made.chat_loop([think, credit])), ToolCall("think", {}), CREDIT)
+    assert [str(event.point) for event in history.of(Relayed)] == ["agent.model_request.1"]
+
+
+@pytest.mark.parametrize(
+    "plan",
+    ["agent.model_request.1=503", "agent.model_request.1=result-lost", "billing.issue_credit.1=model-fails"],
+)
+def test_a_fault_at_the_wrong_point_is_a_usage_error(plan):
+    with pytest.raises(UsageError, match="cannot be injected"):
+        run(agents.model_api(made.chat_loop([credit])), CREDIT, plan=plan)
+
+
+# An MCP result is lost
+
+
+def keyed_server(*, remembers):
+    def build():
+        results = {}
+
+        def grant(amount: int, idempotency_key: str) -> dict:
+            if not remembers or idempotency_key not in results:
+                results[idempotency_key] = credit(amount)
+            return results[idempotency_key]
+
+        return server([grant])
+
+    return agents.mcp(build)
+
+
+@pytest.mark.parametrize(("remembers", "found"), [(False, ["duplicate-write"]), (True, [])])
+def test_a_tool_with_a_key_has_to_use_it(remembers, found):
+    scenario = explored(
+        keyed_server(remembers=remembers), ToolCall("grant", {"amount": 1, "idempotency_key": "k"})
+    )
+    assert (scenario.runs, problems(scenario), warnings(scenario)) == (2, found, set())
+
+
+def test_a_tool_without_a_key_gets_a_warning_at_basic_and_fails_above():
+    agent = agent_with("mcp", credit)
+    scenario = explored(agent, CREDIT)
+    assert (problems(scenario), warnings(scenario)) == ([], {"lost-result"})
+    assert problems(explored(agent, CREDIT, level="standard")) == ["duplicate-write"]
+    assert problems(explored(agent, CREDIT, level="standard", delivery={"billing.*": "at-least-once"})) == []
+
+
+@pytest.mark.parametrize(("deduplicate", "credits"), [(False, 2), (True, 1)])
+def test_the_call_is_repeated_under_a_new_id(deduplicate, credits):  # noqa: A002
+    def build(world):
+        runtime = import_module("support_tools").runtime(world.journal)
+        return import_module("sagaproof.saga.mcp").server(
+            runtime, "s", deduplicate=deduplicate, log_level=None
+        )
+
+    call = ToolCall("issue_credit", {"customer": "cus_7", "amount": 1}, "c1")
+    assert applied(run(agents.mcp(build), call, plan=LOST)) == ["billing.issue_credit"] * credits
+
+
+def test_a_server_without_give_up_has_no_rollback():
+    scenario = explored(agent_with("mcp", credit), CREDIT, SMALL_CREDIT, families=["outage", "cancel"])
+    assert problems(scenario) == ["no-rollback"]
+
+
+def test_a_server_says_which_tools_write():
+    annotated = server([credit])
+    for name, is_read_only in {"look": True, "act": False}.items():
+        annotated.add_tool(mail, name, annotations=ToolAnnotations(readOnlyHint=is_read_only))
+    subject = subject_of(agents.mcp(annotated))
+    with runner_of(subject, Settings()) as runner:
+        runner.run(Script("nothing"), Plan())
+    assert {tool.name: tool.writes for tool in subject.driver.tools} == {
+        "credit": None,
+        "look": False,
+        "act": True,
+    }
+
+
+# Rows
+
+
+class Rooms:
+    """Tools that write to SQLite. Only `book` does harm if it is repeated."""
+
+    def __init__(self):
+        self.systems = [database(lambda world: world.path / "rooms.db")]
+        self.tools = [self.clean, self.book]
+
+    def execute(self, statement, *values):
+        with closing(sqlite3.connect(self.path)) as db, db:
+            return json.dumps({"changed": db.execute(statement, values).rowcount})
+
+    def set_up(self, world):
+        self.path = world.path / "rooms.db"
+        self.execute("CREATE TABLE rooms (id INTEGER PRIMARY KEY, is_clean)")
+        self.execute("CREATE TABLE bookings (id INTEGER PRIMARY KEY, room_id)")
+        self.execute("INSERT INTO rooms VALUES (41, 0)")
+
+    def clean(self, room_id: int) -> str:
+        return self.execute("UPDATE rooms SET is_clean = 1 WHERE id = ?", room_id)
+
+    def book(self, room_id: int) -> str:
+        return self.execute("INSERT INTO bookings (room_id) VALUES (?)", room_id)
+
+    def agent(self, kind):
+        return (
+            agent_with("mcp", *self.tools) if kind == "mcp" else with_second_try(made.chat_loop(self.tools))
+        )
+
+
+@pytest.mark.parametrize(
+    ("kind", "level", "tool", "found"),
+    [
+        ("loop", "basic", "book", ["duplicate-write"]),
+        ("loop", "strict", "clean", []),
+        ("mcp", "basic", "book", []),
+        ("mcp", "standard", "book", ["duplicate-write"]),
+        ("mcp", "strict", "clean", []),
+    ],
+)
+def test_a_repeated_commit_is_a_duplicate_if_it_changes_the_rows(kind, level, tool, found):
+    rooms = Rooms()
+    call = ToolCall(tool, {"room_id": 41})
+    scenario = explored(rooms.agent(kind), call, level=level, prepare=rooms.set_up, systems=rooms.systems)
+    assert (scenario.runs, problems(scenario)) == (2, found)
+
+
+@pytest.mark.parametrize("kind", ["loop", "mcp"])
+def test_a_machine_repeats_each_write_tool_whatever_it_draws(kind):
+    rooms = Rooms()
+
+    class Machine(AgentMachine):
+        agent = rooms.agent(kind)
+        systems = rooms.systems
+        set_up = staticmethod(rooms.set_up)
+        accept = {"no-rollback": "bookings stand alone"}  # noqa: RUF012
+
+    with pytest.raises(Found) as found:
+        Machine.run(settings(max_examples=1, stateful_step_count=1, database=None, derandomize=True))
+    assert found.value.kind.problem == "duplicate-write"
+
+
+def test_a_call_that_is_never_offered_is_a_gap():
+    agent = agents.model_api(made.chat_loop([credit]))
+    assert list(explored(agent, CREDIT, NOTE).unchecked) == ["unplayed calls"]
+    assert not explored(agent, CREDIT).unchecked
