@@ -52,8 +52,25 @@ def _without_ids(question: Question, answered: Question, calls: Sequence[ToolCal
         return results
     texts = [_LABEL.sub("", message.text) for message in new]
     if len(texts) != len(calls):
-        texts = ["\n".join(texts)] * len(calls)
-    return {call.call_id: ToolOutput(text) for call, text in zip(calls, texts, strict=True)}
+        texts = _split("\n".join(texts), len(calls))
+    ordered = _as_repeated(question, calls)
+    return {call.call_id: ToolOutput(text) for call, text in zip(ordered, texts, strict=True)}
+
+
+def _split(text: str, count: int) -> list[str]:
+    """Return a line for each call if there are as many. Text below a heading like `Error:` is for all."""
+    lines = text.splitlines()
+    is_heading = bool(lines) and lines[0].endswith(":")
+    return lines if len(lines) == count and not is_heading else [text] * count
+
+
+def _as_repeated(question: Question, calls: Sequence[ToolCall]) -> Sequence[ToolCall]:
+    """Return the calls in the order in which the agent repeats their ids, which is that of their results."""
+    text = next((message.text for message in reversed(question.messages) if message.is_models), "")
+    positions = {word: position for position, word in enumerate(re.findall(r"[\w-]+", text))}
+    if all(call.call_id in positions for call in calls):
+        return sorted(calls, key=lambda call: positions[call.call_id])
+    return calls
 
 
 def _new_messages(question: Question, answered: Question, calls: Sequence[ToolCall]) -> list[Message] | None:
@@ -61,6 +78,11 @@ def _new_messages(question: Question, answered: Question, calls: Sequence[ToolCa
     known = len(answered.messages)
     if known and question.messages[:known] == answered.messages:
         return [message for message in question.messages[known:] if not message.is_models]
+    if known and question.messages[:-1] == answered.messages[:-1] and len(question.messages) == known:
+        # The agent has left the calls out, and joins consecutive messages of the user.
+        earlier, joined = answered.messages[-1].text, question.messages[-1].text
+        if joined.startswith(earlier):
+            return [Message(joined.removeprefix(earlier).strip())]
     # The agent has shortened or rewritten its conversation. An earlier run or retry has fewer calls in it.
     after = list(takewhile(lambda message: not message.is_models, reversed(question.messages)))[::-1]
     before = question.messages[: len(question.messages) - len(after)]
