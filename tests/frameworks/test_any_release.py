@@ -159,7 +159,7 @@ class Report(BaseModel):
     solved: bool
 
 
-@pytest.mark.parametrize("mode", ["ToolOutput", "PromptedOutput"])
+@pytest.mark.parametrize("mode", ["ToolOutput", "NativeOutput", "PromptedOutput"])
 def test_pydantic_ai_gets_structured_output(mode):
     import pydantic_ai
 
@@ -184,6 +184,23 @@ def test_langgraph_resumes_from_a_saver_that_all_runs_share(can_delete):
     for _ in range(3):
         history = run(agent, CREDIT, NOTE, plan="mail.send.1=crash-before", recover=agent)
         assert (history.claim, applied(history)) == ("completed", BOTH)
+
+
+def test_langgraph_thread_does_not_depend_on_the_runs_with_another_saver():
+    from langgraph.checkpoint.memory import MemorySaver
+
+    class KeepsAll(MemorySaver):
+        def delete_thread(self, _thread):
+            raise NotImplementedError
+
+    def threads_after(runs):
+        saver = KeepsAll()
+        for _ in range(runs):
+            run(agent_with("langgraph", credit, checkpointer=saver), CREDIT)
+        return {saved.config["configurable"]["thread_id"] for saved in saver.list(None)}
+
+    assert len(threads_after(7)) == 7
+    assert threads_after(1) == {"sagaproof"}
 
 
 def test_langgraph_interrupts_are_approved():

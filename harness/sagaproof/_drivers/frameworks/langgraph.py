@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import copy
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from contextlib import AbstractContextManager, suppress
+from contextlib import suppress
 from functools import partial
 from typing import Any, Final
 
@@ -14,9 +14,9 @@ from langchain_core.outputs import ChatGeneration, ChatResult
 from langchain_core.runnables import Runnable
 from langchain_core.tools import BaseTool, StructuredTool
 from langchain_core.utils.function_calling import convert_to_openai_tool
-from langsmith import tracing_context
 
 from sagaproof._drivers.frameworks.messages import PROMPT, OfferedTool, Request, Respond, ToolOutput, text_of
+from sagaproof._drivers.frameworks.tracing import without_langsmith_tracing
 from sagaproof.errors import UsageError
 
 __all__ = ["NEEDS_LOOP", "invoke", "is_agent", "model", "outputs_of", "without_tracing"]
@@ -25,9 +25,6 @@ NEEDS_LOOP: Final = False
 
 _STEPS_MAX: Final = 10_000
 """Older versions of LangGraph stop after 25 steps by default, which is fewer than a script may need."""
-
-_threads: Final = ["sagaproof"]
-"""The ids of the threads that have been used. The last is the current one."""
 
 
 class ScriptedChatModel(BaseChatModel):
@@ -126,11 +123,13 @@ async def invoke(agent: Any, *, asynchronous: bool, restarted: bool) -> Any:
     saver = getattr(agent, "checkpointer", None)
     has_saver = hasattr(saver, "get_tuple")
     given: object = _first_input(agent)
-    if has_saver and restarted:
-        given = None if await call(saver, "get_tuple", _config()) else given
-    elif has_saver:
-        await _empty_thread(saver, call)
-    config = _config()
+    thread = await _last_thread(saver, call) if has_saver else 0
+    if has_saver and await call(saver, "get_tuple", _config(thread)):
+        if restarted:
+            given = None
+        else:
+            thread = await _empty_thread(saver, call, thread)
+    config = _config(thread)
     while True:
         try:
             result = await call(agent, "invoke", given, config)
@@ -155,8 +154,12 @@ async def invoke(agent: Any, *, asynchronous: bool, restarted: bool) -> Any:
         given = _resume(interrupts) if interrupts else None
 
 
-def _config() -> dict[str, Any]:
-    return {"configurable": {"thread_id": _threads[-1]}, "recursion_limit": _STEPS_MAX}
+def _thread_id(thread: int) -> str:
+    return f"sagaproof-{thread}" if thread else "sagaproof"
+
+
+def _config(thread: int) -> dict[str, Any]:
+    return {"configurable": {"thread_id": _thread_id(thread)}, "recursion_limit": _STEPS_MAX}
 
 
 def _first_input(agent: object) -> dict[str, object]:
@@ -167,14 +170,23 @@ def _first_input(agent: object) -> dict[str, object]:
     return dict.fromkeys(keys or ["input"], PROMPT)
 
 
-async def _empty_thread(saver: object, call: Callable[..., Awaitable[Any]]) -> None:
-    """Delete the checkpoints of an earlier run, or change to a new thread if the saver cannot."""
-    while await call(saver, "get_tuple", _config()):
-        if hasattr(saver, "delete_thread"):
-            with suppress(NotImplementedError):
-                await call(saver, "delete_thread", _threads[-1])
-        if await call(saver, "get_tuple", _config()):
-            _threads.append(f"sagaproof-{len(_threads)}")
+async def _last_thread(saver: object, call: Callable[..., Awaitable[Any]]) -> int:
+    """Return the number of the last thread with a checkpoint, or 0. There may be one for each earlier run."""
+    last, step = 0, 1
+    while step:
+        if await call(saver, "get_tuple", _config(last + step)):
+            last, step = last + step, step * 2
+        else:
+            step //= 2
+    return last
+
+
+async def _empty_thread(saver: object, call: Callable[..., Awaitable[Any]], last: int) -> int:
+    """Delete the checkpoints of the last thread and return it, or return the next if the saver cannot."""
+    if hasattr(saver, "delete_thread"):
+        with suppress(NotImplementedError):
+            await call(saver, "delete_thread", _thread_id(last))
+    return last + 1 if await call(saver, "get_tuple", _config(last)) else last
 
 
 def _resume(interrupts: Sequence[Any]) -> object:
@@ -204,6 +216,4 @@ def outputs_of(result: object) -> Mapping[str, ToolOutput]:
     return _outputs(messages) if isinstance(messages, list) else {}
 
 
-def without_tracing() -> AbstractContextManager[object]:
-    """Turn LangSmith off."""
-    return tracing_context(enabled=False)
+without_tracing: Final = without_langsmith_tracing

@@ -13,6 +13,7 @@ from sagaproof._sandbox.patching import require
 _VARIABLES: Final = {
     "OPENAI_AGENTS_DISABLE_TRACING": "true",
     "CREWAI_DISABLE_TELEMETRY": "true",
+    "CREWAI_DISABLE_VERSION_CHECK": "true",
     "CREWAI_TRACING_ENABLED": "false",
     "LITELLM_LOCAL_MODEL_COST_MAP": "True",
 }
@@ -21,16 +22,34 @@ _VARIABLES: Final = {
 
 @contextmanager
 def without_tracing() -> Iterator[None]:
-    """Export no traces inside. Only frameworks that are already imported are touched."""
+    """Export no traces inside. No framework is imported for that."""
     with ExitStack() as stack:
         stack.enter_context(environment(_VARIABLES))
-        if langsmith := sys.modules.get("langsmith.run_helpers"):
-            stack.enter_context(langsmith.tracing_context(enabled=False))
+        stack.enter_context(without_langsmith_tracing())
         if "agents.tracing" in sys.modules:
             stack.enter_context(without_openai_tracing())
         if "pydantic_ai" in sys.modules:
             stack.enter_context(without_pydantic_ai_tracing())
         yield
+
+
+@contextmanager
+def without_langsmith_tracing() -> Iterator[None]:
+    """Turn LangSmith off, even if it is first imported inside."""
+    with ExitStack() as stack:
+        stack.callback(_forget_langsmith_variables)
+        stack.enter_context(environment({"LANGSMITH_TRACING_V2": "false"}))  # it overrides the other names
+        _forget_langsmith_variables()
+        if langsmith := sys.modules.get("langsmith"):
+            stack.enter_context(langsmith.tracing_context(enabled=False))
+        yield
+
+
+def _forget_langsmith_variables() -> None:
+    """Make LangSmith read the environment again."""
+    read = getattr(sys.modules.get("langsmith.utils"), "get_env_var", None)
+    if clear := getattr(read, "cache_clear", None):
+        clear()
 
 
 @contextmanager
