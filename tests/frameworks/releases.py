@@ -2,6 +2,7 @@
 
 # ruff: noqa: PLC0415
 
+import asyncio
 from contextlib import asynccontextmanager
 from importlib import import_module
 from importlib.util import find_spec
@@ -26,6 +27,26 @@ def create_agent(model, tools, **options):
     from langgraph.prebuilt import create_react_agent
 
     return create_react_agent(model, tools, **options)
+
+
+async def pydantic_ai_cancels_tools():
+    """Return whether the tools of a cancelled run are cancelled too, in an agent without sagaproof."""
+    from pydantic_ai import Agent
+
+    running = asyncio.Queue()
+
+    async def hang() -> None:
+        running.put_nowait(asyncio.current_task())
+        await asyncio.Event().wait()
+
+    run = asyncio.create_task(Agent("test", tools=[hang]).run("Go."))
+    tool = await running.get()
+    run.cancel()
+    await asyncio.wait([run])
+    is_cancelled = tool.done() or tool.cancelling() > 0
+    tool.cancel()
+    await asyncio.wait([tool])
+    return is_cancelled
 
 
 def is_mcp_2():

@@ -10,6 +10,7 @@ from sagaproof.saga._adapter import Adapter, requires
 from sagaproof.saga._pydantic import BaseModel
 from sagaproof.saga._tools.result import Result
 from sagaproof.saga.aio import AsyncSaga
+from sagaproof.saga.errors import SagaMisuse
 from sagaproof.saga.journal import JournalError
 from sagaproof.saga.runtime import Saga
 from sagaproof.saga.tool import Tool
@@ -34,8 +35,8 @@ _State = Annotated[Any, InjectedState]
 def tools(saga: Saga | AsyncSaga) -> list[BaseTool]:
     """Return the saga's tools and `give_up`, for `create_agent`, `ToolNode` and `bind_tools`.
 
-    A `Saga` works with `invoke` and `ainvoke`, an `AsyncSaga` with `ainvoke`. A `JournalError` stops the
-    graph, whatever its `handle_tool_errors` is.
+    A `Saga` works with `invoke` and `ainvoke`, an `AsyncSaga` with `ainvoke`. A `JournalError` or a
+    `SagaMisuse` stops the graph, whatever its `handle_tool_errors` is.
 
     Raises:
         ToolMistake: If one of the saga's tools is named `give_up`.
@@ -46,6 +47,10 @@ def tools(saga: Saga | AsyncSaga) -> list[BaseTool]:
 
 class _FatalJournalError(JournalError, GraphBubbleUp):
     """A journal error that LangGraph neither retries nor turns into a message for the model."""
+
+
+class _FatalMisuse(SagaMisuse, GraphBubbleUp):
+    """The same for a mistake in the application, which `ToolNode` passes to the model before 1.0."""
 
 
 class _Injected(BaseModel):
@@ -70,12 +75,12 @@ class _SagaTool(StructuredTool):
 
 def _convert(adapter: Adapter, tool: Tool) -> BaseTool:
     def call(args: object, call_id: str | None, sagaproof_state: _State) -> ToolMessage | str:
-        with _stop_on_journal_error():
+        with _stop_on_own_error():
             result = adapter.call(tool.name, args, call_id, _turn(sagaproof_state, call_id))
         return _message(tool, call_id, result)
 
     async def acall(args: object, call_id: str | None, sagaproof_state: _State) -> ToolMessage | str:
-        with _stop_on_journal_error():
+        with _stop_on_own_error():
             result = await adapter.acall(tool.name, args, call_id, _turn(sagaproof_state, call_id))
         return _message(tool, call_id, result)
 
@@ -89,11 +94,13 @@ def _convert(adapter: Adapter, tool: Tool) -> BaseTool:
 
 
 @contextmanager
-def _stop_on_journal_error() -> Iterator[None]:
+def _stop_on_own_error() -> Iterator[None]:
     try:
         yield
     except JournalError as error:
         raise _FatalJournalError(str(error)) from error
+    except SagaMisuse as error:
+        raise _FatalMisuse(str(error)) from error
 
 
 def _turn(state: object, call_id: str | None) -> list[str] | None:

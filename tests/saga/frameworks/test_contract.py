@@ -4,7 +4,7 @@ import asyncio
 import threading
 
 import pytest
-from tests.frameworks.releases import mcp_error
+from tests.frameworks.releases import mcp_error, pydantic_ai_cancels_tools
 
 from sagaproof.saga import AsyncRuntime, Decision, JournalError, NotApplied, Tool, ToolMistake
 
@@ -131,6 +131,8 @@ async def test_a_call_waits_for_approval_across_runs(agent, shop):
 
 
 async def test_a_cancelled_call_is_compensated(agent, shop):
+    if "pydantic_ai" in agent.__name__ and not await pydantic_ai_cancels_tools():
+        pytest.skip("needs the cancellation of running tools")
     sent = asyncio.Event()
 
     async def hang(*, key: str):

@@ -3,6 +3,7 @@
 # ruff: noqa: PLC0415
 
 import asyncio
+import inspect
 from contextlib import asynccontextmanager
 from typing import Annotated, TypedDict
 
@@ -242,6 +243,8 @@ async def test_an_mcp_server_can_be_mounted_in_a_fastmcp_server(shop):
     from sagaproof._drivers.frameworks.mcp_client import connect
     from sagaproof.saga.mcp import server
 
+    if "server" not in inspect.signature(fastmcp.FastMCP.mount).parameters:
+        pytest.skip("needs FastMCP.mount(server)")
     create_proxy = getattr(fastmcp.server, "create_proxy", None) or skip_without(
         "fastmcp", "FastMCP.as_proxy"
     )
