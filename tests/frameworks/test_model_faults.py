@@ -384,3 +384,27 @@ def test_a_call_that_is_never_offered_is_a_gap():
     agent = agents.model_api(made.chat_loop([credit]))
     assert list(explored(agent, CREDIT, NOTE).unchecked) == ["unplayed calls"]
     assert not explored(agent, CREDIT).unchecked
+
+
+def test_a_tool_with_two_commits_is_told_to_use_one_transaction():
+    rooms = Rooms()
+
+    def prepare_room():
+        rooms.clean(41)
+        return rooms.book(41)
+
+    agent, call = agents.model_api(made.chat_loop([prepare_room])), ToolCall("prepare_room", {})
+    scenario = explored(agent, call, prepare=rooms.set_up, systems=rooms.systems, families=["commit"])
+    assert problems(scenario) == ["rows-left-behind"]
+    assert "one transaction" in scenario.problems[0].fix
+
+
+def test_a_parse_error_that_the_framework_wraps_is_a_usage_error():
+    def entry(prompt):
+        try:
+            return json.loads(made.chat_loop([credit])(prompt))
+        except ValueError as error:
+            raise RuntimeError("unexpected response") from error
+
+    with pytest.raises(UsageError, match="unexpected response"):
+        run(agents.model_api(entry), CREDIT)

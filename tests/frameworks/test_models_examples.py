@@ -14,6 +14,7 @@ from sagaproof import AfterRestart, Answer, Script, ToolCall, agents, explore
 from sagaproof._api.campaigns import campaign_of_call
 from sagaproof._api.explored_test import exploration_of
 from sagaproof._api.machine_results import RESULTS
+from sagaproof._cli.explain import explanation_page
 from sagaproof.machine import IfFailed, around
 
 pytestmark = pytest.mark.integration
@@ -131,9 +132,9 @@ def test_guide(pytester, name, plan, check):
     assert check in result.stdout.str()
 
 
-def guide_module(guide, name, monkeypatch):
+def guide_module(name, monkeypatch):
     monkeypatch.setenv("OPENAI_API_KEY", "made-up")
-    text = (Path(__file__).parents[2] / f"docs/guides/{guide}.md").read_text(encoding="utf-8")
+    text = (Path(__file__).parents[2] / "docs/guides/frameworks.md").read_text(encoding="utf-8")
     module = ModuleType(name)
     monkeypatch.setitem(sys.modules, name, module)
     exec(re.search(rf"(?s)```python\n# {name}\.py\n(.*?)```", text)[1], vars(module))
@@ -141,15 +142,16 @@ def guide_module(guide, name, monkeypatch):
 
 
 def test_the_plain_loop_of_the_guide_has_no_rollback(monkeypatch):
-    guide_module("frameworks", "support_loop", monkeypatch)
-    machine = guide_module("frameworks", "test_support_loop", monkeypatch).Support
+    guide_module("support_loop", monkeypatch)
+    machine = guide_module("test_support_loop", monkeypatch).Support
     with pytest.raises(AssertionError, match=r"\[no-rollback\]"):
         machine.run(settings(max_examples=10, stateful_step_count=12, database=None, derandomize=True))
     assert [kind.problem for kind in RESULTS.pop().session.found] == ["no-rollback"]
 
 
-def test_the_plain_loop_behind_a_saga_passes(monkeypatch):
-    handle = guide_module("adapters", "loop_saga", monkeypatch).handle
-    agent = agents.model_api(lambda prompt, world: handle(prompt, world.journal))
-    script = Script("short", (READ, CREDIT, REPLY))
-    require_clean(campaign_of(agent, [script], faults=1, families=["agent", "lost answer"]))
+def test_the_plain_loop_that_explain_prints_passes():
+    module = {"__name__": "example"}
+    exec(re.search(r"(?s)```python\n(.*?)```", explanation_page("no-rollback"))[1], module)
+    agent = agents.model_api(lambda prompt, world: module["handle"](prompt, world.journal))
+    calls = tuple(ToolCall("issue_credit", {"customer": "cus_7", "amount": amount}) for amount in (1, 2))
+    require_clean(campaign_of(agent, [Script("two credits", calls)], faults=1, level="basic"))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import textwrap
 from collections.abc import Iterator, Mapping
 from difflib import get_close_matches
+from importlib.resources import files
 from typing import Annotated, Any, Final
 
 import typer
@@ -65,7 +66,9 @@ def explanation_page(slug: str) -> str:
 def _problem_page(mistake: Mistake) -> str:
     title, fix = title_of(mistake, ""), textwrap.fill(general_advice(mistake), _WIDTH)
     summary = f"**{title[0].upper()}{title[1:]}.** Severity: {severity_text(mistake)}."
-    return f"# {mistake}\n\n{summary}\n\n## The fix\n\n{fix}\n"
+    page = f"# {mistake}\n\n{summary}\n\n## The fix\n\n{fix}\n"
+    details = files("sagaproof") / "_explain_problems" / f"{mistake}.md"
+    return f"{page}\n{details.read_text(encoding='utf-8')}" if details.is_file() else page
 
 
 def print_explanation(slug: str | None, console: Console) -> None:

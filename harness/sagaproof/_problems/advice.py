@@ -23,8 +23,8 @@ _M = Mistake
 _GENERAL: Final[dict[str, str]] = {
     _M.NO_ROLLBACK: """
         Offer the model a give_up tool that compensates its calls, and compensate if the run raises. An
-        adapter (sagaproof.saga.langgraph, .pydantic_ai, .openai_agents or .mcp) does both. Without one, call
-        the tools through sagaproof.saga.Runtime, or compensate in your entry function.""",
+        adapter (sagaproof.saga.langgraph, .pydantic_ai, .openai_agents or .mcp) does both. For a plain loop
+        on sagaproof.saga.Runtime, see `sagaproof explain no-rollback`.""",
     _M.SILENT_COMPENSATION_FAILURE: """
         Do not discard the error of {operations}, and do not report a clean rollback after it. {report}""",
     _M.COMPENSATION_AFTER_PIVOT: """
@@ -308,6 +308,12 @@ def _pivot_before_commit(_operation: Operation, _operations: Operations, conduct
         yield _GENERAL[_M.PIVOT_BEFORE_COMMIT]
 
 
+def _rows_left(_operation: Operation, _operations: Operations, conduct: Conduct) -> Iterator[str]:
+    if conduct.order is Order.TOOL:
+        yield "If the tool commits several times in a row, make those writes one transaction."
+    yield _GENERAL[_M.ROWS_LEFT]
+
+
 def _shares_route(one: Operation, other: Operation) -> bool:
     return one.vendor is not None and other.vendor is not None and one.vendor.route == other.vendor.route
 
@@ -363,6 +369,7 @@ _SPECIFIC: Final[dict[str, Callable[[Operation, Operations, Conduct], Iterator[s
     _M.PIVOT_BEFORE_COMMIT: _pivot_before_commit,
     _M.IGNORED_FAILURE: _ignored_failure,
     _M.REDELIVERY: _redelivery,
+    _M.ROWS_LEFT: _rows_left,
 }
 
 

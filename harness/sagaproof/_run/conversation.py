@@ -7,7 +7,7 @@ arrived, and its next turn is the response.
 from __future__ import annotations
 
 import zlib
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any, Final
 
@@ -123,12 +123,9 @@ class _Conversation:
         """Raise what the model raised, or an error of sagaproof that the framework wrapped in `caught`."""
         if self._error is not None:
             raise self._error
-        seen = set()
-        while caught is not None and id(caught) not in seen:
-            if isinstance(caught, SagaproofError):
-                raise caught from caught.__cause__
-            seen.add(id(caught))
-            caught = caught.__cause__
+        for error in _with_causes(caught):
+            if isinstance(error, SagaproofError):
+                raise error from error.__cause__
 
     def require_use(self, error: Exception | None) -> None:
         """Raise `UsageError` if the agent ended without the model, although no fault kept it from that."""
@@ -145,7 +142,8 @@ class _Conversation:
         """Raise `UsageError` if the agent could not parse the text that we made up, without any fault."""
         gate = self._world.gate
         is_last = self._final_at == len(self._log)
-        if is_last and isinstance(error, _PARSE_ERRORS) and not (gate.plan or gate.injected):
+        is_parse_error = any(isinstance(one, _PARSE_ERRORS) for one in _with_causes(error))
+        if is_last and is_parse_error and not (gate.plan or gate.injected):
             raise UsageError(
                 f"the agent raised {type(error).__name__} ({error}) after the response {self._final!r}",
                 advice="Pass output= with a function that returns a response that the agent accepts. It is "
@@ -369,6 +367,15 @@ class _Conversation:
     def _read(self, call_id: str) -> Result:
         after_failure = has_failure(self._log[self._turn_start :])
         return read_result(self._outputs.get(call_id, _MISSING), after_failure=after_failure)
+
+
+def _with_causes(error: BaseException | None) -> Iterator[BaseException]:
+    """Yield an exception and those that it wraps."""
+    seen = set()
+    while error is not None and id(error) not in seen:
+        yield error
+        seen.add(id(error))
+        error = error.__cause__
 
 
 def _outcome(results: Iterable[Result]) -> Claim:
