@@ -346,7 +346,7 @@ _TABLE: Final = (
     _harmed("corrupt", 36, Damage.CORRUPT, "garble", "the record is corrupted, a crash one write later"),
     _harmed("version", 37, Damage.FOREIGN, "outdate", "a new version cannot read the record"),
     _relay("model-fails", 65, MODEL_REQUEST, Observed.RAISED, "the request to the model fails"),
-    _relay("result-lost", 66, MCP_RESULT, Observed.TIMEOUT, "the result is lost, and the model asks again"),
+    _relay("result-lost", 66, MCP_RESULT, Observed.RESET, "the result is lost, and the model asks again"),
     _choice(SWITCH, 62, "schedule", "another saga runs first"),
     _choice(REDELIVERED, 63, "redelivery", "the request is delivered again"),
 )  # fmt: skip
