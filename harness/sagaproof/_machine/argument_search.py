@@ -75,15 +75,20 @@ class ArgumentSearch:
 
     def _related(self, tool: str, signature: Signature) -> list[MadeCall]:
         """Return calls of the tools that most likely prepare this one."""
-        ranked = []
+        ranked, unexplained = [], []
         for earlier in self.succeeded.values():
             writes = earlier.tool in self.working and self.working[earlier.tool].writes
             shared = len(set(nouns(tool)) & set(nouns(earlier.tool)))
             carried = len(_carried(tool, signature, earlier))
-            if earlier.tool != tool and (writes or carried):
+            if earlier.tool == tool:
+                continue
+            if writes or carried:
                 ranked.append((2 * carried + shared + 2 * writes, earlier))
+            if not writes and self._is_write(earlier.tool) is not False:
+                # It is no read, and shows no effect. It may change the session, as a login does.
+                unexplained.append(earlier)
         ranked.sort(key=lambda pair: -pair[0])
-        return [earlier for _, earlier in ranked[:_PREDECESSORS_MAX]]
+        return [earlier for _, earlier in ranked[:_PREDECESSORS_MAX]] + unexplained[:_PREDECESSORS_MAX]
 
     def _try(self, tool: str, signature: Signature, after: str, candidates: Iterable[Arguments]) -> None:
         """Try candidates until one works. The others leave the world as it was, so they share runs."""
