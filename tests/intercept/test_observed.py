@@ -29,6 +29,8 @@ import urllib3
 from tests.intercept.support import Shop, explored, findings, serving
 
 from sagaproof import observed, write
+from sagaproof._report.build.scenario import build
+from sagaproof._search.expected_findings import Outcome
 from sagaproof.errors import UsageError
 
 URL = "https://shop.test"
@@ -410,6 +412,19 @@ def test_credentials_in_a_request_stay_out_of_the_history():
         "card": {"client_secret": "<redacted>"},
         "amount": 5,
     }
+
+
+def test_a_key_in_a_query_stays_out_of_the_report():
+    @respx.mock
+    def test():
+        respx.post(f"{URL}/charges")
+        httpx.post(f"{URL}/charges?key=made-up-key", json={"order_key": "order-17"})
+        return "compensated"
+
+    campaign = explored(test, faults=0, systems=[observed(URL, writes=[write("POST /charges")])])
+    report = build([Outcome(campaign)]).model_dump_json()
+    assert "order-17" in report
+    assert "made-up-key" not in report
 
 
 @forms

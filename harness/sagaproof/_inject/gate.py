@@ -395,6 +395,7 @@ class Gate:
             logical.overtaken,
             world.uncommitted(saga),
             self._retriers.identify(logical, delivery, restarts, _FRAMES_TO_CALLER),
+            delivery.credentials,
         )
         if fault is None and self._adds_fault(point, called):
             fault = self._injector.fault_at(point, operation, logical, clock.elapsed)

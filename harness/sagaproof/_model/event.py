@@ -59,6 +59,9 @@ class Called(NamedTuple):
     If an attempt repeats an earlier request, `retried_by` says which library repeated it: an `sdk` by its own
     default, a `transport` or SDK that the user configured to retry, or a `framework` that ran the user's code
     again. It is empty if the user's own code did, or if that is unknown.
+
+    `credentials` names the arguments that reports redact because of their place in the request. The history
+    keeps their values, since a `key` in a query may also tell two calls apart.
     """
 
     at: float
@@ -74,6 +77,7 @@ class Called(NamedTuple):
     overtaken: bool = False
     uncommitted: tuple[str, ...] = ()
     retried_by: RetriedBy = ""
+    credentials: tuple[str, ...] = ()
 
 
 class Applied(NamedTuple):

@@ -10,6 +10,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from typing import Any, Final, Self, TypeVar
 
+from sagaproof._model.event import Called
 from sagaproof._model.finding import Finding
 from sagaproof._model.history import History
 from sagaproof._model.notice import Notice
@@ -74,6 +75,8 @@ class Redactor:
             public.update(history.operations)
             for event in (*history.events, *history.logs):
                 values |= secrets_in(to_json_value(_data_of(event)), self._names)
+            for called in history.of(Called):
+                values.update(str(called.args[name]) for name in called.credentials if name in called.args)
         self._values = [value for value in values if not any(value in name for name in public)]
 
     @classmethod

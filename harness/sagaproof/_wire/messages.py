@@ -10,6 +10,8 @@ from http import HTTPStatus
 from typing import Any, Final, NamedTuple, TypeAlias
 from urllib.parse import parse_qsl
 
+from sagaproof.saga.redaction import REDACTED, redact_text
+
 __all__ = [
     "AWS",
     "MAIL",
@@ -222,6 +224,10 @@ class Request(NamedTuple):
     def is_multipart(self) -> bool:
         """Whether the body is a multipart form."""
         return (header(self.headers, "content-type") or "").startswith("multipart/form-data")
+
+    def query_credentials(self) -> tuple[str, ...]:
+        """Return the names of the parameters that are credentials in a URL, such as `key`."""
+        return tuple(name for name in _form(self.query) if REDACTED in redact_text(f"?{name}=value"))
 
     def fields(self) -> dict[str, Any]:
         """Return the arguments in the query and the body. A body without fields is the field `body`."""

@@ -166,11 +166,11 @@ class ObservedSystem(System):
     def decode(self, request: Request, path: str) -> Delivery:
         """Translate a request into a call. A request that matches no route is a read."""
         matched = self._match(request.target.method, path)
-        fields = request.fields()
+        fields, credentials = request.fields(), request.query_credentials()
         if matched is None:
             self.called.add(READ)
             args = self.normalizer.arguments(f"{self.name}.{READ}", {"path": path, **fields}, forward=True)
-            return Delivery(READ, args, request=_Forwarded(request, fields))
+            return Delivery(READ, args, request=_Forwarded(request, fields), credentials=credentials)
         endpoint, parameters = matched
         operation = endpoint.operation
         self.called.add(operation.name)
@@ -187,7 +187,9 @@ class ObservedSystem(System):
             operation = endpoint.operation
         if endpoint.undoes:
             args[str(operation.ref)] = self._compensated(endpoint, fields)
-        return Delivery(operation.name, args, key, request=_Forwarded(request, fields))
+        return Delivery(
+            operation.name, args, key, request=_Forwarded(request, fields), credentials=credentials
+        )
 
     def _writes_back(self, endpoint: Endpoint, args: Mapping[str, Any]) -> bool:
         """Whether a call to a write that is its own undo compensates: no fault-free run makes that call."""

@@ -17,7 +17,8 @@ class Delivery(NamedTuple):
     With `target_key` it undoes or fences the call with that key, and `args` is empty. `request` is the
     original request, for a system that forwards it. `reverts` is the earlier commit, by its logical call,
     whose rows a commit restores. `has_default_retries`: the client retries, although nobody configured it to.
-    `accepted` is the number of entries in `args` if a batch has lost its others to a fault.
+    `accepted` is the number of entries in `args` if a batch has lost its others to a fault. `credentials`
+    is as in `Called`.
     """
 
     operation: str
@@ -30,6 +31,7 @@ class Delivery(NamedTuple):
     reverts: int | None = None
     has_default_retries: bool = False
     accepted: int | None = None
+    credentials: tuple[str, ...] = ()
 
 
 class Emission(NamedTuple):
