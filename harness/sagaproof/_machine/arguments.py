@@ -126,7 +126,9 @@ class Arguments:
         if schema.enum:
             preferred = [hint for hint in schema.examples if hint in schema.enum]
             return Argument(unique([*seen, *preferred, *schema.enum]), is_listed=True)
-        if schema.type == "boolean":
+        if schema.type == "boolean" or (
+            schema.type is None and not seen and name.startswith(("is_", "has_"))
+        ):
             return Argument(unique([*hints, True, False]), is_listed=True)
         if schema.type in ("array", "object"):
             built = self._structures(label, schema, depth) if depth < _DEPTH_MAX else []
@@ -151,7 +153,7 @@ class Arguments:
             elif name in _TEXTS:
                 known = [name]
             else:
-                ids = _of_type(self._known.ids(), "string", converts=False)
+                ids = _of_type(self._known.ids(), "string", converts=schema.type is None and is_id(name))
                 return Argument(unique([*ids, UNKNOWN]), is_guess=True)
         return Argument(unique([*seen, *known, UNKNOWN]))
 
@@ -179,7 +181,12 @@ def _dates(name: str, schema: ArgumentSchema) -> list[str]:
     if schema.format == "date-time" or (not schema.format and words & {"datetime", "timestamp"}):
         return [f"{date}T10:00:00Z" for date in dates]
     is_date = schema.format == "date" or "date" in words or "YYYY-MM-DD" in schema.description
-    return list(dates) if is_date else []
+    if is_date:
+        return list(dates)
+    if schema.format or ("time" not in words and "HH:MM" not in schema.description):
+        return []
+    # An argument such as `start_time` may take the time of day or the whole moment.
+    return ["10:00" if dates == _DATES else "11:00", f"{dates[0]}T10:00:00Z"]
 
 
 def _of_type(values: Iterable[Any], json_type: Any, *, converts: bool) -> list[Any]:
