@@ -2,7 +2,7 @@
 
 Chance may miss a compensation, or reach it many times without failing it. `give_up_after_each_tool` unwinds
 stacks of growing depth, `reach_compensations` gives up after each operation that still was not compensated,
-`lose_each_result` keeps the result of each write tool from the model, and `fill_matrix` gives each operation
+`fail_each_tool` fails the commits and the result of each write tool, and `fill_matrix` gives each operation
 the core faults that it has missed. `promote` goes further, and runs whole scripts under every single fault.
 """
 
@@ -15,20 +15,19 @@ from typing import Final
 
 from sagaproof._machine.arguments import ResultField
 from sagaproof._machine.live_run import LiveRun
-from sagaproof._machine.run_script import classes_by_point
+from sagaproof._machine.run_script import Trials, classes_by_point, is_shared
 from sagaproof._machine.session import Session, Violation
-from sagaproof._model.fault_table import FAULTS
+from sagaproof._model.event import AtPoint
 from sagaproof._model.history import History
-from sagaproof._model.operation import RELAYS, EffectClass
-from sagaproof._model.plan import ALL, EMPTY, Injection
-from sagaproof._model.point import Phase
+from sagaproof._model.operation import EffectClass
+from sagaproof._model.plan import EMPTY, Injection
 from sagaproof._model.script import Script, ToolCall
 
 __all__ = [
     "Promotion",
+    "fail_each_tool",
     "fill_matrix",
     "give_up_after_each_tool",
-    "lose_each_result",
     "promote",
     "reach_compensations",
 ]
@@ -120,13 +119,13 @@ def reach_compensations(session: Session) -> Iterator[Violation]:
                 yield violation
 
 
-def lose_each_result(session: Session) -> Iterator[Violation]:
-    """Complete a task with each write tool, and keep its result from the model.
+def fail_each_tool(session: Session) -> Iterator[Violation]:
+    """Complete a task with each write tool, and fail each of its commits and the delivery of its result.
 
-    All tools share the point of that fault, but whether a repetition does harm depends on the tool.
+    All tools share these operations, so a fault at one example of each would test only one tool.
     """
     trials = session.trials
-    if not trials.settings.faults or not any(Phase.MODEL in FAULTS[name].phases for name, _ in trials.kinds):
+    if not trials.settings.faults or not any(map(is_shared, trials.runner.world.state.operations.values())):
         return
     for tool in session.vocabulary.tools:
         run = session.start_run()
@@ -136,11 +135,18 @@ def lose_each_result(session: Session) -> Iterator[Violation]:
         trial = session.end_run()
         if (violation := session.count_systematic(trial)) is not None:
             yield violation
-        places = [place for place in trials.places(trial.history) if place.point.operation in RELAYS]
-        for injection in places[-1].fitting if places and has_effect else ():
+        for injection in _faults_of_last_turn(trials, trial.history) if has_effect else ():
             history = trials.run(trial.script, EMPTY.plus(injection), trial.history)
             if (violation := session.judge_promoted(history)) is not None:
                 yield violation
+
+
+def _faults_of_last_turn(trials: Trials, history: History) -> Iterator[Injection]:
+    events = history.events[history.asked_at[-1] :]
+    points = {event.point for event in events if isinstance(event, AtPoint)}
+    for place in trials.places(history):
+        if place.point in points and is_shared(history.operations[place.point.operation]):
+            yield from trials.core_faults(place)
 
 
 def fill_matrix(session: Session) -> Iterator[Violation]:
@@ -149,14 +155,8 @@ def fill_matrix(session: Session) -> Iterator[Violation]:
     for step, history in list(matrix.reached.items()):
         classes = classes_by_point(history)
         place = next((one for one in trials.places(history) if classes[one.point][:2] == step), None)
-        missing = []
-        for injection in () if place is None else place.fitting:
-            # Where a lasting fault is possible, that of each core fault is tried too.
-            is_core = (injection.fault, injection.times) in trials.core_kinds or (
-                injection.times == ALL and (injection.fault, 1) in trials.core_kinds
-            )
-            if is_core and not matrix.has_tried(step, injection):
-                missing.append(injection)
+        core = [] if place is None else trials.core_faults(place)
+        missing = [injection for injection in core if not matrix.has_tried(step, injection)]
         twin = trials.fault_free(history.script) if missing else None
         for injection in missing:
             violation = session.judge_promoted(trials.run(history.script, history.plan.plus(injection), twin))

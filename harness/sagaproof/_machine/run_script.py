@@ -16,7 +16,7 @@ from sagaproof._model.event import AtPoint
 from sagaproof._model.fault import Fault, Observed, applicable
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
-from sagaproof._model.operation import EffectClass
+from sagaproof._model.operation import RELAYS, EffectClass, Operation
 from sagaproof._model.plan import ALL, EMPTY, Injection, Plan
 from sagaproof._model.point import Phase, Point, PointClass
 from sagaproof._model.script import Script
@@ -30,7 +30,7 @@ from sagaproof._search.settings import DURATIONS, Settings
 from sagaproof._search.subject import Subject
 from sagaproof.errors import InternalError
 
-__all__ = ["Found", "Kind", "Place", "Trial", "Trials", "classes_by_point", "kind_of"]
+__all__ = ["Found", "Kind", "Place", "Trial", "Trials", "classes_by_point", "is_shared", "kind_of"]
 
 
 class Place(NamedTuple):
@@ -196,9 +196,26 @@ class Trials:
         """The simplest fault for each combination of effect, crash and duration."""
         alike: dict[Hashable, tuple[str, int]] = {}
         for name, times in self.plain_kinds:
-            fault = FAULTS[name]
-            alike.setdefault((fault.applied, fault.learnt is Observed.DEATH, times), (name, times))
+            alike.setdefault(_core_class(name, times), (name, times))
         return tuple(alike.values())
+
+    def core_faults(self, place: Place) -> list[Injection]:
+        """Return the core faults of a place, and where a lasting fault is possible, that of each too.
+
+        Commits and a model have faults of their own. Of those, the simplest of each class counts.
+        """
+        operation = self.runner.world.state.operations[place.point.operation]
+        if not is_shared(operation):
+            return [
+                one
+                for one in place.fitting
+                if (one.fault, one.times) in self.core_kinds
+                or (one.times == ALL and (one.fault, 1) in self.core_kinds)
+            ]
+        alike: dict[Hashable, Injection] = {}
+        for injection in place.fitting:
+            alike.setdefault(_core_class(injection.fault, injection.times), injection)
+        return list(alike.values())
 
     @cached_property
     def plain_kinds(self) -> tuple[tuple[str, int], ...]:
@@ -208,6 +225,15 @@ class Trials:
             fault = FAULTS[name]
             alike.setdefault((fault.applied, fault.learnt, fault.lands, fault.scope, times), (name, times))
         return tuple(alike.values())
+
+
+def _core_class(name: str, times: int) -> Hashable:
+    return (FAULTS[name].applied, FAULTS[name].learnt is Observed.DEATH, times)
+
+
+def is_shared(operation: Operation) -> bool:
+    """Return whether an operation is a commit or the way to the model, which unrelated tools share."""
+    return operation.is_commit or operation.full in RELAYS
 
 
 def _sampled(trial: Trial) -> tuple[JudgedRun, Iterable[PointClass]]:

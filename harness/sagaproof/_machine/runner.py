@@ -17,9 +17,9 @@ from hypothesis.stateful import run_state_machine_as_test
 
 from sagaproof._machine.drawing import independent_examples
 from sagaproof._machine.explore_new_scripts import (
+    fail_each_tool,
     fill_matrix,
     give_up_after_each_tool,
-    lose_each_result,
     promote,
     reach_compensations,
 )
@@ -169,7 +169,7 @@ class _Search:
                 searches.append(give_up_after_each_tool(session))
             searches.append(reach_compensations(session))
         if self._machine.call_tool is AgentRules.call_tool:
-            searches.append(lose_each_result(session))
+            searches.append(fail_each_tool(session))
         searches.append(fill_matrix(session))
         if promotes:
             searches.append(promote(session, self._promoted_max, is_enough=lambda: self._is_over))
