@@ -399,6 +399,42 @@ def test_a_tool_with_two_commits_is_told_to_use_one_transaction():
     assert "one transaction" in scenario.problems[0].fix
 
 
+def test_a_machine_fails_each_commit_of_each_tool_whatever_it_draws():
+    rooms = Rooms()
+
+    def prepare_room():
+        rooms.clean(41)
+        return rooms.book(41)
+
+    class Machine(AgentMachine):
+        agent = agents.model_api(made.chat_loop([rooms.book, prepare_room]))
+        systems = rooms.systems
+        set_up = staticmethod(rooms.set_up)
+        accept = {"no-rollback": "bookings stand alone"}  # noqa: RUF012
+
+    with pytest.raises(Found, match=r"rows-left-behind under db\.commit\.2=commit-fails"):
+        Machine.run(settings(max_examples=1, stateful_step_count=1, database=None, derandomize=True))
+
+
+@pytest.mark.parametrize(("declared", "found"), [({}, []), ({"business": ["*"]}, ["no-rollback"])])
+def test_a_stored_conversation_may_stay_after_a_failure(declared, found):
+    rooms = Rooms()
+
+    def prepare(world):
+        rooms.set_up(world)
+        rooms.execute("CREATE TABLE chat (id INTEGER PRIMARY KEY, text)")
+
+    def entry(prompt):
+        rooms.execute("INSERT INTO chat (text) VALUES (?)", prompt)
+        return made.chat_loop(rooms.tools)(prompt)
+
+    systems = [database(lambda world: world.path / "rooms.db", **declared)]
+    call = ToolCall("book", {"room_id": 41})
+    scenario = explored(agents.model_api(entry), call, prepare=prepare, systems=systems, families=["commit"])
+    assert problems(scenario) == found
+    assert any("db.chat stores" in note for note in scenario.notes) == (not found)
+
+
 def test_a_parse_error_that_the_framework_wraps_is_a_usage_error():
     def entry(prompt):
         try:

@@ -9,6 +9,7 @@ from typing import Any, NamedTuple, TypeAlias
 
 __all__ = [
     "OPAQUE",
+    "PROMPT",
     "AfterRestart",
     "Answer",
     "IfFailed",
@@ -19,6 +20,10 @@ __all__ = [
     "Wait",
     "calls_of",
 ]
+
+
+PROMPT = "Carry out the task."
+"""The message with which each conversation of an agent begins."""
 
 
 class Answer(NamedTuple):

@@ -10,7 +10,7 @@ from contextlib import suppress
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from sagaproof._model.event import Event, Responded
-from sagaproof._model.script import ToolCall
+from sagaproof._model.script import PROMPT, ToolCall
 
 __all__ = [
     "GIVE_UP",
@@ -26,8 +26,6 @@ __all__ = [
     "read_result",
     "text_of",
 ]
-
-PROMPT: Final = "Carry out the task."
 
 GIVE_UP: Final = "give_up"
 """The tool with which an agent offers to compensate."""

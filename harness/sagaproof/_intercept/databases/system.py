@@ -10,7 +10,8 @@ from sagaproof._intercept.databases.backend import Backend, RowChange
 from sagaproof._intercept.databases.declaration import DatabaseSpec, Row
 from sagaproof._model.diff import changed_fields, failure_statuses, is_gone
 from sagaproof._model.effect import Change, Record
-from sagaproof._model.operation import COMMIT, TableInfo, database_commit
+from sagaproof._model.operation import COMMIT, MODEL_REQUEST, TableInfo, database_commit
+from sagaproof._model.script import PROMPT
 from sagaproof._wire.normalize import Normalizer, masked_times
 from sagaproof._world.delivery import Delivery, Handled
 from sagaproof._world.operation import Declared
@@ -39,6 +40,7 @@ class Database(System):
         self.write_statements = 0
         """How many statements of the saga have written to business tables, even if they changed no row."""
         self.normalizer = Normalizer()
+        self._conversations: set[str] = set()
         commit = database_commit(spec.name)
         self._declared = {COMMIT: Declared(commit, dict, "", 200, {}, frozenset(), takes_if_match=False)}
 
@@ -97,14 +99,33 @@ class Database(System):
         for row in rows:
             columns = row.after or row.before or {}
             volatile = self.spec.ignored_columns(row.table, columns) | {_CANCELLED}
+            self._recognize_conversation(row, gate)
+            role = "journal" if row.table in self._conversations else self.spec.role_of(row.table)
             tables[self.name, row.table] = TableInfo(
-                self.name, row.table, ((_CANCELLED, (True,)),), volatile, self.spec.role_of(row.table)
+                self.name, row.table, ((_CANCELLED, (True,)),), volatile, role
             )
         changes = tuple(map(self._change, rows))
         args = dict.fromkeys(change.table for change in changes)
         return Delivery(
             COMMIT, {"tables": ", ".join(args)}, request=changes, reverts=self._reverted(changes, gate)
         )
+
+    def _recognize_conversation(self, row: RowChange, gate: Gate) -> None:
+        """Note a table in which an agent stores its prompt, outside any tool. It only records the attempt."""
+        is_declared = self.spec.business or self.spec.role_of(row.table) != "business"
+        if (
+            is_declared
+            or MODEL_REQUEST.full not in gate.world.operations
+            or gate.actor.calls.requested.current
+        ):
+            return
+        if PROMPT in repr(row.after):
+            self._conversations.add(row.table)
+            gate.hooks.note(
+                f"{self.name}.{row.table} stores the agent's conversation, so its rows may stay after a "
+                "failure. List it in journal= of database() to confirm that, or in business= to check it",
+                "",
+            )
 
     def _change(self, row: RowChange) -> Change:
         source = f"{self.name}.{row.table}"
