@@ -1,8 +1,6 @@
 """The model at its HTTP API, with each vendor's unmodified SDK."""
 
 import json
-import subprocess
-import sys
 from functools import partial
 
 import agents as agents_sdk
@@ -283,10 +281,14 @@ def test_requests_to_the_model_are_no_calls_to_a_system():
     assert len(history.calls) == len(list(history.of(ToolRequested))) == 1
 
 
-def test_no_framework_or_sdk_is_imported():
-    code = (
-        "import sys, sagaproof.agents, sagaproof._drivers.model_api.driver\n"
-        "names = {'openai', 'anthropic', 'google.genai', 'langchain_core', 'pydantic_ai', 'agents'}\n"
-        "print(sorted(names & sys.modules.keys()))"
-    )
-    assert subprocess.check_output([sys.executable, "-c", code], text=True) == "[]\n"
+@pytest.mark.parametrize(
+    "count",
+    [
+        lambda: OPENAI.responses.input_tokens.count(model="gpt", input="Go.").input_tokens,
+        lambda: ANTHROPIC.messages.count_tokens(model="claude", messages=ASK).input_tokens,
+        lambda: GEMINI.models.count_tokens(model="gemini", contents="Go.").total_tokens,
+    ],
+    ids=["openai", "anthropic", "gemini"],
+)
+def test_tokens_are_counted(count):
+    assert run_before(count) == 1

@@ -12,6 +12,7 @@ from sagaproof._drivers.model_api import anthropic, gemini, openai_chat, openai_
 from sagaproof._drivers.model_api.api import Api, Json, NotUnderstood, Question, Reply
 from sagaproof._drivers.model_api.embeddings import embed
 from sagaproof._drivers.model_api.results import results_in
+from sagaproof._drivers.model_api.token_counts import TOKEN_COUNTS
 from sagaproof._model.script import ToolCall
 from sagaproof._sandbox.call_sites import caller_site
 from sagaproof._wire import messages as wire
@@ -27,7 +28,9 @@ _APIS: Final = {
 }
 """The APIs by the end of their paths. Any host will do, since gateways and local servers offer them too."""
 
-_EMBEDDINGS: Final = "/embeddings"
+_OTHER_ROUTES: Final = {"/embeddings": embed, **TOKEN_COUNTS}
+"""The routes whose requests are no part of a conversation."""
+
 _VENDOR_HOST: Final = re.compile(
     r"api\.(openai|anthropic)\.com|.*\.openai\.azure\.com|(generativelanguage|.*aiplatform)\.googleapis\.com"
 )
@@ -74,7 +77,7 @@ class ModelServer:
 
     def takes(self, target: wire.Target) -> bool:
         """Return whether a request may be for a model."""
-        has_path = target.method == "POST" and target.path.endswith((*_APIS, _EMBEDDINGS))
+        has_path = target.method == "POST" and target.path.endswith((*_APIS, *_OTHER_ROUTES))
         return has_path or bool(_VENDOR_HOST.fullmatch(target.host))
 
     def handle(self, request: wire.Request) -> wire.Response | None:
@@ -87,9 +90,10 @@ class ModelServer:
         try:
             if api is not None:
                 return self._converse(api, request, body)
-            if request.target.path.endswith(_EMBEDDINGS):
-                with _reading():
-                    return embed(body)
+            for path, respond in _OTHER_ROUTES.items():
+                if request.target.path.endswith(path):
+                    with _reading():
+                        return respond(body)
         except NotUnderstood as reason:
             return self.refuse(request, str(reason))
         return None
