@@ -7,7 +7,6 @@ arguments are searched for with which the write tools have an effect.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from contextlib import suppress
 from difflib import get_close_matches
 from typing import Any, Final
 
@@ -28,6 +27,7 @@ from sagaproof._model.event import Wrote
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.script import Script
+from sagaproof._run.stale_conversation import StaleConversation
 from sagaproof.errors import UsageError, suggest
 
 __all__ = ["discover"]
@@ -48,7 +48,12 @@ def discover(
 
     Raises `UsageError` if no tool can be called, or if a name is wrong.
     """
-    return _Discovery(trials, tools, tuple(irreversible), scripts).vocabulary()
+    names = tuple(irreversible)
+    try:
+        return _Discovery(trials, tools, names, scripts).vocabulary()
+    except StaleConversation:
+        trials.runner.use_new_conversation_ids()
+        return _Discovery(trials, tools, names, scripts).vocabulary()
 
 
 class _Discovery:
@@ -188,17 +193,23 @@ class _Discovery:
         if not self._plays_model or not calls:
             return
         made = min(calls, key=lambda call: bool(self._is_write(call.tool)))
-        with self._prober.run() as run:
-            has_completed = False
+        turns: int | None = None
+        try:
+            with self._prober.run() as run:
+                try:
+                    while run.can_call(made.tool) and run.turns < _TURNS_PROBED:
+                        self._prober.call(run, made.tool, made.args)
+                finally:
+                    turns = None if run.is_running else run.turns - 1
+                if turns is not None:
+                    turns += run.finish().claim is Claim.COMPLETED
+        except UsageError as error:
             # An agent that returns in the middle of the conversation may have no known outcome.
-            with suppress(UsageError):
-                while run.can_call(made.tool) and run.turns < _TURNS_PROBED:
-                    self._prober.call(run, made.tool, made.args)
-                if not run.is_running:
-                    has_completed = run.finish().claim is Claim.COMPLETED
-            if not run.is_running:
-                has_give_up = any(GIVE_UP in offer for offer in self._routes.offers)
-                self._routes.turns_max = max(1, run.turns - (not has_completed) - has_give_up)
+            if turns is None or isinstance(error, StaleConversation):
+                raise
+        if turns is not None:
+            has_give_up = any(GIVE_UP in offer for offer in self._routes.offers)
+            self._routes.turns_max = max(1, turns - has_give_up)
 
     # The tools
 

@@ -13,7 +13,7 @@ from sagaproof._intercept.databases.session import Databases
 from sagaproof._intercept.dispatcher import Dispatcher
 from sagaproof._intercept.network_guard import Leak, LeakGuard
 from sagaproof._intercept.world_handle import WorldHandle
-from sagaproof._model.event import Logged
+from sagaproof._model.event import Logged, ToolRequested
 from sagaproof._model.notice import Notice, note
 from sagaproof._model.operation import Operation
 from sagaproof._model.plan import Plan
@@ -116,7 +116,10 @@ class Environment:
         self._observer = observer
         self._leaks = LeakGuard(allow_hosts=allow_hosts, sites=dispatcher.passed, faked=dispatcher.faked)
         self._time = VirtualTime(seconds_max=limits.virtual_s_max)
-        self._randomness = Randomness()
+        self.has_new_conversation_ids = False
+        """Whether the ids that an agent draws before its first tool call differ from run to run."""
+        self._process_start = 0
+        self._randomness = Randomness(self._may_draw_conversation_id)
         self._watchdog = Watchdog(limits.real_s_max)
         self._threads = ThreadsOfRun()
         self._stack = ExitStack()
@@ -187,6 +190,12 @@ class Environment:
         """Return whether the calling thread works for the saga of a run, and not for its set-up."""
         return run_of_thread() is not None and not self._is_preparing_agent
 
+    def _may_draw_conversation_id(self) -> bool:
+        if not self.has_new_conversation_ids or not self.is_in_saga():
+            return False
+        events = self.world.state.log[self._process_start :]
+        return not any(isinstance(event, ToolRequested) for event in events)
+
     @contextmanager
     def other_randomness(self) -> Iterator[None]:
         """Give the runs inside other random values than usual."""
@@ -211,6 +220,7 @@ class Environment:
         """Start a process of the saga. `anew` is false for a restart."""
         self.quiet.begin()
         self._threads.begin()
+        self._process_start = 0 if anew else len(self.world.state.log)
         self._randomness.begin(anew=anew)
         if self._random_state_at_crash is not None and not anew:
             self._randomness.restore(self._random_state_at_crash)

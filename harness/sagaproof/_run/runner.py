@@ -27,6 +27,7 @@ from sagaproof._run.effective_script import FaultFreeRuns
 from sagaproof._run.environment import Environment, Limits, Notes, Observer
 from sagaproof._run.invariants import Invariant, check_system_invariants, check_user_invariants
 from sagaproof._run.late_errors import report_late_errors
+from sagaproof._run.stale_conversation import StaleConversation, require_same_requests
 from sagaproof._run.supervisor import Supervisor
 from sagaproof._run.unintercepted_writes import Bypasses
 from sagaproof._wire.vendor import NotModelled
@@ -77,6 +78,8 @@ class Runner:
         self._host = host
         self._sampled: set[str] = set()
         self._probed: set[str] = set()
+        self._repeatable_tools: set[str] = set()
+        """The tools whose requests are known not to contain a new conversation id."""
         self._serial: dict[str, tuple[History, ...]] = {}
         """The serial runs of each script that calls `world.together`. They are made when first needed."""
         self._skew_s = 0.0
@@ -207,6 +210,24 @@ class Runner:
 
         Raises `NotInjected` if the run never reaches the point of a planned fault. Errors name the plan.
         """
+        try:
+            history = self._run(script, plan, twin)
+        except StaleConversation:
+            self.use_new_conversation_ids()
+            history = self._run(script, plan, twin)
+        if self._env.has_new_conversation_ids and not plan:
+            tools = {call.tool for call in script.every_call()}
+            if not tools <= self._repeatable_tools:
+                require_same_requests(history, self._run(script, plan, twin))
+                self._repeatable_tools |= tools
+        return history
+
+    def use_new_conversation_ids(self) -> None:
+        """Stop seeding the ids that an agent draws before its first tool call, after `StaleConversation`."""
+        self._env.has_new_conversation_ids = True
+        self._sampled.clear()  # the error may have interrupted a sample
+
+    def _run(self, script: Script, plan: Plan, twin: History | None) -> History:
         run_once = self._run_alone if self._host is None else partial(self._run_in_test, self._host)
         tasks = self._env.background_tasks
         try:

@@ -27,10 +27,11 @@ _GENERATORS: Final = frozenset({__name__, "random", "secrets", "uuid"})
 class Randomness:
     """Installed for a campaign. `begin` restarts the same sequence, and `pause` ends it.
 
-    On exit, the state of `random` is restored.
+    While `is_exempt` returns true, `os.urandom` is the real one. On exit, the state of `random` is restored.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, is_exempt: Callable[[], bool] = lambda: False) -> None:
+        self._is_exempt = is_exempt
         self._urandom: Callable[[int], bytes] = os.urandom
         self._state: Any = None
         self._sources: dict[str, random.Random] = {}
@@ -90,7 +91,7 @@ class Randomness:
             self._running = was_running
 
     def _bytes(self, size: int, /) -> bytes:
-        if not self._running:
+        if not self._running or self._is_exempt():
             return self._urandom(size)
         return self._source(_drawing_library()).randbytes(size)
 

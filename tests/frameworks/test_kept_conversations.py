@@ -1,0 +1,51 @@
+"""An agent whose store outlives a run starts a new conversation in each, as it does in production."""
+
+from uuid import uuid4
+
+import httpx
+import pytest
+from langchain.agents import create_agent
+from langchain_core.runnables import RunnableConfig
+from langchain_openai import ChatOpenAI
+from langgraph.checkpoint.memory import InMemorySaver
+from tests.frameworks.test_discovery import add_rows, machine_of, result_of
+
+from sagaproof import Script, ToolCall, agents
+from sagaproof.errors import UsageError
+
+
+def machine_with(thread_id, key=lambda _thread: str(uuid4()), **body):
+    def credit(config: RunnableConfig) -> str:
+        """Issue a credit."""
+        headers = {"Idempotency-Key": key(config["configurable"]["thread_id"])}
+        credit = {"customer": "cus_7", "amount": 100}
+        return httpx.post("https://billing.test/credits", json=credit, headers=headers).text
+
+    graph = create_agent(ChatOpenAI(model="gpt", api_key="made-up"), [credit], checkpointer=InMemorySaver())
+
+    def entry(prompt):
+        graph.invoke({"messages": prompt}, {"configurable": {"thread_id": str(thread_id())}})
+
+    return machine_of(agents.model_api(entry), set_up=staticmethod(add_rows), **body)
+
+
+def test_random_thread_id_starts_a_new_conversation_and_tools_keep_their_seed():
+    count = result_of(machine_with(uuid4))["write_tools"]["credit"]
+    assert count["effects"] == count["calls"] > 0
+
+
+def test_problem_replays_again_and_again():
+    machine = machine_with(uuid4, accept={})
+    for _ in range(2):
+        with pytest.raises(AssertionError, match="no-rollback"):
+            machine.replay(Script("gives up", (ToolCall("credit", {}, "c1"),), give_up_after=1))
+
+
+def test_fixed_thread_id_is_explained():
+    with pytest.raises(UsageError, match=r"already has a result.*new id from uuid4"):
+        result_of(machine_with(lambda: "always"))
+
+
+def test_thread_id_in_a_request_is_explained():
+    with pytest.raises(UsageError, match=r"billing\.issue_credit differs between runs"):
+        result_of(machine_with(uuid4, key=str))
