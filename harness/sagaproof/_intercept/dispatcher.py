@@ -40,6 +40,10 @@ _NOTES_MAX: Final = 100
 _MOCK_GAP: Final = "calls to mocks"
 
 
+class UndeclaredWrites(UsageError):
+    """A run made writes that no declaration covers."""
+
+
 class _Call(NamedTuple):
     """A request that has been decoded."""
 
@@ -132,7 +136,9 @@ class Dispatcher:
             self._is_observing = self._is_strict = False
         if self._undeclared:
             lines = "".join(f"\n  {what}\n    {advice}" for advice, what in self._undeclared.items())
-            raise UsageError("the saga made writes that are not declared", advice=f"Declare them:{lines}")
+            raise UndeclaredWrites(
+                "the saga made writes that are not declared", advice=f"Declare them:{lines}"
+            )
         for system in self.observed:
             if system.errors:
                 raise system.errors[0]
