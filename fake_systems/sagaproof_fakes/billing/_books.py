@@ -25,7 +25,9 @@ class Books(Records):
 
     customers = Table(gone={"status": ("deleted",)}, volatile=STAMPS)
     invoices = Table(gone={"status": ("void", "deleted")}, volatile=STAMPS)
-    payments = Table(gone={"status": ("void", "refunded", "unconfirmed")}, volatile=(*STAMPS, "captures"))
+    payments = Table(
+        gone={"status": ("void", "refunded", "unconfirmed")}, volatile=(*STAMPS, "captures", "canceled_at")
+    )
     items = Table(gone={"status": ("billed", "deleted")}, volatile=STAMPS)
     refunds = Table(gone={"kind": ("refund",)}, volatile=STAMPS)
     batches = Table(gone={"status": ("reversed",)}, volatile=STAMPS)

@@ -25,7 +25,6 @@ _LABELS: Final = (
     "custom_fields",
     "payment_settings",
 )
-_DAY_S: Final = 86400
 
 
 class Invoices(Payments):
@@ -58,9 +57,8 @@ class Invoices(Payments):
         """Create a draft. It has the customer's pending items only if they are included."""
         fake = self.fake
         owner = self.row(fake.customers, "customer", customer, 400)
-        if days_until_due is not None:
-            due_date = int(fake.clock.now()) + days_until_due * _DAY_S
-        if collection_method != ("charge_automatically" if due_date is None else "send_invoice"):
+        is_due = due_date is not None or days_until_due is not None
+        if collection_method != ("send_invoice" if is_due else "charge_automatically"):
             raise invalid("An invoice has a due date exactly if its collection_method is send_invoice.")
         if pending_invoice_items_behavior not in {"exclude", "include"}:
             raise invalid(f"Invalid pending_invoice_items_behavior: {pending_invoice_items_behavior}")
@@ -79,6 +77,7 @@ class Invoices(Payments):
             "reference": None,
             "collection_method": collection_method,
             "due_date": due_date,
+            "days_until_due": days_until_due,  # a date from the clock would differ after a retry
             "auto_advance": auto_advance,
         }
         fake._insert(fake.invoices, row)

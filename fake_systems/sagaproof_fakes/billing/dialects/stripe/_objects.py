@@ -48,6 +48,7 @@ _CARD: Final = {
     "last4": "4242",
 }
 _CARDS_CREATED: Final = 1_767_225_600
+_DAY_S: Final = 86_400
 _SIGNS: Final = {"credit": -1, "reversal": 1, "debit": 1}
 
 
@@ -254,6 +255,7 @@ class Objects:
         paid, credited, credited_after = self.amounts(row)
         customer, created = self._fake.customers[row["customer"]], seconds(row["created_at"])
         times = ("finalized_at", "marked_uncollectible_at", "paid_at", "voided_at")
+        days = row.get("days_until_due")
         return _object(
             "invoice",
             row,
@@ -264,6 +266,7 @@ class Objects:
             amount_shipping=0,
             attempt_count=int(bool(paid)),
             attempted=bool(paid),
+            due_date=row.get("due_date") if days is None else created + days * _DAY_S,
             auto_advance=row.get("auto_advance", False),
             automatic_tax={"enabled": False, "liability": None, "status": None},
             billing_reason="manual",
