@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any, ClassVar, Final
 from unittest import SkipTest
 
-from hypothesis import settings
+from hypothesis import Verbosity, settings
 
 from sagaproof._api.ineffective import require_matches
 from sagaproof._api.machine_declaration import exploration_of_machine, unused_attributes
@@ -218,8 +218,17 @@ class AgentMachine(AgentRules):
         """Run the machine and return its statistics. Findings are raised as Hypothesis raises failures.
 
         Args:
-            how: The Hypothesis settings. By default those of the active profile.
+            how: The Hypothesis settings. By default those of the active profile. With `Verbosity.verbose`,
+                each problem is reported in full, with its regression test.
         """
+        __tracebackhide__ = True
+        return cls._run_search(
+            how, brief=(how or usual()).verbosity not in (Verbosity.verbose, Verbosity.debug)
+        )
+
+    @classmethod
+    def _run_search(cls, how: settings | None, *, brief: bool) -> MachineResult:
+        __tracebackhide__ = True
         with cls._new_session() as session:
             how = at_leisure(how or usual())
             result = MachineResult(session.trials.subject.name, cls, session, {})
@@ -227,7 +236,7 @@ class AgentMachine(AgentRules):
             token = _SESSION.set(session)
             try:
                 found = failures_of(cls, session, how, cls._promoted_max())
-                reports = {failure: _reported(failure, result) for failure in found}
+                reports = {failure: _reported(failure, result, brief=brief) for failure in found}
             finally:
                 _SESSION.reset(token)
                 session.trials.conclude(session.found, {kind.problem for kind in session.omitted})
@@ -304,7 +313,7 @@ class AgentMachine(AgentRules):
         return subject, machine_settings(project, exploration), world
 
 
-def _reported(failure: Exception, result: MachineResult) -> Exception:
+def _reported(failure: Exception, result: MachineResult, *, brief: bool = False) -> Exception:
     """Replace a violation with the report of its problem. Other failures keep the notes of Hypothesis."""
     if not isinstance(failure, Violation):
         return failure
@@ -319,7 +328,7 @@ def _reported(failure: Exception, result: MachineResult) -> Exception:
         )
         return failure
     result.programs[kind] = regression_test(result.machine, trials, trial, kind)
-    return kind.error(failure_report(trials, trial, kind, result.programs[kind]))
+    return kind.error(failure_report(trials, trial, kind, result.programs[kind], brief=brief))
 
 
 def _has_operations(plan: Plan, trial: Trial) -> bool:
@@ -331,7 +340,7 @@ def _case(machine: type[AgentMachine]) -> type[unittest.TestCase]:
 
     def runTest(self: Any) -> None:  # noqa: N802  # the name that unittest looks for
         """Run the machine."""
-        machine.run(self.settings)
+        machine._run_search(self.settings, brief=False)  # noqa: SLF001  # the plugin shortens the report
 
     runTest.is_hypothesis_test = True  # type: ignore[attr-defined]  # read by Hypothesis's pytest plugin
     body = {

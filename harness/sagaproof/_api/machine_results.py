@@ -10,6 +10,7 @@ from typing import Any, Final
 from sagaproof._machine.codegen import as_test, test_name
 from sagaproof._machine.run_script import Kind, Trial, Trials
 from sagaproof._machine.session import Session, Violation
+from sagaproof._machine.untested_tools import why_no_effect
 from sagaproof._model.history import History
 from sagaproof._model.notice import incomplete
 from sagaproof._model.script import Answer, OtherWrite, Script, ToolCall
@@ -17,7 +18,7 @@ from sagaproof._printable import printable
 from sagaproof._report.build.scenario import build_scenario
 from sagaproof._report.formatting import to_json_value
 from sagaproof._report.redactor import Redactor
-from sagaproof._report.text.card import problem_card
+from sagaproof._report.text.card import brief_card, problem_card
 from sagaproof._search.campaign import Campaign, RegressionTest
 from sagaproof._search.collector import Collector
 from sagaproof._search.expected_findings import Outcome
@@ -25,6 +26,10 @@ from sagaproof.errors import SagaproofError
 from sagaproof.saga.redaction import redact_text
 
 __all__ = ["RESULTS", "MachineResult", "VacuousMachine", "failure_report", "regression_test"]
+
+_HOW_TO_KEEP: Final = (
+    "   keep    pytest --saga-keep=FILE writes a regression test; Verbosity.verbose prints it"
+)
 
 
 class VacuousMachine(AssertionError):
@@ -42,19 +47,18 @@ class MachineResult:
 
     def require_not_vacuous(self) -> None:
         """Raise `VacuousMachine` if no call took effect or no fault was injected."""
+        __tracebackhide__ = True
         tables = self.session.tables
         why = "; ".join(dict.fromkeys(self._blocked_rules().values()))
         raised = self.session.vocabulary.raised
         if raised:
             why = f"Without any call it raises {self._redacted(raised)}. {why}"
         why += "".join(f"\n{self._redacted(gap.text)}" for gap in self.session.trials.runner.unchecked())
-        if not tables.calls:
-            raise VacuousMachine(
-                f"{self.name}: no call was intercepted in {tables.examples} examples, so nothing was "
-                f"tested. If the tools call your own services, set systems = [observed(...)]. {why}"
-            )
         if not tables.effects:
-            raise VacuousMachine(f"{self.name}: no call took effect, so nothing was tested. {why}")
+            what = "took effect" if tables.calls else "was intercepted"
+            headline = f"{self.name}: no call {what} in {tables.examples} examples, so nothing was tested."
+            reason = why_no_effect(self.session.vocabulary, tables)
+            raise VacuousMachine(" ".join(filter(None, (headline, reason, why))))
         if not tables.steps and self.session.trials.settings.faults:
             raise VacuousMachine(f"{self.name}: no fault was injected, so nothing was tested")
 
@@ -148,8 +152,8 @@ def _named(program: str) -> RegressionTest:
     return RegressionTest(re.findall(r"^def (\w+)\(", program, re.MULTILINE)[-1], program)
 
 
-def failure_report(trials: Trials, trial: Trial, kind: Kind, program: str) -> str:
-    """Return the card of a trial's problem, which ends with the regression test `program`."""
+def failure_report(trials: Trials, trial: Trial, kind: Kind, program: str, *, brief: bool = False) -> str:
+    """Return the card of a trial's problem. Unless `brief`, it ends with the regression test `program`."""
     campaign = trials.campaign_of(trial)
     assert campaign.sample is not None
     campaign.sample.tests = dict.fromkeys(campaign.sample.shrunk, _named(program))
@@ -157,7 +161,8 @@ def failure_report(trials: Trials, trial: Trial, kind: Kind, program: str) -> st
     problem = next((one for one in problems if one.id == kind.problem), problems[0])
     headline = f"{problem.id} under {trial.plan or 'no fault'}; violated: {', '.join(trial.violated)}"
     headline += f" (level {trials.settings.level})"
-    return printable("\n".join([headline, "", *problem_card(problem), ""]))
+    card = [*brief_card(problem), _HOW_TO_KEEP] if brief else problem_card(problem)
+    return printable("\n".join([headline, "", *card, ""]))
 
 
 def regression_test(machine: type, trials: Trials, trial: Trial, kind: Kind) -> str:

@@ -108,6 +108,7 @@ class _Discovery:
             routes=self._routes,
             working={name: calls for name, calls in self._search.working.items() if name not in errors},
             write_tools={name: why for name in signatures if (why := self._why_write(name))},
+            opaque_tools=tuple(filter(self._is_opaque, signatures)),
             excluded={
                 name: str(errors.get(name, "no request to the model offered it"))
                 for name in self._names()
@@ -253,6 +254,10 @@ class _Discovery:
             return True
         says = (is_declared_write(self._declared.get(tool)), is_named_write(tool))
         return False if False in says else None
+
+    def _is_opaque(self, tool: str) -> bool:
+        is_explained = tool in {*self._prober.callers, *self._routes.handoffs, *self._deferred}
+        return tool in self._search.succeeded and not is_explained and self._is_write(tool) is None
 
     def _why_write(self, tool: str) -> str:
         """Return the reason to expect an effect while a tool runs, or an empty string."""

@@ -8,6 +8,7 @@ from itertools import pairwise
 from typing import Any, Final, NamedTuple
 
 from sagaproof._intercept.databases.system import Database
+from sagaproof._intercept.dispatcher import UndeclaredWrites
 from sagaproof._machine.live_run import LiveRun, MadeCall
 from sagaproof._machine.routes import Handoff, Routes
 from sagaproof._machine.run_script import Trials
@@ -34,12 +35,14 @@ class Prober:
     Attributes:
         routes: The offers to the model, and the ways between them.
         writers: The tools that sent a write, even one that changed nothing.
+        callers: The tools that made any call or sent any statement.
         errors: The tools that reach for a host or a route that the test lacks, with that error.
     """
 
     def __init__(self, trials: Trials) -> None:
         self.routes = Routes()
         self.writers: set[str] = set()
+        self.callers: set[str] = set()
         self.errors: dict[str, UsageError] = {}
         self._trials = trials
         self._calls = 0
@@ -62,7 +65,7 @@ class Prober:
         try:
             yield run
             self.finish(run)
-        except (LeakError, NotModelled) as error:
+        except (LeakError, NotModelled, UndeclaredWrites) as error:
             if not self._last_tool:
                 raise
             self.errors[self._last_tool] = error
@@ -85,16 +88,22 @@ class Prober:
             return Probed()
         self._calls += 1
         self._last_tool = tool
-        call, statements = run.draft.new_call(tool, args), self._write_statements()
+        call = run.draft.new_call(tool, args)
+        statements, writes = self._statements(), self._write_statements()
         run.take_turn(call)
         if self._trials.runner.has_leaked:
             run.finish()  # raises, before a later call could be blamed
         activity = run.activity.get(call.call_id, Activity())
-        if activity.tried_write or self._write_statements() > statements:
+        if activity.tried_write or self._write_statements() > writes:
             self.writers.add(tool)
+        if activity.has_call or self._statements() > statements:
+            self.callers.add(tool)
         if run.is_running and len(run.offers) > 1 and tool in run.offers[-2]:
             self.routes.add(run.offers[-2], run.offers[-1], Handoff(tool, args))
         return Probed(next((made for made in run.made() if made.call_id == call.call_id), None), activity)
+
+    def _statements(self) -> int:
+        return sum(database.statements for database in self.databases)
 
     def _write_statements(self) -> int:
         return sum(database.write_statements for database in self.databases)

@@ -16,9 +16,9 @@ from sagaproof._model.point import Phase
 __all__ = ["Matrix", "Tables", "ToolCount"]
 
 
-def _reason(told: ToolReturned) -> str:
+def _reason(error: str) -> str:
     """Return an error as one line. Frameworks put the arguments first and the cause last."""
-    text = " ".join(told.text.split())
+    text = " ".join(error.split())
     return text if len(text) <= 300 else f"{text[:100]} ... {text[-195:]}"
 
 
@@ -95,6 +95,7 @@ class Tables:
     rules: dict[str, RuleCount] = field(default_factory=dict)
     steps: dict[str, StepCount] = field(default_factory=dict)
     tools_ok: set[str] = field(default_factory=set)
+    tools_with_call: set[str] = field(default_factory=set)
     tools_with_effect: set[str] = field(default_factory=set)
     write_tools: dict[str, ToolCount] = field(default_factory=dict)
     tool_errors: dict[str, str] = field(default_factory=dict)
@@ -119,8 +120,12 @@ class Tables:
                 if event.outcome == "ok":
                     self.tools_ok.add(asked[event.step].tool)
                 elif not trial.plan:
-                    self.tool_errors.setdefault(asked[event.step].tool, _reason(event))
+                    self.tool_errors.setdefault(asked[event.step].tool, _reason(event.text))
                 self._answer(rules_of.get(asked[event.step].call_id, ""), asked[event.step], event)
+                del asked[event.step]
+        if len(asked) == 1 and not trial.plan and history.ending.errors:
+            (request,), error = asked.values(), history.ending.errors[0]
+            self.tool_errors.setdefault(request.tool, _reason(f"{error.type}: {error.text}"))
         self._faults(trial)
         self._effects(history)
 
@@ -131,6 +136,8 @@ class Tables:
             if len(requests) > 1:  # the effects of parallel calls cannot be told apart
                 continue
             tool = requests[0].tool
+            if activity.has_call:
+                self.tools_with_call.add(tool)
             if activity.has_effect:
                 self.tools_with_effect.add(tool)
             if end < first_fault and not requests[0].after_end:
@@ -153,7 +160,7 @@ class Tables:
         else:
             count.failed += 1
         if told.outcome != "ok":
-            self.why_not.setdefault(rule, Counter())[f"{asked.tool}: {_reason(told)}"] += 1
+            self.why_not.setdefault(rule, Counter())[f"{asked.tool}: {_reason(told.text)}"] += 1
 
     def _faults(self, trial: Trial) -> None:
         classes = classes_by_point(trial.history)
@@ -196,3 +203,6 @@ def _turns(history: History) -> Iterator[tuple[list[ToolRequested], int, Activit
             if not waiting:
                 events, is_ok = history.events[start:at], event.outcome == "ok"
                 yield requests, at, activity_in(events, history.operations, history.tables, succeeded=is_ok)
+    if waiting:  # the agent has let the exception of a tool end the run
+        activity = activity_in(history.events[start:], history.operations, history.tables, succeeded=False)
+        yield requests, len(history.events) - 1, activity

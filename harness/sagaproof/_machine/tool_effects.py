@@ -3,23 +3,37 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from sagaproof._model.event import Applied, Called, Event
 from sagaproof._model.operation import EffectClass, Operation, TableInfo
 from sagaproof._model.point import Phase
 from sagaproof._wire.messages import Effect
-from sagaproof._wire.verbs import effect_of
+from sagaproof._wire.verbs import effect_of, words_of
 
 __all__ = ["Activity", "activity_in", "is_declared_write", "is_named_write"]
 
+# These count only as the first word of a name, because many of them are nouns too.
+_WRITING_VERBS: Final = frozenset(
+    """
+    apply approve buy change clear complete escalate issue place purchase rebook record redeem reject
+    reschedule reset schedule withdraw
+    """.split()  # noqa: SIM905
+)
+_READING_VERBS: Final = frozenset(
+    """
+    calculate calculator compare compute display estimate explain look ping show summarize think view
+    """.split()  # noqa: SIM905
+)
+
 
 class Activity(NamedTuple):
-    """The activity of a tool: whether it sent a write, changed anything, and deleted a row."""
+    """The activity of a tool: whether it sent a write, changed anything, deleted a row, made any call."""
 
     tried_write: bool = False
     has_effect: bool = False
     deletes: bool = False
+    has_call: bool = False
 
 
 def activity_in(
@@ -33,11 +47,12 @@ def activity_in(
 
     Rows of a journal are bookkeeping. So are the compensations and escalations that follow a failure.
     """
-    tried_write = has_effect = deletes = False
+    tried_write = has_effect = deletes = has_call = False
     for event in events:
         if isinstance(event, Called):
             operation = operations[event.point.operation]
             is_step = event.phase is Phase.FORWARD and not (operation.escalates or operation.is_commit)
+            has_call |= event.phase is Phase.FORWARD
             tried_write |= operation.writes and is_step
         elif isinstance(event, Applied):
             effect, operation = event.effect, operations[event.effect.full]
@@ -49,7 +64,7 @@ def activity_in(
                 counts = succeeded or (effect.undoes is None and not operation.escalates)
             has_effect |= counts
             deletes |= counts and any(row.after is None for row in changes)
-    return Activity(tried_write or has_effect, has_effect, deletes)
+    return Activity(tried_write or has_effect, has_effect, deletes, has_call)
 
 
 def is_declared_write(tool: Any) -> bool | None:
@@ -63,5 +78,9 @@ def is_declared_write(tool: Any) -> bool | None:
 
 def is_named_write(name: str) -> bool | None:
     """Return whether the verb in a tool's name is that of a write. None if it has no known verb."""
-    effect = effect_of(name)
-    return None if effect is Effect.UNKNOWN else effect is Effect.WRITE
+    effect, first = effect_of(name), next(iter(words_of(name)), "")
+    if first in _READING_VERBS:
+        return False
+    if effect is Effect.UNKNOWN:
+        return first in _WRITING_VERBS or None
+    return effect is Effect.WRITE

@@ -3,12 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any
+from typing import Any, Final
 
 from sagaproof._machine.statistics import Tables
 from sagaproof._machine.vocabulary import Vocabulary
 
-__all__ = ["untested_tools"]
+__all__ = ["untested_tools", "why_no_effect"]
+
+_DECLARE: Final = (
+    "Add what they write to in `systems`: observed(URL, writes=[...]) for a service, database(...) for a "
+    'database, or observed(store, writes=[write("method")]) for an object that keeps its state in memory or '
+    "in files"
+)
 
 
 def untested_tools(vocabulary: Vocabulary, tables: Tables, declared: Iterable[Any]) -> dict[str, str]:
@@ -19,7 +25,25 @@ def untested_tools(vocabulary: Vocabulary, tables: Tables, declared: Iterable[An
     return {name: text for name in dict.fromkeys(names) if (text := _gap(name, vocabulary, tables))}
 
 
-def _gap(tool: str, vocabulary: Vocabulary, tables: Tables) -> str:
+def why_no_effect(vocabulary: Vocabulary, tables: Tables) -> str:
+    """Return the reason and the remedy for a machine in which no call had an effect."""
+    suspects = dict.fromkeys([*tables.write_tools, *vocabulary.opaque_tools])
+    if unseen := [tool for tool in suspects if tool in tables.tools_ok - tables.tools_with_call]:
+        return (
+            f"These tools succeeded without a write that sagaproof can see: {', '.join(unseen)}. {_DECLARE}."
+        )
+    if suspects or vocabulary.excluded or not tables.tools_ok.issuperset(vocabulary.tools):
+        return "" if tables.calls else "If the tools call your own services, set systems = [observed(...)]."
+    remedy = "List a tool that writes in `tools`" if vocabulary.is_restricted else "It needs no machine"
+    return f"The agent's tools only read, by their calls, names or annotations. {remedy}."
+
+
+def _gap(tool: str, vocabulary: Vocabulary, tables: Tables) -> str:  # noqa: PLR0911  # one for each reason
+    if tool in vocabulary.opaque_tools and tool not in tables.tools_with_call:
+        return (
+            "made no call that sagaproof can see, and its name does not say whether it writes. If it does, "
+            "add what it writes to in `systems`; otherwise list the other tools in `tools`"
+        )
     if tool in tables.tools_with_effect:
         is_tested = tool in tables.tools_ok or tool not in tables.tool_errors
     else:

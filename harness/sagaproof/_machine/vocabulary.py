@@ -33,6 +33,7 @@ class Vocabulary:
         routes: The handoffs between the tools of a model.
         working: The calls that worked in probe runs.
         write_tools: The tools that are expected to have an effect, each with the reason.
+        opaque_tools: The tools that may write, but made no call that could show it.
         excluded: The tools that the rules cannot call, each with the reason.
         is_restricted: Whether the user has listed the tools to call.
     """
@@ -46,5 +47,6 @@ class Vocabulary:
     routes: Routes
     working: Mapping[str, WorkingCalls]
     write_tools: Mapping[str, str]
+    opaque_tools: tuple[str, ...]
     excluded: Mapping[str, str]
     is_restricted: bool

@@ -125,6 +125,8 @@ class Environment:
         self._stack = ExitStack()
         self._hangs = 0
         self._notes: dict[str, Notice] = {}
+        self._passed_writes: dict[str, set[str]] = {}
+        """The notes about writes to each undeclared host."""
         self._random_state_at_crash: object = None
         self._is_setting_up = self._is_preparing_agent = False
         dispatcher.adopt_thread = self.adopt_thread
@@ -284,6 +286,9 @@ class Environment:
 
     def forget_leaks(self) -> None:
         """Let further runs take place after `raise_leak` has raised."""
+        for leak in self._leaks.leaks:  # the request was blocked, so it is no unchecked traffic
+            for text in self._passed_writes.pop(leak.host, ()):
+                del self._notes[text]
         self._leaks.leaks.clear()
 
     def raise_leak(self) -> None:
@@ -361,11 +366,12 @@ class Environment:
     def _note_passed_write(self, host: str, site: str) -> None:
         if self.is_in_saga():
             where = f" at {site}" if site else ""
-            self.note(
+            text = (
                 f"the saga writes to {host}{where}. These requests get no faults and their effects are "
-                "not checked. Declare the service with observed(...)",
-                traffic_gap(host),
+                "not checked. Declare the service with observed(...)"
             )
+            self.note(text, traffic_gap(host))
+            self._passed_writes.setdefault(host, set()).add(text)
 
     def _note_passed_mail(self, site: str) -> None:
         if self.is_in_saga():

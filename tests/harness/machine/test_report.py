@@ -59,7 +59,7 @@ def test_what_is_printed_can_be_pasted_and_shows_it_again(named: str, examples: 
     there.__dict__["PASTED"] = machine if named == "the machine" else machine.scenario
     machine.__module__ = "pasted_machine"
     kind, trial = next(iter(RESULTS[-1].session.found.items()))
-    assert "Paste this into a test" in text
+    assert "--saga-keep=FILE" in text
     sys.modules["pasted_machine"] = there
     try:
         program = as_test(machine, trial.script, trial.plan)

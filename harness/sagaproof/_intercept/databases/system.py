@@ -37,6 +37,8 @@ class Database(System):
         """None outside the body of a test. Without a target, there is one for each database written to."""
         self.before_run: Callable[[], None] = lambda: None
         self.is_setting_up = False
+        self.statements = 0
+        """How many statements of the saga have succeeded."""
         self.write_statements = 0
         """How many statements of the saga have written to business tables, even if they changed no row."""
         self.normalizer = Normalizer()

@@ -135,6 +135,7 @@ class Watched(ABC):
 
     def wrote(self, parsed: Statement) -> None:
         """Note a statement that has succeeded."""
+        self.database.statements += 1
         if parsed.writes:
             tables = parsed.written(self.backend.schema(self.connection))
             self.written |= dict.fromkeys(tables)

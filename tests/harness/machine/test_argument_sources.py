@@ -1,0 +1,73 @@
+"""Arguments come from paths into earlier results, and from the hints of a schema."""
+
+import pytest
+
+from sagaproof import AgentMachine, Answer, Script, ToolCall
+from sagaproof._machine.arguments import Arguments
+from sagaproof._machine.known_values import KnownValues, Label
+from sagaproof._machine.schemas import ArgumentSchema
+from sagaproof._model.result_paths import scalars_of, value_at
+from sagaproof.errors import UsageError
+
+RESULT = {"order": {"lines": [{"sku": "a"}, {"sku": "b"}]}, "note": "Case CMP-12 for room 701.", "a.b": 1}
+
+
+def received_for(path):
+    received = []
+
+    class Dispatcher:
+        def call(self, _tool, args, _call_id):
+            received.extend(args.values())
+            return RESULT
+
+        def finish(self):
+            return "completed"
+
+        def give_up(self):
+            return "compensated"
+
+    calls = (ToolCall("find", {}, "c1"), ToolCall("show", {"value": Answer("c1", path)}, "c2"))
+    type("Machine", (AgentMachine,), {"agent": Dispatcher}).replay(Script("two calls", calls))
+    return received[-1]
+
+
+@pytest.mark.parametrize(
+    ("path", "value"),
+    [("order.lines.1.sku", "b"), ("note.#0", "CMP-12"), ("note.#1", "701"), ("note.#1.int", 701), ("a.b", 1)],
+)
+def test_answer_follows_a_path(path, value):
+    assert received_for(path) == value
+
+
+@pytest.mark.parametrize("path", ["order.lines.2", "order.lines.sku", "note.#2", "note.#0.int", "note.id"])
+def test_path_that_leads_nowhere_is_a_usage_error(path):
+    with pytest.raises(UsageError, match="has no"):
+        received_for(path)
+
+
+def test_each_value_that_the_machine_finds_can_be_looked_up_again():
+    found = [value_at(RESULT, scalar.path) for scalar in scalars_of(RESULT)]
+    assert found == ["a", "b", RESULT["note"], "CMP-12", "701", 701]
+
+
+@pytest.mark.parametrize(
+    ("schema", "hints"),
+    [
+        ({"examples": ["a"], "example": "b", "default": "c"}, ["a", "b", "c"]),
+        ({"default": None, "description": "The customer's or the agent's name."}, []),
+        ({"description": "Either 'open' or `closed`."}, ["open", "closed"]),
+        ({"description": "One of: low, normal, or high. Required."}, ["low", "normal", "high"]),
+        ({"type": "integer", "description": "Nights (e.g. 2, 7 or more)"}, [2, 7]),
+        ({"anyOf": [{"type": "string", "examples": ["BSL"]}, {"type": "null"}]}, ["BSL"]),
+    ],
+)
+def test_hints_of_a_schema(schema, hints):
+    assert ArgumentSchema(schema, {}).hints() == hints
+
+
+@pytest.mark.parametrize(("name", "first"), [("view", "example"), ("room_id", "r7")])
+def test_example_comes_before_a_row_except_for_an_id(name, first):
+    known = KnownValues()
+    known.add_rows("rooms", [{"id": "r7", "view": "sea"}])
+    schema = ArgumentSchema({"type": "string", "examples": ["example"]}, {})
+    assert Arguments({}, (), known).argument(Label(name, "update_room"), schema).values[0] == first
