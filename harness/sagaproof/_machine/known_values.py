@@ -52,7 +52,9 @@ def similarity(argument: Label, field: Label) -> int:
             return 0
         is_same = set(wanted) <= set(given) or set(given) <= set(wanted)
         is_related = not set(nouns(argument.owner)).isdisjoint(nouns(field.owner))
-        return 1 + (wanted == given) + is_related if is_same else 0
+        is_qualified = wanted == (*nouns(field.owner)[-1:], *given)  # `doctor_name` for `name` in `doctors`
+        rank = 3 if is_qualified else 1 + (wanted == given) + is_related
+        return rank if is_same else 0
     # `id` in the table `hotels` and `hotel_id` anywhere identify the same thing, as `hotel` may.
     thing = [word for word in given if word != "id"] or nouns(field.owner)
     wanted_thing = [word for word in wanted if word != "id"]

@@ -18,7 +18,7 @@ from sagaproof._machine.statistics import Matrix, Tables, ToolCount
 from sagaproof._machine.untested_tools import untested_tools
 from sagaproof._machine.vocabulary import Vocabulary
 from sagaproof._model.history import History
-from sagaproof._model.plan import Plan
+from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import Script
 from sagaproof._problems.cause import Cause
 from sagaproof._search.candidates import cells_of
@@ -239,12 +239,13 @@ class Session:
         script = history.script
         tools = {call.tool for call in script.every_call()}
         if not tools <= self._tools_used:
-            # The first fault-free run of a tool is watched for writes that bypass the interceptors, and that
-            # of a new script name is sampled for fields that vary.
+            # A new script name is sampled for fields that vary. That is separate from the first `fault_free`
+            # of a tool, which is watched for writes that bypass the interceptors and is several times slower.
             self._tools_used |= tools
-            self.trials.fault_free(replace(script, name=f"with {len(self._tools_used)} tools"))
             if self.trials.runner.has_observed_services:
+                self.trials.run(replace(script, name=f"with {len(self._tools_used)} tools"), EMPTY, None)
                 return self.trials.of(script, history.plan).history
+            self._fault_free_run(script)
         if not history.plan:
             history.twin = history
             return history

@@ -56,6 +56,7 @@ _DECLARE_CLIENT: Final = "Declare the client object with observed(...), or wrap 
 _DECLARE_DATABASE: Final = "Add database(...) to systems="
 
 _RUN_MODULES: Final = ("sagaproof._run.supervisor", "sagaproof._run.runner")
+_JOB_GLOBALS: Final = Job.__init__.__globals__
 
 
 class Bypasses:
@@ -108,7 +109,8 @@ class Bypasses:
             elif name in _ASYNCPG and _driver(frame.f_globals.get("__name__")) == "asyncpg":
                 self._asyncpg_statement(frame)
         elif event == "return":
-            self._note_start(frame, function)
+            if frame.f_globals is _JOB_GLOBALS or hasattr(type(function), "get_coro"):
+                self._note_start(frame, function)
         elif event in {"c_call", "c_return"}:
             name = getattr(function, "__name__", "")
             if name in _STATEMENTS or name in _FETCHES:

@@ -71,3 +71,10 @@ def test_example_comes_before_a_row_except_for_an_id(name, first):
     known.add_rows("rooms", [{"id": "r7", "view": "sea"}])
     schema = ArgumentSchema({"type": "string", "examples": ["example"]}, {})
     assert Arguments({}, (), known).argument(Label(name, "update_room"), schema).values[0] == first
+
+
+def test_qualified_name_prefers_the_column_of_that_table():
+    known = KnownValues()
+    known.add_rows("hotels", [{"name": "Astoria"}])
+    known.add_rows("guests", [{"name": "Ada"}, {"name": "Kim"}])
+    assert known.matching(Label("guest_name", "book_hotel")) == ["Ada", "Kim", "Astoria"]
