@@ -57,7 +57,7 @@ class MachineResult:
         if not tables.effects:
             what = "took effect" if tables.calls else "was intercepted"
             headline = f"{self.name}: no call {what} in {tables.examples} examples, so nothing was tested."
-            reason = why_no_effect(self.session.vocabulary, tables)
+            reason = "" if raised else why_no_effect(self.session.vocabulary, tables)
             raise VacuousMachine(" ".join(filter(None, (headline, reason, why))))
         if not tables.steps and self.session.trials.settings.faults:
             raise VacuousMachine(f"{self.name}: no fault was injected, so nothing was tested")

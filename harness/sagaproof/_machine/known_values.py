@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import date
 from decimal import Decimal
 from functools import lru_cache
-from itertools import chain, zip_longest
+from itertools import chain, pairwise, zip_longest
 from typing import Any, Final, NamedTuple
 from uuid import UUID
 
@@ -19,6 +19,9 @@ __all__ = ["VALUES_MAX", "KnownValues", "Label", "is_id", "nouns", "similarity",
 VALUES_MAX: Final = 8
 
 _IDS: Final = frozenset({"id", "no", "nr", "num", "number", "ref", "reference", "uuid", "key", "code", "pk"})
+_REDUNDANT_ENDS: Final = frozenset({("phone", "id"), ("mobile", "id"), ("email", "addre")})
+"""The `nouns` of names such as `phone_number`, whose last word adds nothing."""
+
 _TEXT_MAX: Final = 200
 
 
@@ -41,10 +44,20 @@ def is_id(name: str) -> bool:
     return nouns(name)[-1:] == ("id",)
 
 
+def _meaning(name: str) -> tuple[str, ...]:
+    words = nouns(name)
+    return words[:-1] if words[-2:] in _REDUNDANT_ENDS else words
+
+
+def _subject(owner: str) -> list[str]:
+    """Return the words that say what an id identifies. That of `get_hotel_by_name` is no name."""
+    return [word for before, word in pairwise(("", *nouns(owner))) if before != "by"]
+
+
 @lru_cache(maxsize=65536)
 def similarity(argument: Label, field: Label) -> int:
     """Return how well a field suits an argument, from 0 (not at all) to 3."""
-    wanted, given = nouns(argument.name), nouns(field.name)
+    wanted, given = _meaning(argument.name), _meaning(field.name)
     if not wanted or not given:
         return 0
     if given[-1] != "id":
@@ -56,7 +69,7 @@ def similarity(argument: Label, field: Label) -> int:
         rank = 3 if is_qualified else 1 + (wanted == given) + is_related
         return rank if is_same else 0
     # `id` in the table `hotels` and `hotel_id` anywhere identify the same thing, as `hotel` may.
-    thing = [word for word in given if word != "id"] or nouns(field.owner)
+    thing = [word for word in given if word != "id"] or _subject(field.owner)
     wanted_thing = [word for word in wanted if word != "id"]
     if not wanted_thing:
         return 3 if not set(nouns(argument.owner)).isdisjoint(thing) else int(wanted == given)

@@ -9,6 +9,7 @@ from typing import Any, TypedDict
 
 import pytest
 
+from sagaproof._api.machine_results import VacuousMachine
 from sagaproof._api.pytest_compat import plain_failure
 from sagaproof._machine.run_script import Found
 from sagaproof._model.notice import harness_error
@@ -133,6 +134,8 @@ def machine_failure(error: BaseException, item: pytest.Item, problems: str = "")
         text = (
             f"harness error: {error.slug}: {redact_text(str(error))}\n explain {explain_command(error.slug)}"
         )
+    elif isinstance(error, VacuousMachine):
+        text = f"VacuousMachine: {error}"
     elif problems and are_problems(error):
         text = problems
     else:

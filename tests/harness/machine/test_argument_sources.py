@@ -78,3 +78,18 @@ def test_qualified_name_prefers_the_column_of_that_table():
     known.add_rows("hotels", [{"name": "Astoria"}])
     known.add_rows("guests", [{"name": "Ada"}, {"name": "Kim"}])
     assert known.matching(Label("guest_name", "book_hotel")) == ["Ada", "Kim", "Astoria"]
+
+
+@pytest.mark.parametrize(("name", "column"), [("phone_number", "phone"), ("email_address", "email")])
+def test_redundant_last_word_is_ignored_on_either_side(name, column):
+    for wanted, given in ((name, column), (column, name)):
+        known = KnownValues()
+        known.add_rows("guests", [{"id": 7, given: "contact"}])
+        assert known.matching(Label(wanted, "identify")) == ["contact"]
+
+
+def test_ids_in_the_result_of_a_lookup_by_name_are_no_names():
+    known = KnownValues()
+    known.add_rows("hotels", [{"name": "Astoria"}])
+    known.add_result("get_hotel_by_name", {}, {"id": 7, "note": "For 1-2 guests"})
+    assert known.matching(Label("hotel_name", "book")) == ["Astoria"]
