@@ -16,9 +16,11 @@ from pydantic import TypeAdapter
 from pydantic_ai.models.anthropic import AnthropicModel
 from pydantic_ai.models.google import GoogleModel
 from pydantic_ai.models.openai import OpenAIChatModel
+from pydantic_ai.models.openrouter import OpenRouterModel
 from pydantic_ai.providers.anthropic import AnthropicProvider
 from pydantic_ai.providers.google import GoogleProvider
 from pydantic_ai.providers.openai import OpenAIProvider
+from pydantic_ai.providers.openrouter import OpenRouterProvider
 
 KEY = "made-up"
 OPENAI = openai.OpenAI(api_key=KEY)
@@ -145,6 +147,7 @@ def pydantic_ai_agent(functions, *, vendor="openai", **options):
         "openai": lambda: OpenAIChatModel("gpt", provider=OpenAIProvider(api_key=KEY)),
         "anthropic": lambda: AnthropicModel("claude", provider=AnthropicProvider(api_key=KEY)),
         "google": lambda: GoogleModel("gemini", provider=GoogleProvider(api_key=KEY)),
+        "openrouter": lambda: OpenRouterModel("openai/gpt", provider=OpenRouterProvider(api_key=KEY)),
     }[vendor]()
     agent = pydantic_ai.Agent(model, tools=list(functions), **options)
 

@@ -34,7 +34,7 @@ AGENTS = {build.__name__: build for build in STREAMING}
 AGENTS |= {f"{build.__name__}-stream": partial(build, stream=True) for build in STREAMING}
 AGENTS |= {
     f"pydantic_ai-{vendor}": partial(made.pydantic_ai_agent, vendor=vendor)
-    for vendor in ("openai", "anthropic", "google")
+    for vendor in ("openai", "anthropic", "google", "openrouter")
 }
 each_agent = pytest.mark.parametrize("build", AGENTS.values(), ids=AGENTS)
 

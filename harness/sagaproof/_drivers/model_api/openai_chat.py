@@ -82,16 +82,22 @@ def _write(reply: Reply, body: Json, _url: str) -> Response:
             for call, function in zip(reply.calls, functions, strict=True)
         ]
     head = {"id": f"chatcmpl-{reply.id}", "created": CREATED, "model": body.get("model", "")}
+    head["provider"] = "sagaproof"  # required by clients of OpenRouter, and ignored by others
     if not body.get("stream"):
-        choice = {"index": 0, "message": message, "logprobs": None, "finish_reason": reason}
+        choice = {"index": 0, "message": message, "logprobs": None, **_finish(reason)}
         return json_response(200, {**head, "object": "chat.completion", "choices": [choice], "usage": _USAGE})
     head["object"] = "chat.completion.chunk"
-    choices: list[Json] = [{"index": 0, "delta": delta, "finish_reason": None} for delta in _deltas(message)]
-    choices.append({"index": 0, "delta": {}, "finish_reason": reason})
+    choices: list[Json] = [{"index": 0, "delta": delta, **_finish(None)} for delta in _deltas(message)]
+    choices.append({"index": 0, "delta": {}, **_finish(reason)})
     chunks = [{**head, "choices": [choice]} for choice in choices]
     if (body.get("stream_options") or {}).get("include_usage"):
         chunks.append({**head, "choices": [], "usage": _USAGE})
     return event_stream([*chunks, "[DONE]"])
+
+
+def _finish(reason: str | None) -> Json:
+    """Return why a choice ended, under OpenAI's name and under the one that OpenRouter adds."""
+    return {"finish_reason": reason, "native_finish_reason": reason}
 
 
 def _deltas(message: Json) -> Iterator[Json]:
