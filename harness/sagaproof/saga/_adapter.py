@@ -26,7 +26,7 @@ __all__ = ["FINISH", "GIVE_UP", "OLDEST", "Adapter", "offered_tools", "requires"
 
 OLDEST: Final = {
     "langgraph": {"langchain-core": "0.3.51", "langgraph": "0.3.29"},
-    "mcp": {"mcp": "1.6"},
+    "mcp": {"mcp": "1.4.1"},
     "openai-agents": {"openai-agents": "0.2.11"},
     "pydantic-ai": {"pydantic-ai-slim": "1.0.1"},
 }

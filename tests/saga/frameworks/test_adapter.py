@@ -33,7 +33,7 @@ def test_a_version_is_refused_only_for_what_it_lacks(monkeypatch, version):
     monkeypatch.setattr(metadata, "version", lambda _: version)
     with requires("mcp"):
         pass
-    message = f"cannot use mcp {version}: it has no servers. Run: pip install 'mcp>=1.6'"
+    message = f"cannot use mcp {version}: it has no servers. Run: pip install 'mcp>=1.4.1'"
     with pytest.raises(ImportError, match=message), requires("mcp"):
         raise ImportError("it has no servers")
 

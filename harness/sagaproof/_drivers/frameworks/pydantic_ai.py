@@ -11,6 +11,7 @@ from pydantic_ai.agent import AbstractAgent, AgentRunResult
 from pydantic_ai.messages import ModelMessage, ModelResponse, TextPart, ToolCallPart
 from pydantic_ai.models import ModelRequestParameters
 from pydantic_ai.models.function import AgentInfo, DeltaToolCall, FunctionModel
+from pydantic_ai.profiles import ModelProfile
 from pydantic_ai.usage import RequestUsage, UsageLimits
 
 from sagaproof._drivers.frameworks.messages import PROMPT, OfferedTool, Request, Respond, ToolOutput
@@ -54,7 +55,8 @@ def model(respond: Respond) -> FunctionModel:
             elif isinstance(part, TextPart):
                 yield part.content
 
-    scripted = _Model(request, stream_function=stream, model_name="sagaproof")
+    profile = ModelProfile(supports_json_schema_output=True, supports_json_object_output=True)
+    scripted = _Model(request, stream_function=stream, model_name="sagaproof", profile=profile)
     return scripted
 
 
