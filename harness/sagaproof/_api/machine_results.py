@@ -11,6 +11,7 @@ from sagaproof._machine.codegen import as_test, test_name
 from sagaproof._machine.run_script import Kind, Trial, Trials
 from sagaproof._machine.session import Session, Violation
 from sagaproof._machine.untested_tools import why_no_effect
+from sagaproof._machine.vacuous import VacuousMachine
 from sagaproof._model.history import History
 from sagaproof._model.notice import incomplete
 from sagaproof._model.script import Answer, OtherWrite, Script, ToolCall
@@ -30,10 +31,6 @@ __all__ = ["RESULTS", "MachineResult", "VacuousMachine", "failure_report", "regr
 _HOW_TO_KEEP: Final = (
     "   keep    pytest --saga-keep=FILE writes a regression test; Verbosity.verbose prints it"
 )
-
-
-class VacuousMachine(AssertionError):
-    """A machine found nothing because it exercised nothing."""
 
 
 @dataclass(slots=True)

@@ -9,9 +9,9 @@ from typing import Any, TypedDict
 
 import pytest
 
-from sagaproof._api.machine_results import VacuousMachine
 from sagaproof._api.pytest_compat import plain_failure
 from sagaproof._machine.run_script import Found
+from sagaproof._machine.vacuous import VacuousMachine
 from sagaproof._model.notice import harness_error
 from sagaproof._plugin.regression_file import append_tests
 from sagaproof._plugin.reports import CampaignSummary
