@@ -82,3 +82,9 @@ def test_a_call_after_the_end_is_marked(example):
     script = 'Script("late", (ToolCall("think", {}),), give_up_after=1, afterwards=(ToolCall("credit", {}),))'
     card = card_in(output_of(example, SCRIPTED.replace("SCRIPT", script)))
     assert "> agent gives up\n   = reported 'compensated'\n   > agent, step 2, after the end: credit" in card
+
+
+def test_a_machine_names_a_problem_while_it_still_searches(example):
+    during_the_test = output_of(example, MACHINE, "-v").partition("FAILED")[0]
+    assert "found so far: billing.issue_credit" in during_the_test
+    assert "found so far" not in output_of(example, MACHINE)

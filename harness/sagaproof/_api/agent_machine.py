@@ -18,7 +18,7 @@ from hypothesis import Verbosity, settings
 from sagaproof._api.ineffective import require_matches
 from sagaproof._api.machine_declaration import exploration_of_machine, unused_attributes
 from sagaproof._api.machine_results import RESULTS, MachineResult, failure_report, regression_test
-from sagaproof._api.machine_settings import machine_settings, replay_settings
+from sagaproof._api.machine_settings import announce, machine_settings, replay_settings
 from sagaproof._api.options import ProjectOptions, read_project_options
 from sagaproof._api.registry import SystemSpec
 from sagaproof._api.subjects import subject_of_exploration, systems_of_test
@@ -233,6 +233,7 @@ class AgentMachine(AgentRules):
             how = at_leisure(how or usual())
             result = MachineResult(session.trials.subject.name, cls, session, {})
             RESULTS.append(result)
+            session.on_problem = announce
             token = _SESSION.set(session)
             try:
                 found = failures_of(cls, session, how, cls._promoted_max())

@@ -2,27 +2,31 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 from typing import Final, NamedTuple
 
 from sagaproof._api.explored_test import Exploration
 from sagaproof._api.options import Options, ProjectOptions, merge_settings, validate
+from sagaproof._checks.mistakes import title_of
+from sagaproof._problems.cause import Cause
 from sagaproof._search.settings import Accepted, Settings
 
-__all__ = ["Invocation", "invoked", "machine_settings", "replay_settings"]
+__all__ = ["Invocation", "announce", "invoked", "machine_settings", "replay_settings"]
 
 
 class Invocation(NamedTuple):
     """The command-line options and the baseline of a pytest session, for the machines of one test.
 
-    `has_baseline` says that a baseline is written, or that one has entries for this test.
+    `has_baseline` says that a baseline is written, or that one has entries for this test. `show` prints a
+    line while the test runs, if anybody is watching.
     """
 
     options: Options
     accepted: tuple[Accepted, ...] = ()
     has_baseline: bool = False
+    show: Callable[[str], None] | None = None
 
 
 _ACTIVE: Final = [Invocation(Options())]
@@ -38,12 +42,19 @@ def invoked(invocation: Invocation) -> Iterator[None]:
         _ACTIVE.pop()
 
 
+def announce(cause: Cause) -> None:
+    """Tell the user of a problem that a machine has just found."""
+    show = _ACTIVE[-1].show
+    if show is not None:
+        show(f"found so far: {title_of(cause.mistake, cause.step)}; still searching")
+
+
 def machine_settings(project: ProjectOptions, exploration: Exploration) -> Settings:
     """Return the settings of a machine. The command line overrides its own options, and those the project.
 
     A machine runs whole, in one process and without line coverage.
     """
-    options, accepted, has_baseline = _ACTIVE[-1]
+    options, accepted, has_baseline, _ = _ACTIVE[-1]
     settings = merge_settings([project, exploration.options, options], base=exploration.base)
     settings = exploration.with_conditions(settings)
     return replace(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
@@ -70,6 +70,7 @@ class Session:
         omitted: The kinds that were seen, but are not reported because the search stops at the first.
         promoted: The scripts that were the first to reach a cell of the fault matrix.
         notes: The notes on where the search stopped and on compensations that never ran.
+        on_problem: Is called when a level first shows a kind of problem, long before the search ends.
     """
 
     def __init__(self, levels: Sequence[Trials], vocabulary: Vocabulary) -> None:
@@ -80,6 +81,7 @@ class Session:
         self.plays_model = bool(getattr(trials.subject.driver, "plays_model", False))
         self.tables = Tables(write_tools={tool: ToolCount() for tool in vocabulary.write_tools})
         self.notes: list[str] = []
+        self.on_problem: Callable[[Cause], None] = lambda _cause: None
         self.promotion: Promotion | None = None
         self._is_fault_free = self._only_counts = False
         self._is_shrinking = False
@@ -264,7 +266,9 @@ class Session:
         self.tables.count_trial(trial, rule_of)
         self.matrix.add(trial)
         self.coverage.add(trial.history)
-        for kind in trial.problems:
+        for kind, (_, cause) in trial.problems.items():
+            if kind not in self.seen:
+                self.on_problem(cause)
             self.first.setdefault(kind, self.tables.examples)
             self.seen.setdefault(kind, trial)
         for cause in trial.causes:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
@@ -22,15 +23,26 @@ from sagaproof._search.expected_findings import Outcome
 from sagaproof._search.first_problem import EarlyReport
 from sagaproof.errors import PlanError
 
-__all__ = ["early_report", "remember_failures"]
+__all__ = ["early_report", "live_output", "remember_failures"]
+
+
+def live_output(config: pytest.Config) -> Callable[[str], None] | None:
+    """Return a function that prints while a test runs, or None if nobody watches."""
+    terminal: Any = config.pluginmanager.get_plugin("terminalreporter")
+    if terminal is None or not (terminal.isatty or config.option.verbose > 0):
+        return None
+
+    def write(text: str) -> None:
+        with capture_disabled(config):
+            terminal.write(f"\n{printable(text)}\n", flush=True)
+
+    return write
 
 
 def early_report(item: pytest.Item, publisher: Publisher, *, fail_fast: bool) -> EarlyReport | None:
     """Return the early report of a test, or None if nobody watches and the campaign will not stop early."""
-    config = item.config
-    terminal: Any = config.pluginmanager.get_plugin("terminalreporter")
-    is_watched = terminal is not None and (terminal.isatty or config.option.verbose > 0)
-    if not is_watched and not fail_fast:
+    write = live_output(item.config)
+    if write is None and not fail_fast:
         return None
     accepted = {entry.problem for entry in publisher.known if entry.covers(item.nodeid)}
 
@@ -38,9 +50,8 @@ def early_report(item: pytest.Item, publisher: Publisher, *, fail_fast: bool) ->
         if any(accepted.intersection(one.cause.unless) for one in campaign.occurrences):
             return False  # the complete search may prove it to be a symptom of an accepted problem
         problems = new_problems(publisher.mark_known(build([Outcome(campaign)])).scenarios[0])
-        if problems and not fail_fast:
-            with capture_disabled(config):
-                terminal.write(f"\n{printable(problem_notice(problems[0]))}\n", flush=True)
+        if problems and write is not None and not fail_fast:
+            write(problem_notice(problems[0]))
         return bool(problems)
 
     return EarlyReport(show, _remembered(item))

@@ -17,6 +17,7 @@ from sagaproof._api.report_outputs import Publisher
 from sagaproof._api.subjects import systems_of_test
 from sagaproof._model.operation import event_source
 from sagaproof._model.plan import Plan
+from sagaproof._plugin.early_report import live_output
 from sagaproof._search.settings import Accepted, Settings
 from sagaproof._world.system import System
 from sagaproof.errors import UsageError, suggest
@@ -63,7 +64,7 @@ class PytestOptions:
             Accepted(entry.problem, entry.operations) for entry in entries if entry.problem is not None
         ]
         has_baseline = bool(entries) or publisher.write_baseline is not None
-        return Invocation(self._command_line, tuple(accepted), has_baseline)
+        return Invocation(self._command_line, tuple(accepted), has_baseline, live_output(self._config))
 
     def _path(self, name: str) -> Path | None:
         """Resolve a path from the command line against the working directory, else against the project."""
