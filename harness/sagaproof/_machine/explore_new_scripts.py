@@ -21,7 +21,7 @@ from sagaproof._model.event import AtPoint
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.plan import EMPTY, Injection
-from sagaproof._model.script import Script, ToolCall
+from sagaproof._model.script import Script, ToolCall, calls_of
 
 __all__ = [
     "Promotion",
@@ -119,10 +119,11 @@ def reach_compensations(session: Session) -> Iterator[Violation]:
                 yield violation
 
 
-def fail_each_tool(session: Session) -> Iterator[Violation]:
+def fail_each_tool(session: Session, *, retries: bool) -> Iterator[Violation]:
     """Complete a task with each write tool, and fail each of its commits and the delivery of its result.
 
-    All tools share these operations, so a fault at one example of each would test only one tool.
+    All tools share these operations, so a fault at one example of each would test only one tool. If the model
+    `retries`, it also does so after each lost response, which chance rarely combines for every tool.
     """
     trials = session.trials
     if not trials.settings.faults or not any(map(is_shared, trials.runner.world.state.operations.values())):
@@ -131,22 +132,35 @@ def fail_each_tool(session: Session) -> Iterator[Violation]:
         run = session.start_run()
         call = _call(session, run, tool)
         has_effect = call is not None and _has_effect(run, call)
+        may_retry = retries and run.can_call(tool)
         run.end(gives_up=run.progress.failed)
         trial = session.end_run()
         if (violation := session.count_systematic(trial)) is not None:
             yield violation
-        for injection in _faults_of_last_turn(trials, trial.history) if has_effect else ():
-            history = trials.run(trial.script, EMPTY.plus(injection), trial.history)
+        for history in _faults_in_last_turn(trials, trial.history, retries=may_retry) if has_effect else ():
             if (violation := session.judge_promoted(history)) is not None:
                 yield violation
 
 
-def _faults_of_last_turn(trials: Trials, history: History) -> Iterator[Injection]:
-    events = history.events[history.asked_at[-1] :]
-    points = {event.point for event in events if isinstance(event, AtPoint)}
-    for place in trials.places(history):
-        if place.point in points and is_shared(history.operations[place.point.operation]):
-            yield from trials.core_faults(place)
+def _faults_in_last_turn(trials: Trials, usual: History, *, retries: bool) -> Iterator[History]:
+    script = usual.script
+    points = {event.point for event in usual.events[usual.asked_at[-1] :] if isinstance(event, AtPoint)}
+    for place in trials.places(usual):
+        if place.point not in points:
+            continue
+        if is_shared(usual.operations[place.point.operation]):
+            for injection in trials.core_faults(place):
+                yield trials.run(script, EMPTY.plus(injection), usual)
+        elif retries and (lost := Injection(place.point, "lost")) in place.fitting:
+            retrying = _with_retry(script)
+            yield trials.run(retrying, EMPTY.plus(lost), trials.fault_free(retrying))
+
+
+def _with_retry(script: Script) -> Script:
+    """Return a script whose last call is requested again if it fails."""
+    (last,) = calls_of(script.calls[-1])
+    retry = last._replace(call_id=f"{last.call_id}_retry")
+    return replace(script, calls=(*script.calls[:-1], last._replace(if_failed=(retry,))))
 
 
 def fill_matrix(session: Session) -> Iterator[Violation]:

@@ -169,7 +169,8 @@ class _Search:
                 searches.append(give_up_after_each_tool(session))
             searches.append(reach_compensations(session))
         if self._machine.call_tool is AgentRules.call_tool:
-            searches.append(fail_each_tool(session))
+            retries = getattr(self._machine, "retry_failed_call", None) is not None
+            searches.append(fail_each_tool(session, retries=retries))
         searches.append(fill_matrix(session))
         if promotes:
             searches.append(promote(session, self._promoted_max, is_enough=lambda: self._is_over))
