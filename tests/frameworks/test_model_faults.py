@@ -41,6 +41,7 @@ from sagaproof._search.expected_findings import Outcome
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import runner_of
 from sagaproof.errors import UsageError
+from sagaproof.machine import IfFailed
 from sagaproof.saga.langgraph import tools as saga_tools
 
 pytestmark = pytest.mark.integration
@@ -386,14 +387,18 @@ def test_a_call_that_is_never_offered_is_a_gap():
     assert not explored(agent, CREDIT).unchecked
 
 
-def test_a_tool_with_two_commits_is_told_to_use_one_transaction():
+@pytest.mark.parametrize("reaction", IfFailed)
+def test_a_tool_with_two_commits_is_told_to_use_one_transaction(reaction):
     rooms = Rooms()
 
     def prepare_room():
         rooms.clean(41)
         return rooms.book(41)
 
-    agent, call = agents.model_api(made.chat_loop([prepare_room])), ToolCall("prepare_room", {})
+    agent, call = (
+        agents.model_api(made.chat_loop([prepare_room])),
+        ToolCall("prepare_room", {}, "c1", reaction),
+    )
     scenario = explored(agent, call, prepare=rooms.set_up, systems=rooms.systems, families=["commit"])
     assert problems(scenario) == ["rows-left-behind"]
     assert "one transaction" in scenario.problems[0].fix
@@ -444,3 +449,29 @@ def test_a_parse_error_that_the_framework_wraps_is_a_usage_error():
 
     with pytest.raises(UsageError, match="unexpected response"):
         run(agents.model_api(entry), CREDIT)
+
+
+def test_a_machine_retries_each_write_tool_after_a_lost_response():
+    def grant():
+        return credit(5)
+
+    class Machine(AgentMachine):
+        agent = agents.model_api(made.chat_loop([grant]))
+        set_up = staticmethod(set_up)
+        accept = {"no-rollback": "credits stand alone"}  # noqa: RUF012
+
+    with pytest.raises(Found, match=r"duplicate-write under billing\.issue_credit\.1=lost"):
+        Machine.run(settings(max_examples=1, stateful_step_count=1, database=None, derandomize=True))
+
+
+def test_a_parallel_turn_whose_results_go_to_the_user_fails_with_any_of_its_calls():
+    def entry(prompt):
+        tools = [{"type": "function", "function": made.declaration(credit)}]
+        messages = [{"role": "user", "content": prompt}]
+        response = made.OPENAI.chat.completions.create(model="gpt", messages=messages, tools=tools)
+        for call in response.choices[0].message.tool_calls:
+            made.execute([credit], "credit", json.loads(call.function.arguments))
+
+    agent, turn = agents.model_api(entry), (CREDIT, SMALL_CREDIT)
+    assert run(agent, turn).claim == "completed"
+    assert run(agent, turn, plan="billing.issue_credit.1=503").claim == "raised"

@@ -167,7 +167,7 @@ _NO_KEY: Final[dict[Repeat | None, str]] = {
         only the intent is stored, look the object up or escalate.""",
     Repeat.AGENT: """
         The agent requests {operations} again: remember the result, and return it instead of making the
-        call.""",
+        call. If its outcome is unknown, look the object up or refuse the repetition.""",
     Repeat.FRAMEWORK: """
         A framework's retry runs {operations} again: give it a step of its own, and limit the retries of that
         step to errors that prove that it had no effect (429, 503, connection refused).""",

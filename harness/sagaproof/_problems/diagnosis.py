@@ -12,7 +12,7 @@ from collections import Counter
 from collections.abc import Mapping
 from typing import Final
 
-from sagaproof._checks.analysis.agent_steps import step_of, steps_of
+from sagaproof._checks.analysis.agent_steps import can_roll_back, step_of, steps_of
 from sagaproof._checks.analysis.compensations import undos_for
 from sagaproof._checks.analysis.crash import crash_after
 from sagaproof._checks.analysis.responses import POOR
@@ -183,10 +183,25 @@ class _Diagnosis:
         call = min(failed, key=lambda call: bool(call.effects) or not _is_write_or_stage(call), default=None)
         if call is None:
             return None
+        if half_done := self._half_done_tool(call):
+            return half_done
         cause = self._cause(Mistake.IGNORED_FAILURE, call)
         if call.operation.writes:
             return cause
         return cause._replace(operation=call.operation.step, step=call.operation.step)
+
+    def _half_done_tool(self, failed: Call) -> Cause | None:
+        """Blame what a tool left behind, if it did report its failure and only the model went on."""
+        history = self._history
+        step = None if can_roll_back(history) else step_of(steps_of(history), failed)
+        if step is None or step.tellings[-1].outcome == "ok":
+            return None
+        left = next((call for call in step.calls if call.ok and call.effects), None)
+        if left is None:
+            return None
+        return self._cause(
+            Mistake.ROWS_LEFT if left.operation.is_commit else Mistake.MISSING_COMPENSATION, left
+        )
 
     @cached
     def _rekeyed(self) -> frozenset[str]:

@@ -169,7 +169,9 @@ class _Conversation:
     def _end_without_results(self) -> Claim:
         """Return the outcome of a turn whose results went to the user, from what the systems responded."""
         responses = [event for event in self._log[self._turn_start :] if isinstance(event, Responded)]
-        has_failed = bool(responses) and not responses[-1].ok
+        succeeded = list({response.call: response.ok for response in responses}.values())
+        # One tool may get over a failed call. Of parallel ones, any call may be the last of its tool.
+        has_failed = not all(succeeded if len(self._pending) > 1 else succeeded[-1:])
         if responses and not has_failed:
             self._outputs.update({call.call_id: ToolOutput("") for call in self._pending})
         self._receive()

@@ -12,7 +12,21 @@ from sagaproof._model.history import Call, History
 from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.point import Phase
 
-__all__ = ["Step", "Telling", "got_over", "meant_again", "step_of", "steps_of", "untold_steps"]
+__all__ = [
+    "Step",
+    "Telling",
+    "can_roll_back",
+    "got_over",
+    "meant_again",
+    "step_of",
+    "steps_of",
+    "untold_steps",
+]
+
+
+def can_roll_back(history: History) -> bool:
+    """Return whether the agent had a `give_up` at each of its tool calls."""
+    return all(request.can_roll_back for request in history.of(ToolRequested))
 
 
 def got_over(history: History) -> frozenset[int]:

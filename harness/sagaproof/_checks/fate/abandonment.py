@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from sagaproof._checks.analysis.agent_steps import Step, step_of, steps_of
+from sagaproof._checks.analysis.agent_steps import Step, can_roll_back, step_of, steps_of
 from sagaproof._checks.analysis.compensations import undos_for
 from sagaproof._checks.fate.interruptions import interrupted_at
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
-from sagaproof._model.event import GaveUp, ToolRequested
+from sagaproof._model.event import GaveUp
 from sagaproof._model.history import History, cached
 
 
@@ -40,7 +40,7 @@ class Abandonment:
         # Any other outcome claims that the task was completed or dealt with, which is a mistake of its own.
         if history.claim is not Claim.RAISED or history.asserted or not history.asked_at:
             return False
-        if all(request.can_roll_back for request in history.of(ToolRequested)):
+        if can_roll_back(history):
             return False
         # Inside a tool call, these are the model's choice or that tool's own clean-up.
         reactions = (*history.undo_calls, *(history.calls[case.call] for case in history.cases))

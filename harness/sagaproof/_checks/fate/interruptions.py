@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from sagaproof._checks.analysis.agent_steps import step_of, steps_of
+from sagaproof._checks.analysis.agent_steps import can_roll_back, step_of, steps_of
 from sagaproof._checks.analysis.committed_rows import rows_differ
 from sagaproof._checks.fate.record import Repeat
 from sagaproof._model.claim import Claim
@@ -71,7 +71,7 @@ def interrupted_at(history: History) -> int | None:
     # A client that is cancelled gets no result, while the tool of an MCP server may run to its end.
     turn = history.events[last_request:]
     has_no_result = any(isinstance(event, ToolReturned) and event.outcome != "ok" for event in turn)
-    for at, event in enumerate(turn if has_no_result and not _can_roll_back(history) else (), last_request):
+    for at, event in enumerate(turn if has_no_result and not can_roll_back(history) else (), last_request):
         if isinstance(event, Called) and event.fault and FAULTS[event.fault].family == "cancel":
             return at
     return None
@@ -83,8 +83,4 @@ def is_unknown_to_model(history: History, call: Call) -> bool:
     To the caller of such an agent, that is the same as a lost response from the service.
     """
     has_reacted = history.claim is not Claim.RAISED or bool(history.undo_calls)
-    return call.started > history.asked_at[-1] and not has_reacted and not _can_roll_back(history)
-
-
-def _can_roll_back(history: History) -> bool:
-    return all(request.can_roll_back for request in history.of(ToolRequested))
+    return call.started > history.asked_at[-1] and not has_reacted and not can_roll_back(history)
