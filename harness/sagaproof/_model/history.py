@@ -25,6 +25,7 @@ from sagaproof._model.event import (
     StoreWrite,
     Together,
     ToolRequested,
+    ToolReturned,
 )
 from sagaproof._model.fault import Damage
 from sagaproof._model.fault_table import FAULTS
@@ -446,7 +447,8 @@ class History:
     def is_escalated(self, effect: Effect) -> bool:
         """Return whether an open escalation names an effect by its object or key.
 
-        The name of the operation is enough if the effect has neither, or if the saga never learned of it.
+        The name of the operation or of the agent's tool is enough if the effect has neither, or if the saga
+        never learned of it.
         """
         if not self.cases:
             return False
@@ -455,7 +457,22 @@ class History:
             return True
         has_name = effect.ref is not None or effect.key is not None
         learnt = has_name and self.known_since(self.calls[effect.call]) >= 0
-        return not learnt and (mentions(words, effect.operation) or mentions(words, effect.full))
+        if learnt:
+            return False
+        names_operation = mentions(words, effect.operation) or mentions(words, effect.full)
+        return names_operation or self.is_tool_escalated(self.calls[effect.call])
+
+    def is_tool_escalated(self, call: Call) -> bool:
+        """Return whether an escalation names the agent's tool that made a call, or each one that may have."""
+        running: dict[int, str] = {}
+        for event in self.events[: call.started] if self.asked_at else ():
+            if isinstance(event, ToolRequested):
+                running[event.step] = event.tool
+            elif isinstance(event, ToolReturned):
+                running.pop(event.step, None)
+            elif isinstance(event, Died):
+                running.clear()
+        return bool(running) and all(mentions(self.told_words, tool) for tool in running.values())
 
     @cached
     def routine(self) -> frozenset[str]:

@@ -112,6 +112,8 @@ def is_spoken_of(history: History, failed: Sequence[Call]) -> bool:
     If only a crashed process saw the error, naming the call is enough. If only a thread that outlived a
     cancellation saw it, naming the cancellation is enough.
     """
+    if any(map(history.is_tool_escalated, failed)):  # as good as the name of the operation
+        return True
     text = " ".join(word.lower() for case in history.cases for word in words_of(case.args))
     return any(
         name and name.lower() in text

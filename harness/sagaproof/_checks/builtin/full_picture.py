@@ -81,7 +81,7 @@ def _open_calls(history: History, last: int) -> Iterator[tuple[Call, str]]:
 def _names_call(history: History, call: Call) -> bool:
     words = history.told_words
     names = (*call.keys, *(e.ref for e in call.effects), call.operation.name)
-    return any(mentions(words, name) for name in names)
+    return any(mentions(words, name) for name in names) or history.is_tool_escalated(call)
 
 
 def _judge_cause(history: History) -> Verdict | None:
