@@ -1,0 +1,159 @@
+"""The cost of a machine beside plain runs of its agent: `python -m tests.bench.agent_cost`.
+
+A plain run makes the tool calls of one of the machine's examples without faults and without the harness. The
+responses of the model and the services are canned at the HTTP transport. The cost of an example is the whole
+time of the machine, with its probes, shrinking and systematic runs, divided by its examples.
+
+It stores the results and updates the benchmark page. `--all` adds LangChain, which takes minutes more.
+"""
+
+import json
+import sys
+from collections import defaultdict, deque
+from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
+from itertools import islice
+from pathlib import Path
+from time import process_time
+from unittest.mock import patch
+
+import httpx
+import httpx2
+from hypothesis import seed, settings
+from tests.bench.markdown import PAGE, table_of, with_part
+from tests.bench.measured_agents import STACKS, behind_runtime, first_draft, set_up
+from tests.bench.provenance import stamp
+from tests.bench.rounds import Benchmark, measure
+
+from sagaproof import AgentMachine, agents
+from sagaproof._api.machine_results import RESULTS as MACHINES
+from sagaproof._drivers.frameworks.messages import PROMPT
+from sagaproof._intercept.dispatcher import Dispatcher
+from sagaproof._machine.profiles import usual
+from sagaproof._machine.run_script import Found
+from sagaproof._machine.session import Session
+from sagaproof._model.plan import EMPTY
+
+RESULTS = Path(__file__).with_name("results") / "agent_cost.json"
+VERSIONS = {"first draft": first_draft, "behind the runtime": behind_runtime}
+PLAIN_RUNS = 40
+
+
+def searched(machine, how):
+    """Run a machine. Return its figures, and the script of each example."""
+    scripts, failures, count = [], [], Session._count
+
+    def counting(session, trial, rule_of):
+        scripts.append(trial.script)
+        if trial.problems:
+            failures.append(process_time() - began)
+        count(session, trial, rule_of)
+
+    began = process_time()
+    with patch.object(Session, "_count", counting):
+        try:
+            machine.run(how)
+        except* Found:
+            failures.append(process_time() - began)
+    seconds, result = process_time() - began, MACHINES.pop().as_json()
+    return {
+        "seconds": seconds,
+        "first_problem": min(failures, default=None),
+        "problems": [finding["problem"] for finding in result["findings"]],
+        "examples": result["examples"],
+        "runs": result["runs"],
+    }, scripts
+
+
+def recorded(machine, scripts):
+    """Return the responses in the fault-free run of each script, by URL."""
+    runs, handle = [], Dispatcher.handle
+
+    def recording(dispatcher, request):
+        response, _ = result = handle(dispatcher, request)
+        runs[-1][request.url].append(response)
+        return result
+
+    with machine._trials() as trials, patch.object(Dispatcher, "handle", recording):
+        for script in scripts:
+            runs.append(defaultdict(list))
+            trials.run(script, EMPTY, None)
+    return runs
+
+
+@contextmanager
+def plain(entry, runs):
+    waiting = {}
+
+    def respond(library, request):
+        response = waiting[str(request.url)].popleft()
+        return library.Response(response.status, headers=list(response.headers), content=response.body)
+
+    def run_all():
+        for run in runs:
+            waiting.clear()
+            waiting.update({url: deque(responses) for url, responses in run.items()})
+            with suppress(httpx.HTTPStatusError):  # a first draft may let a rejection end the run
+                entry(PROMPT)
+            assert not any(left for url, left in waiting.items() if url.endswith("/completions"))
+
+    with ExitStack() as stack:
+        stack.enter_context(patch("time.sleep"))  # the runtime waits before a retry
+        for library in (httpx, httpx2):
+            canned = staticmethod(partial(respond, library))
+            stack.enter_context(patch.object(library.HTTPTransport, "handle_request", canned))
+        yield run_all
+
+
+def measured(stacks, **effort):
+    found = {}
+    for name, stack in stacks.items():
+        for version, build in VERSIONS.items():
+            entry = build(stack)
+            body = {"agent": agents.model_api(entry), "set_up": staticmethod(set_up)}
+            machine = seed(0)(type("Support", (AgentMachine,), body))
+            figures, scripts = searched(machine, settings(usual(), database=None, **effort))
+            assert bool(figures["problems"]) == (build is first_draft), figures
+            runs = recorded(machine, scripts[:: max(1, len(scripts) // PLAIN_RUNS)])
+            seconds = measure([Benchmark("plain", partial(plain, entry, runs), 1)], rounds=2)["plain"]
+            found[f"{name}, {version}"] = {**figures, "plain": seconds / len(runs)}
+            print(name, version, found[f"{name}, {version}"], flush=True)
+    return found
+
+
+def table(found):
+    def cost(one, name):
+        return "-" if one[name] is None else f"{one[name]:.1f} s, {one[name] / one['plain']:,.0f} plain runs"
+
+    head = [
+        "agent",
+        "plain run, ms",
+        "first problem",
+        "verdict",
+        "examples",
+        "plain runs per example",
+        "target",
+    ]
+    rows = [
+        [
+            name,
+            f"{one['plain'] * 1000:.1f}",
+            cost(one, "first_problem"),
+            cost(one, "seconds"),
+            str(one["examples"]),
+            f"**{one['seconds'] / one['examples'] / one['plain']:.1f}**",
+            "3",
+        ]
+        for name, one in found.items()
+    ]
+    return table_of(head, rows)
+
+
+if __name__ == "__main__":
+    results = measured(STACKS if "--all" in sys.argv else dict(islice(STACKS.items(), 1)))
+    print(table(results))
+    RESULTS.write_text(json.dumps(results, indent=1) + "\n", encoding="utf-8")
+    PAGE.write_text(
+        with_part(PAGE.read_text(encoding="utf-8"), "agent cost", table(results)), encoding="utf-8"
+    )
+    stamp(PAGE, "agent cost")
