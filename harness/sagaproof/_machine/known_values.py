@@ -19,6 +19,7 @@ __all__ = ["VALUES_MAX", "KnownValues", "Label", "is_id", "nouns", "similarity",
 VALUES_MAX: Final = 8
 
 _IDS: Final = frozenset({"id", "no", "nr", "num", "number", "ref", "reference", "uuid", "key", "code", "pk"})
+_ANYTHING: Final = frozenset({"entity", "item", "object", "record", "resource"})
 _REDUNDANT_ENDS: Final = frozenset({("phone", "id"), ("mobile", "id"), ("email", "addre")})
 """The `nouns` of names such as `phone_number`, whose last word adds nothing."""
 
@@ -75,6 +76,8 @@ def similarity(argument: Label, field: Label) -> int:
         return 3 if not set(nouns(argument.owner)).isdisjoint(thing) else int(wanted == given)
     if wanted_thing[-1] in thing:
         return 3 if is_id(argument.name) or given == ("id",) else 2
+    if _ANYTHING.issuperset(wanted_thing):  # the `item_id` of `delete_webhook` is that of a webhook
+        wanted_thing = list(nouns(argument.owner))
     return int(is_id(argument.name) and not set(wanted_thing).isdisjoint(thing))
 
 
@@ -112,10 +115,12 @@ class KnownValues:
         """Return the values that suit an argument, the best first.
 
         Sources that suit it equally well take turns. Results come before rows, since a tool often shows only
-        what belongs to its user.
+        what belongs to its user, and those of the tool with the most similar name come first.
         """
         by_similarity: dict[int, list[Sequence[Any]]] = {3: [], 2: [], 1: [], 0: []}
-        for label, values in chain(self._results.items(), self._rows.items()):
+        words = set(nouns(argument.owner))
+        results = sorted(self._results.items(), key=lambda pair: -len(words & set(nouns(pair[0].owner))))
+        for label, values in chain(results, self._rows.items()):
             by_similarity[similarity(argument, label)].append(values)
         turns = chain.from_iterable(zip_longest(*by_similarity[rank]) for rank in (3, 2, 1))
         return list(unique(value for turn in turns for value in turn if value is not None))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from itertools import pairwise
@@ -19,7 +20,9 @@ from sagaproof.errors import LeakError, UsageError
 __all__ = ["Probed", "Prober"]
 
 _CALLS_MAX: Final = 600
-"""The search for arguments ends after this many calls in all."""
+"""The search for arguments ends after this many calls in all, unless the agent has many tools."""
+
+_CALLS_PER_TOOL: Final = 10
 
 
 class Probed(NamedTuple):
@@ -45,7 +48,7 @@ class Prober:
         self.callers: set[str] = set()
         self.errors: dict[str, UsageError] = {}
         self._trials = trials
-        self._calls = 0
+        self._calls: Counter[str] = Counter()
         self._last_tool = ""
         systems = trials.runner.world.state.systems.values()
         self.databases = [system for system in systems if isinstance(system, Database)]
@@ -53,7 +56,7 @@ class Prober:
     @property
     def is_exhausted(self) -> bool:
         """Whether the budget of calls is used up."""
-        return self._calls >= _CALLS_MAX
+        return self._calls.total() >= max(_CALLS_MAX, _CALLS_PER_TOOL * len(self._calls))
 
     @contextmanager
     def run(self) -> Iterator[LiveRun]:
@@ -86,7 +89,7 @@ class Prober:
         """Call a tool, after the handoffs that lead to it."""
         if not run.reach(tool):
             return Probed()
-        self._calls += 1
+        self._calls[tool] += 1
         self._last_tool = tool
         call = run.draft.new_call(tool, args)
         statements, writes = self._statements(), self._write_statements()

@@ -93,3 +93,11 @@ def test_ids_in_the_result_of_a_lookup_by_name_are_no_names():
     known.add_rows("hotels", [{"name": "Astoria"}])
     known.add_result("get_hotel_by_name", {}, {"id": 7, "note": "For 1-2 guests"})
     assert known.matching(Label("hotel_name", "book")) == ["Astoria"]
+
+
+@pytest.mark.parametrize("name", ["id", "item_id", "list_id"])
+def test_vague_id_comes_from_the_tool_with_the_most_similar_name(name):
+    known = KnownValues()
+    for kind in ("orders", "wishes", "users"):
+        known.add_result(f"shop_{kind}_list", {}, [{"id": kind}])
+    assert known.matching(Label(name, "shop_wishes_delete"))[0] == "wishes"
