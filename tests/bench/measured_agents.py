@@ -48,16 +48,24 @@ def first_draft(stack):
 
 
 def behind_runtime(stack):
-    saga = None
+    saga, errors = None, []
+
+    def call(tool, args):
+        result = saga.call(tool, args)
+        if result.ok:
+            return result.value
+        errors.append(result.text)
+        return {"error": result.text}
 
     def give_up(reason: str):
         """Undo everything."""
-        return saga.give_up(reason).status
+        return saga.give_up(" ".join([*errors[-2:], reason])).status
 
-    run = stack([*functions(lambda tool, args: saga.call(tool, args).text), give_up])
+    run = stack([*functions(call), give_up])
 
     def entry(prompt):
         nonlocal saga
+        errors.clear()
         runtime = Runtime(TOOLS, journal=SqliteJournal(":memory:"), desk=CallableDesk(declared.open_case))
         with runtime.start("ticket-9104") as saga:
             run(prompt)
