@@ -54,6 +54,15 @@ def test_the_tables_of_an_open_transaction_are_known(shop):
         assert uncommitted() == set()
 
 
+@pytest.mark.parametrize("shop", ["sqlite3"], indirect=True)
+def test_a_block_that_rolls_back_leaves_nothing_for_the_next_connection(shop):
+    with watching_commits(lambda _: None) as uncommitted:
+        with suppress(KeyError), shop.transaction() as execute:
+            execute(TAKE)
+            raise KeyError
+        assert uncommitted() == set()
+
+
 def test_an_async_commit_is_reported_in_its_task(async_shop):
     async def run(sql):
         async with async_shop.transaction() as execute:

@@ -173,7 +173,9 @@ class _Hooks:
 
     def _ended(self, connection: Any, owner: Any, exc_info: tuple[Any, ...]) -> None:
         is_rollback = any(exc_info[:1]) or getattr(owner, "force_rollback", False)
-        if not is_rollback and (not exc_info or not _in_transaction(connection)):
+        if is_rollback:
+            self._commits.before(connection)  # now, because a later connection may get the same id
+        elif not exc_info or not _in_transaction(connection):
             self._commits.committed(connection)
 
     # The libraries
