@@ -169,3 +169,13 @@ def test_a_machine_goes_on_to_its_higher_levels():
     result = machine_of(accept=ACCEPT).run(few)
     assert result.session.trials.settings.level == "standard"
     assert problems_of(build([Outcome(result.campaign("Support"))]))["no-rollback"].known
+
+
+def test_an_undo_that_the_model_requests_as_a_step_begins_no_rollback():
+    def reverse():
+        """Reverse the credit."""
+        return httpx.post("https://billing.test/credits/cr_1/reverse").raise_for_status().json()
+
+    found = problems_of(report_of(credit, reverse, reply, families=["outage"]))
+    assert "no-rollback" in found
+    assert "resumed-after-rollback" not in found
