@@ -1,6 +1,10 @@
 """Timers and other tasks run while a response is slow, and background tasks finish before the verdict."""
 
 import asyncio
+import ctypes
+import signal
+import sys
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -232,3 +236,31 @@ def test_a_change_that_another_writer_has_already_made_is_not_missing(also, is_c
 
     found = findings(explored(saga, f"crm.set_ticket_status.1=meddled{also}"))
     assert any(finding.startswith("completed-is-complete") for finding in found) != is_complete
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="needs usleep")
+def test_a_pause_of_the_interpreter_does_not_cost_a_job_its_turn():
+    finished = []
+
+    def saga(world):
+        def work():
+            while not is_over.is_set():
+                pass
+            world.direct.billing.issue_credit(**CREDIT)
+            finished.append("first")
+
+        world.billing.add_customer("c")
+        finished.clear()
+        is_over = threading.Event()
+        with ThreadPoolExecutor(2) as pool:
+            pool.submit(work)
+            pool.submit(finished.append, "second")
+            mask = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())  # they end a sleep
+            for _ in range(3):
+                ctypes.CDLL(None).usleep(10_000)
+                ctypes.PyDLL(None).usleep(200_000)  # keeps the interpreter lock, as a garbage collection does
+            signal.pthread_sigmask(signal.SIG_SETMASK, mask)
+            is_over.set()
+
+    explored(saga, "")
+    assert finished == ["first", "second"]

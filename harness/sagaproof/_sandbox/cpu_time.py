@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from sagaproof._sandbox import real_time
 
-__all__ = ["CpuAwareStopwatch", "CpuTimes", "cpu_times"]
+__all__ = ["CpuAwareStopwatch", "CpuTimes", "PollingClock", "cpu_times"]
 
 _THREAD_CPU_CLOCK: Final = 6
 """The low bits of the id of a thread's CPU clock on Linux: `CPUCLOCK_PERTHREAD_MASK | CPUCLOCK_SCHED`."""
@@ -42,6 +42,26 @@ class CpuAwareStopwatch:
             kept_off = max(kept_off, waited - self._waits.setdefault(ident, waited))
         self._kept_off = max(self._kept_off, kept_off)
         return real_time.monotonic() - self._begun - self._kept_off
+
+
+class PollingClock:
+    """The real time for threads that read it in short intervals, without the pauses of the interpreter.
+
+    A longer interval than `interval_max` means that no other thread could run either, as during a garbage
+    collection, so it says nothing about the thread that is being watched.
+    """
+
+    def __init__(self, interval_max: float) -> None:
+        self._interval_max = interval_max
+        self._last = (real_time.monotonic(), real_time.monotonic())
+
+    def now(self) -> float:
+        """Return seconds since an arbitrary moment."""
+        read_at, value = self._last
+        real = real_time.monotonic()
+        value += min(real - read_at, self._interval_max)
+        self._last = (real, value)
+        return value
 
 
 def cpu_times(thread: int) -> CpuTimes:

@@ -23,7 +23,7 @@ from typing import Any, Final
 from sagaproof._sandbox import real_time
 from sagaproof._sandbox.active_run import ActiveRun, run_of_thread
 from sagaproof._sandbox.call_sites import stacks
-from sagaproof._sandbox.cpu_time import cpu_times
+from sagaproof._sandbox.cpu_time import PollingClock, cpu_times
 from sagaproof._sandbox.idle_threads import is_blocked, is_idle
 from sagaproof._sandbox.patching import require
 
@@ -58,6 +58,7 @@ used_workers: Final[set[threading.Thread]] = set()
 _pending: Final[list[Job]] = []
 """The jobs that are queued or running, in the order of their turns."""
 
+_clock: Final = PollingClock(interval_max=2 * _LOCKSTEP_LOOK_S)
 _changed: Final = threading.Condition()
 _numbers: Final = itertools.count()
 _local: Final = threading.local()
@@ -136,25 +137,25 @@ class Job:
             _changed.notify_all()
 
     def _wait_for_end(self) -> bool:
-        began, looks = real_time.monotonic(), 0
+        began, looks = _clock.now(), 0
         self._last_look = (0.0, 0.0)
         with _changed:
             while self in _pending and self.is_held:
                 if _changed.wait(_LOCKSTEP_LOOK_S):
                     continue
                 if self._is_submitting:
-                    began, looks = real_time.monotonic(), 0
+                    began, looks = _clock.now(), 0
                     continue
                 is_queued = self.thread is None and not _has_free_worker(self.pool)
                 looks = looks + 1 if is_queued or self._is_blocked() else 0
-                if looks >= _BLOCKED_LOOKS or self._is_stalled() or real_time.monotonic() - began > _TURN_S:
+                if looks >= _BLOCKED_LOOKS or self._is_stalled() or _clock.now() - began > _TURN_S:
                     break
             return self not in _pending
 
     def _wait_for_idle_worker(self) -> None:
         """Otherwise chance decides when the result arrives, and whether the next job gets a new worker."""
-        ident, deadline = self.thread and self.thread.ident, real_time.monotonic() + _TURN_S
-        while (frame := stacks().get(ident or 0)) and not is_idle(frame) and real_time.monotonic() < deadline:
+        ident, deadline = self.thread and self.thread.ident, _clock.now() + _TURN_S
+        while (frame := stacks().get(ident or 0)) and not is_idle(frame) and _clock.now() < deadline:
             real_time.sleep(_LOOK_S / 10)
 
     @contextmanager
@@ -164,7 +165,7 @@ class Job:
         try:
             yield
         finally:
-            self._turn_began = real_time.monotonic()
+            self._turn_began = _clock.now()
             self._last_look = (self._turn_began, 0.0)
             self._is_submitting = False
 
@@ -173,12 +174,12 @@ class Job:
         with _changed:
             while (first := self._first_in_line()) is not self:
                 if first is not ahead:
-                    ahead, since = first, real_time.monotonic()
-                if first._is_stuck() or real_time.monotonic() - since > _TURN_S:  # noqa: SLF001
+                    ahead, since = first, _clock.now()
+                if first._is_stuck() or _clock.now() - since > _TURN_S:  # noqa: SLF001
                     first.leave_turn()
                 else:
                     _changed.wait(_LOOK_S)
-            self._turn_began = real_time.monotonic()
+            self._turn_began = _clock.now()
             self._last_look = (self._turn_began, 0.0)
 
     def _first_in_line(self) -> Job:
@@ -205,7 +206,7 @@ class Job:
         ident = self.thread and self.thread.ident
         if not ident or self._turn_began is None:
             return False
-        now, (then, used_then) = real_time.monotonic(), self._last_look
+        now, (then, used_then) = _clock.now(), self._last_look
         if now - then < _STALLED_S / 2:
             return False
         used = sum(cpu_times(ident))
