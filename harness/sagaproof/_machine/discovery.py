@@ -236,13 +236,20 @@ class _Discovery:
         return signatures
 
     def _open_signatures(self) -> dict[str, Signature]:
-        """Return the signatures of the tools whose arguments are left to the machine."""
+        """Return the signatures of the tools for which the machine has to find out what works."""
         return self._signatures(
             tool
             for tool in self._names()
             if self._is_reachable(tool) and tool not in self._routes.handoffs and tool not in self._deferred
-            if not self._arguments.are_given(tool, self._declared.get(tool))
+            if not self._is_shown(tool)
         )
+
+    def _is_shown(self, tool: str) -> bool:
+        """Return whether the user has shown how to call a tool, so that it needs no probe runs."""
+        if self._plays_model:
+            # It is probed anyway, and listed values do not say which call has to come first.
+            return tool in self._arguments.seen
+        return self._arguments.are_given(tool, self._declared.get(tool))
 
     def _is_irreversible(self, tool: str) -> bool:
         declared = getattr(self._declared.get(tool), "cls", None)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import date
 from decimal import Decimal
@@ -35,9 +36,15 @@ class Label(NamedTuple):
 
 @lru_cache(maxsize=4096)
 def nouns(name: str) -> tuple[str, ...]:
-    """Return the words of a name in the singular, with "id" for each of its synonyms."""
-    singular = (word[:-3] + "y" if word.endswith("ies") else word.rstrip("s") for word in words_of(name))
-    return tuple("id" if word in _IDS else word for word in singular if word)
+    """Return the words of a name without their plural endings, with "id" for each of its synonyms."""
+    return tuple("id" if word in _IDS else word for word in map(_stem, words_of(name)) if word)
+
+
+def _stem(word: str) -> str:
+    if word.endswith("ies"):
+        return word[:-3] + "y"
+    # The "e" of "branches" belongs to the plural and that of "caches" does not, so "cache" loses it too.
+    return re.sub(r"(?<=[hsx])es?$", "", word).rstrip("s")
 
 
 def is_id(name: str) -> bool:
@@ -107,7 +114,9 @@ class KnownValues:
         sent = {str(value) for value in args.values()}
         for scalar in scalars_of(result):
             if str(scalar.value) not in sent:
-                label = Label(scalar.name or "id", f"{tool} {scalar.context}")
+                # A page of results has its rows under a key such as `items`, whatever they are.
+                context = "" if _ANYTHING.issuperset(nouns(scalar.context)) else scalar.context
+                label = Label(scalar.name or "id", f"{tool} {context}")
                 if scalar.name or " " not in str(scalar.value):
                     _add(self._results, label, scalar.value)
 

@@ -22,7 +22,8 @@ __all__ = ["Probed", "Prober"]
 _CALLS_MAX: Final = 600
 """The search for arguments ends after this many calls in all, unless the agent has many tools."""
 
-_CALLS_PER_TOOL: Final = 10
+_CALLS_PER_TOOL: Final = 24
+"""Enough for a tool that fails alone to be tried after others too."""
 
 
 class Probed(NamedTuple):

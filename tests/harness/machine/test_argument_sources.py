@@ -101,3 +101,21 @@ def test_vague_id_comes_from_the_tool_with_the_most_similar_name(name):
     for kind in ("orders", "wishes", "users"):
         known.add_result(f"shop_{kind}_list", {}, [{"id": kind}])
     assert known.matching(Label(name, "shop_wishes_delete"))[0] == "wishes"
+
+
+def test_the_rows_of_a_page_are_not_taken_for_items():
+    known = KnownValues()
+    known.add_result("list_orders", {}, {"items": [{"id": "order"}]})
+    known.add_result("list_wishes", {}, {"wishes": [{"id": "wish"}]})
+    assert known.matching(Label("item_id", "delete_wish")) == ["wish"]
+
+
+@pytest.mark.parametrize(
+    "names", ["branch branches", "cache caches", "address addresses", "case cases", "box boxes"]
+)
+def test_an_id_comes_from_the_table_with_the_plural_name(names):
+    singular, plural = names.split()
+    known = KnownValues()
+    known.add_rows("users", [{"id": 1}])
+    known.add_rows(plural, [{"id": 7}])
+    assert known.matching(Label(f"{singular}_id", "remove")) == [7]
