@@ -4,15 +4,13 @@ A plain run makes the tool calls of one of the machine's examples without faults
 responses of the model and the services are canned at the HTTP transport. The cost of an example is the whole
 time of the machine, with its probes, shrinking and systematic runs, divided by its examples.
 
-It stores the results and updates the benchmark page. `--all` adds LangChain, which takes minutes more.
+It stores the results and updates the benchmark page.
 """
 
 import json
-import sys
 from collections import defaultdict, deque
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
-from itertools import islice
 from pathlib import Path
 from time import process_time
 from unittest.mock import patch
@@ -105,18 +103,27 @@ def plain(entry, runs):
         yield run_all
 
 
-def measured(stacks, **effort):
+def one_round(entry, number, effort):
+    body = {"agent": agents.model_api(entry), "set_up": staticmethod(set_up)}
+    machine = seed(number)(type("Support", (AgentMachine,), body))
+    figures, scripts = searched(machine, settings(usual(), database=None, **effort))
+    runs = recorded(machine, scripts[:: max(1, len(scripts) // PLAIN_RUNS)])
+    seconds = measure([Benchmark("plain", partial(plain, entry, runs), 1)], rounds=3)["plain"]
+    return {**figures, "plain": seconds / len(runs)}
+
+
+def ratio(figures):
+    return figures["seconds"] / figures["examples"] / figures["plain"]
+
+
+def measured(stacks, seeds=1, **effort):
+    """Return the figures of each agent for the seed with the median ratio."""
     found = {}
     for name, stack in stacks.items():
         for version, build in VERSIONS.items():
-            entry = build(stack)
-            body = {"agent": agents.model_api(entry), "set_up": staticmethod(set_up)}
-            machine = seed(0)(type("Support", (AgentMachine,), body))
-            figures, scripts = searched(machine, settings(usual(), database=None, **effort))
-            assert bool(figures["problems"]) == (build is first_draft), figures
-            runs = recorded(machine, scripts[:: max(1, len(scripts) // PLAIN_RUNS)])
-            seconds = measure([Benchmark("plain", partial(plain, entry, runs), 1)], rounds=2)["plain"]
-            found[f"{name}, {version}"] = {**figures, "plain": seconds / len(runs)}
+            rounds = sorted((one_round(build(stack), number, effort) for number in range(seeds)), key=ratio)
+            assert all(bool(one["problems"]) == (build is first_draft) for one in rounds), rounds
+            found[f"{name}, {version}"] = {**rounds[seeds // 2], "ratios": list(map(ratio, rounds))}
             print(name, version, found[f"{name}, {version}"], flush=True)
     return found
 
@@ -131,8 +138,8 @@ def table(found):
         "first problem",
         "verdict",
         "examples",
+        "runs",
         "plain runs per example",
-        "target",
     ]
     rows = [
         [
@@ -141,8 +148,8 @@ def table(found):
             cost(one, "first_problem"),
             cost(one, "seconds"),
             str(one["examples"]),
-            f"**{one['seconds'] / one['examples'] / one['plain']:.1f}**",
-            "3",
+            str(one["runs"]),
+            f"**{ratio(one):.1f}** ({one['ratios'][0]:.1f} to {one['ratios'][-1]:.1f})",
         ]
         for name, one in found.items()
     ]
@@ -150,7 +157,7 @@ def table(found):
 
 
 if __name__ == "__main__":
-    results = measured(STACKS if "--all" in sys.argv else dict(islice(STACKS.items(), 1)))
+    results = measured(STACKS, seeds=3)
     print(table(results))
     RESULTS.write_text(json.dumps(results, indent=1) + "\n", encoding="utf-8")
     PAGE.write_text(
