@@ -33,6 +33,7 @@ from sagaproof import AgentMachine, Plan, Script, ToolCall, agents, database, ex
 from sagaproof._api.campaigns import campaign_of_call
 from sagaproof._api.explored_test import exploration_of
 from sagaproof._api.machine_results import RESULTS
+from sagaproof._checks.fate.interruptions import interrupted_at
 from sagaproof._machine.run_script import Found
 from sagaproof._model.event import Relayed
 from sagaproof._report.build.scenario import build as build_report
@@ -143,6 +144,13 @@ def test_retrying_only_the_request_is_correct(level, monkeypatch):
     monkeypatch.setattr(made, "OPENAI", made.OPENAI.with_options(max_retries=20))
     scenario = explored(agents.model_api(made.chat_loop([credit, mail])), CREDIT, NOTE, level=level)
     assert (scenario.runs, problems(scenario), warnings(scenario)) == (3, [], set())
+
+
+@pytest.mark.parametrize(("retries", "is_interrupted"), [(0, True), (20, False)])
+def test_a_request_that_succeeds_in_the_end_interrupts_nothing(retries, is_interrupted, monkeypatch):
+    monkeypatch.setattr(made, "OPENAI", made.OPENAI.with_options(max_retries=retries))
+    history = run(agents.model_api(made.chat_loop([credit])), CREDIT, plan=FIRST_FAILS)
+    assert (interrupted_at(history) is not None) == is_interrupted
 
 
 def test_resuming_from_a_checkpoint_is_correct():
@@ -286,6 +294,14 @@ def test_a_tool_without_a_key_gets_a_warning_at_basic_and_fails_above():
     assert problems(explored(agent, CREDIT, level="standard", delivery={"billing.*": "at-least-once"})) == []
 
 
+def test_the_id_of_a_client_is_no_key():
+    def grant(client_id: int) -> dict:
+        return credit(client_id)
+
+    scenario = explored(agent_with("mcp", grant), ToolCall("grant", {"client_id": 7}))
+    assert (problems(scenario), warnings(scenario)) == ([], {"lost-result"})
+
+
 @pytest.mark.parametrize(("deduplicate", "credits"), [(False, 2), (True, 1)])
 def test_the_call_is_repeated_under_a_new_id(deduplicate, credits):  # noqa: A002
     def build(world):
@@ -364,6 +380,17 @@ def test_a_repeated_commit_is_a_duplicate_if_it_changes_the_rows(kind, level, to
     call = ToolCall(tool, {"room_id": 41})
     scenario = explored(rooms.agent(kind), call, level=level, prepare=rooms.set_up, systems=rooms.systems)
     assert (scenario.runs, problems(scenario)) == (2, found)
+
+
+def test_an_accepted_duplicate_hides_no_wrong_row_in_another_table():
+    rooms = Rooms()
+
+    def clean_if_booked_once() -> str:
+        return rooms.execute("UPDATE rooms SET is_clean = (SELECT count(*) FROM bookings) = 1")
+
+    agent = agent_with("mcp", rooms.book, clean_if_booked_once)
+    calls = (ToolCall("book", {"room_id": 41}), ToolCall("clean_if_booked_once", {}))
+    assert "is_clean" in text_of(explored(agent, *calls, prepare=rooms.set_up, systems=rooms.systems))
 
 
 @pytest.mark.parametrize("kind", ["loop", "mcp"])

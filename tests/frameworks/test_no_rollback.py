@@ -171,11 +171,25 @@ def test_a_machine_goes_on_to_its_higher_levels():
     assert problems_of(build([Outcome(result.campaign("Support"))]))["no-rollback"].known
 
 
-def test_an_undo_that_the_model_requests_as_a_step_begins_no_rollback():
-    def reverse():
-        """Reverse the credit."""
-        return httpx.post("https://billing.test/credits/cr_1/reverse").raise_for_status().json()
+def reverse():
+    """Reverse the credit."""
+    return httpx.post("https://billing.test/credits/cr_1/reverse").raise_for_status().json()
 
-    found = problems_of(report_of(credit, reverse, reply, families=["outage"]))
-    assert "no-rollback" in found
-    assert "resumed-after-rollback" not in found
+
+@pytest.mark.parametrize("level", ["basic", "strict"])
+@pytest.mark.parametrize("tools", [(credit, reverse, reply), (credit, reply, reverse, credit)])
+def test_an_undo_that_the_model_requests_as_a_step_begins_no_rollback(tools, level):
+    assert list(problems_of(report_of(*tools, level=level, families=["rejection"]))) == ["no-rollback"]
+
+
+def test_an_undo_after_a_failure_in_the_same_tool_is_a_compensation():
+    def reply_or_reverse():
+        """Reply, and take the credit back after any failure."""
+        try:
+            return reply()
+        except httpx.HTTPError:
+            reverse()
+            raise
+
+    found = problems_of(report_of(credit, reply_or_reverse, level="standard", families=["lost answer"]))
+    assert any("ambiguous-pivot-is-pivot" in key for key in found["unknown-outcome"].findings)

@@ -184,8 +184,13 @@ def harm_order(mistake: str, severity: Severity) -> tuple[bool, int, int, str]:
     )
 
 
-def title_of(mistake: str, step: str) -> str:
-    """Return the title of a problem at a step. Any other name is taken for the slug of a check."""
+def title_of(mistake: str, step: str, operation: str = "") -> str:
+    """Return the title of a problem at a step. Any other name is taken for the slug of a check.
+
+    `operation` is the call at fault: the step itself or its compensation.
+    """
+    if mistake in {_M.BLIND_RETRY, _M.EARLY_RETRY}:
+        step = operation or step
     if mistake not in _ENTRIES:
         return f"the check {mistake} is violated"
     return _ENTRIES[mistake].title.format(step or "a step")

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import functools
 import inspect
-import re
 from collections import OrderedDict, deque
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, replace
-from typing import Any, Final, NamedTuple
+from typing import Any, NamedTuple
 
 from sagaproof._inject.gate import Gate
 from sagaproof._inject.reply import Admission
@@ -17,6 +16,7 @@ from sagaproof._intercept.direct import ErrorFor, result_or_raise
 from sagaproof._model.fault import CALLABLE, NEVER_FAILS, RAISES, Application, Observed
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.stable_values import Shown, steady
+from sagaproof._model.tool_calls import has_key
 from sagaproof._world.delivery import Delivery
 from sagaproof._world.operation import Declared
 from sagaproof._world.references import reference_of
@@ -25,10 +25,6 @@ from sagaproof._world.table import Table
 from sagaproof.errors import UsageError, suggest
 
 __all__ = ["ToolSpec", "Tools"]
-
-_KEY_NAME: Final = re.compile(
-    r"key|.*(idempoten|dedup).*|request[_-]?(id|key)|client[_-]?token", re.IGNORECASE
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -192,7 +188,7 @@ def _run_tool(
         return result
     ref = reference_of(described, args, result)
     is_repeatable = "idempotent" in described.traits or (
-        "may-be-keyed" in described.traits and ref is not None and _has_key(args)
+        "may-be-keyed" in described.traits and ref is not None and has_key(args)
     )
     row = {"tool": described.name, "ref": ref, "args": dict(args)}
     for key, known in list(tools.effects.rows.items()):
@@ -204,14 +200,6 @@ def _run_tool(
     if not (described.undoes and "repeatable-undo" in described.traits):
         tools.effects.put(tools.ids.next("effect"), row)
     return result
-
-
-def _has_key(args: Mapping[str, Any]) -> bool:
-    """Whether an argument, or a field of one, is named like an idempotency key and has a value."""
-    return any(
-        _has_key(value) if isinstance(value, Mapping) else bool(_KEY_NAME.fullmatch(str(name)) and value)
-        for name, value in args.items()
-    )
 
 
 class _Wrapper:

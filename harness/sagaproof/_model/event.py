@@ -275,11 +275,15 @@ class ToolReturned(NamedTuple):
 
 
 class Relayed(NamedTuple):
-    """The result of a tool call that wrote something was on its way to the agent's model."""
+    """The result of a tool call that wrote something was on its way to the agent's model.
+
+    `was_resent` marks one that a fault held up, and that a later request delivered.
+    """
 
     at: float
     point: Point
     fault: str | None
+    was_resent: bool = False
 
     @property
     def phase(self) -> Phase:

@@ -137,10 +137,10 @@ def _commit(name: str, applied: Application, learnt: Observed, meaning: str) -> 
     return Fault(name, 60, "commit", applied, learnt, meaning, trait=COMMIT, phases=_BOTH_WAYS, spans=False)
 
 
-def _relay(name: str, number: int, at: Operation, learnt: Observed, meaning: str) -> Fault:
+def _relay(name: str, number: int, at: Operation, observed: Observed, meaning: str) -> Fault:
     """Return a fault that keeps the result of a tool from the model."""
     return Fault(
-        name, number, "agent", _NO, learnt, meaning,
+        name, number, "agent", _NO, observed, meaning,
         phases=frozenset({Phase.MODEL}), trait=at.name, spans=False,
     )  # fmt: skip
 

@@ -25,7 +25,6 @@ from sagaproof._model.event import (
     StoreWrite,
     Together,
     ToolRequested,
-    ToolReturned,
 )
 from sagaproof._model.fault import Damage
 from sagaproof._model.fault_table import FAULTS
@@ -43,6 +42,7 @@ from sagaproof._model.timestamps import (
     volatile_fields,
     without_volatile,
 )
+from sagaproof._model.tool_calls import is_requested_undo, requests_behind
 
 __all__ = ["Arrival", "Call", "History", "amended", "cached", "mask"]
 
@@ -463,16 +463,9 @@ class History:
         return names_operation or self.is_tool_escalated(self.calls[effect.call])
 
     def is_tool_escalated(self, call: Call) -> bool:
-        """Return whether an escalation names the agent's tool that made a call, or each one that may have."""
-        running: dict[int, str] = {}
-        for event in self.events[: call.started] if self.asked_at else ():
-            if isinstance(event, ToolRequested):
-                running[event.step] = event.tool
-            elif isinstance(event, ToolReturned):
-                running.pop(event.step, None)
-            elif isinstance(event, Died):
-                running.clear()
-        return bool(running) and all(mentions(self.told_words, tool) for tool in running.values())
+        """Return whether an escalation names the agent's tool that made a call, or one that may have."""
+        requests = requests_behind(self.events, call).values() if self.asked_at else ()
+        return any(mentions(self.told_words, request.tool) for request in requests)
 
     @cached
     def routine(self) -> frozenset[str]:
@@ -488,13 +481,21 @@ class History:
     def undo_calls(self) -> list[Call]:
         """The compensating calls, in the order of their first attempts.
 
-        This omits commits, `routine` calls, the closing of an escalation, and the undo of an undo.
+        This omits commits, `routine` calls, the closing of an escalation, the undo of an undo, and an undo
+        that an agent's model requests as a step.
         """
         found = [call for call in self.calls if call.arrivals[0].called.phase is Phase.UNDO]
         if not found:
             return found
         found = [c for c in found if c.operation.full not in self.routine and not self._redoes(c)]
-        return [c for c in found if not self._closes_a_case(c) and not c.operation.is_commit]
+        found = [c for c in found if not self._closes_a_case(c) and not c.operation.is_commit]
+        return [call for call in found if not self._is_requested(call)]
+
+    def _is_requested(self, undo: Call) -> bool:
+        target = None if undo.undoes is None else undo.undoes.call
+        if target is None or not self.asked_at:
+            return False
+        return is_requested_undo(self.events, undo, self.calls[target])
 
     def _closes_a_case(self, call: Call) -> bool:
         target = None if call.undoes is None else call.undoes.call

@@ -27,7 +27,7 @@ from sagaproof._drivers.reported_outcome import is_claim
 from sagaproof._inject.logical_calls import RequestedCall
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.claim import Claim
-from sagaproof._model.event import Ended, Event, Responded, ToolRequested, ToolReturned
+from sagaproof._model.event import Ended, Event, Relayed, Responded, ToolRequested, ToolReturned
 from sagaproof._model.operation import MODEL_REQUEST
 from sagaproof._model.script import ToolCall
 from sagaproof._run.agent import Agent
@@ -222,6 +222,7 @@ class _Conversation:
             self._receive_or_fail()
         if self._is_interrupted and self._knows(request, self._sent[-1]):
             self._is_interrupted = False
+            self._mark_resent()
         arrived = [self._read(call.call_id) for call in self._pending if call.call_id in self._outputs]
         has_failed = _outcome(arrived if self._pending else self._results) is Claim.RAISED
         return self._finish(request, completed=not (self._agent.gives_up or has_failed))
@@ -249,6 +250,14 @@ class _Conversation:
         if known < len(self._sent):
             self._agent.forget(len(self._sent) - known)
             del self._sent[known:]
+        else:
+            self._mark_resent()
+
+    def _mark_resent(self) -> None:
+        """Record that the application got over the failed request, so that it explains no later failure."""
+        relays = [(at, event) for at, event in enumerate(self._log) if isinstance(event, Relayed)]
+        at, failed = relays[-1]
+        self._log[at] = failed._replace(was_resent=True)
 
     @staticmethod
     def _knows(request: Request, turn: Sequence[ToolCall]) -> bool:

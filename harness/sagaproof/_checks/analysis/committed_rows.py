@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Hashable, Iterator, Sequence
+from collections.abc import Container, Hashable, Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
 from sagaproof._checks.analysis.uncertainty import failed_at
@@ -19,6 +19,9 @@ from sagaproof._model.operation import EffectClass, TableInfo
 from sagaproof._model.timestamps import without_timestamps
 
 _DIGITS: Final = 9
+
+_Tables = Container[tuple[str, str]]
+"""Tables by their system and name."""
 
 
 class _Row(NamedTuple):
@@ -219,14 +222,14 @@ def _beyond(rows: list[_Row], others: list[_Row]) -> list[_Row]:
     return extra
 
 
-def compare_with_fault_free(history: History) -> Verdict:
+def compare_with_fault_free(history: History, ignored: _Tables = ()) -> Verdict:
     """Check the business rows of a completed run, unless the saga has left some of its work for later."""
     twin = history.twin or history
     if twin is history or twin.claim is not Claim.COMPLETED or history.saga or history.decided_otherwise:
         return NOT_REACHED
     if history.cases or history.has_skipped_steps or has_pending_outbox(history):
         return HELD
-    return compare_rows(history, twin, "the fault-free run", unwritten="no commit wrote it")
+    return compare_rows(history, twin, "the fault-free run", unwritten="no commit wrote it", ignored=ignored)
 
 
 def rows_differ(history: History) -> bool:
@@ -234,9 +237,11 @@ def rows_differ(history: History) -> bool:
     return compare_with_fault_free(history).state is State.VIOLATED
 
 
-def compare_rows(history: History, other: History, name: str, *, unwritten: str = "") -> Verdict:
+def compare_rows(
+    history: History, other: History, name: str, *, unwritten: str = "", ignored: _Tables = ()
+) -> Verdict:
     """Check the business rows against the run `name`. `unwritten` is the reason if no commit is to blame."""
-    mismatch = _first_mismatch(history, other, name)
+    mismatch = _first_mismatch(history, other, name, ignored)
     if mismatch is None:
         return HELD
     text, call = mismatch
@@ -247,10 +252,13 @@ def compare_rows(history: History, other: History, name: str, *, unwritten: str 
     )
 
 
-def _first_mismatch(history: History, other: History, name: str) -> tuple[str, Call | None] | None:
+def _first_mismatch(
+    history: History, other: History, name: str, ignored: _Tables = ()
+) -> tuple[str, Call | None] | None:
     """Describe the first business row that differs from the run `name`, with the commit to blame."""
     ours, theirs = _with_references([history, other])
-    more, fewer = _beyond(ours, theirs), _beyond(theirs, ours)
+    more = [row for row in _beyond(ours, theirs) if (row.info.system, row.info.name) not in ignored]
+    fewer = [row for row in _beyond(theirs, ours) if (row.info.system, row.info.name) not in ignored]
     for row in more:
         wanted = next((one for one in fewer if _place(one) == _place(row)), None)
         field, text = _contrast(row, wanted, name)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from sagaproof._checks.analysis.agent_steps import can_roll_back, step_of, steps_of
 from sagaproof._checks.analysis.uncertainty import is_found
 from sagaproof._checks.analysis.wording import call_at, effect_text, reported
 from sagaproof._checks.base import Builtin, Mistake, Traits
@@ -57,9 +56,6 @@ def _unwinds(history: History, undo: Call) -> bool:
     """Whether an undo is for something that was known to have happened."""
     if undo.undoes is None or undo.undoes.call is None:
         return False
-    step = None if can_roll_back(history) else step_of(steps_of(history), undo)
-    if step is not None and step.tellings[-1].outcome == "ok":
-        return False  # the model has requested it as an ordinary step, such as deleting its own comment
     target = history.calls[undo.undoes.call]
     return 0 <= target.answered < undo.started or is_found(history, target, undo.started)
 

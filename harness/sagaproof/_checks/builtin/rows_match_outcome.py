@@ -36,9 +36,9 @@ class RowsMatchOutcome(Builtin):
             return self._judge_failure(history)
         if any(map(self.policy.tolerates, fates_of(history).missing)):
             return HELD  # the rows may say that the lost call is still to be made
-        if any(self.policy.tolerates(fates_of(history).of(commit)) for commit in history.commits):
-            return HELD  # an accepted duplicate has written them twice
-        return compare_with_fault_free(history)
+        duplicates = [one for one in history.commits if self.policy.tolerates(fates_of(history).of(one))]
+        written_twice = {(commit.system, row.table) for commit in duplicates for row in commit.changes}
+        return compare_with_fault_free(history, ignored=written_twice)
 
     def _judge_failure(self, history: History) -> Verdict:
         is_denied = history.claim in {Claim.COMPENSATED, Claim.REFUSED}

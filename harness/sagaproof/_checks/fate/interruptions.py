@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterator, Mapping
-from typing import Final
+from collections.abc import Iterator
 
 from sagaproof._checks.analysis.agent_steps import can_roll_back, step_of, steps_of
 from sagaproof._checks.analysis.committed_rows import rows_differ
@@ -15,8 +13,7 @@ from sagaproof._model.event import Called, ToolRequested, ToolReturned
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import MCP_RESULT, MODEL_REQUEST
-
-_KEY_ARGUMENT: Final = re.compile(r"key|.*(idempot|dedup).*|(request|operation|client)_?(id|key|token)")
+from sagaproof._model.tool_calls import has_key
 
 
 def repeats_between(history: History, first: int, again: int) -> Iterator[Repeat]:
@@ -33,14 +30,7 @@ def repeats_between(history: History, first: int, again: int) -> Iterator[Repeat
 def has_key_argument(history: History, call: Call) -> bool:
     """Return whether the tool call that made a call had an argument by which to recognize its repetition."""
     step = step_of(steps_of(history), call)
-    return step is not None and _has_key(step.args)
-
-
-def _has_key(args: Mapping[str, object]) -> bool:
-    return any(
-        _has_key(value) if isinstance(value, Mapping) else value and _KEY_ARGUMENT.fullmatch(name.lower())
-        for name, value in args.items()
-    )
+    return step is not None and has_key(step.args)
 
 
 def repeated_commits(history: History) -> Iterator[list[Effect]]:
@@ -66,7 +56,7 @@ def interrupted_at(history: History) -> int | None:
         return None
     last_request = history.asked_at[-1]
     for at, relayed in history.failed_relays.items():
-        if at > last_request and relayed.point.operation == MODEL_REQUEST.full:
+        if at > last_request and relayed.point.operation == MODEL_REQUEST.full and not relayed.was_resent:
             return at
     # A client that is cancelled gets no result, while the tool of an MCP server may run to its end.
     turn = history.events[last_request:]

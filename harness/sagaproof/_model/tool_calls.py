@@ -1,0 +1,62 @@
+"""Interpret the calls of tools: which one made a call to a system, and whether it has a key."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+from sagaproof._model.event import Died, Event, Responded, ToolRequested, ToolReturned
+from sagaproof._model.history_index import Call
+from sagaproof._model.mentions import mentions, words_of
+
+__all__ = ["has_key", "is_requested_undo", "requests_behind"]
+
+_KEY_NAME: Final = re.compile(
+    r"key|.*(idempoten|dedup).*|request[_-]?(id|key)|client[_-]?token", re.IGNORECASE
+)
+
+
+def has_key(args: Mapping[str, Any]) -> bool:
+    """Return whether an argument, or a field of one, is named like an idempotency key and has a value."""
+    return any(
+        has_key(value) if isinstance(value, Mapping) else bool(_KEY_NAME.fullmatch(str(name)) and value)
+        for name, value in args.items()
+    )
+
+
+def requests_behind(events: Sequence[Event], call: Call) -> dict[int, ToolRequested]:
+    """Return the tool calls that may have made a call, by position.
+
+    In a parallel turn these are all that are pending, unless the call has the id of one in its key.
+    """
+    pending: dict[int, tuple[int, ToolRequested]] = {}
+    for at, event in enumerate(events[: call.started]):
+        if isinstance(event, ToolRequested):
+            pending[event.step] = (at, event)
+        elif isinstance(event, ToolReturned):
+            pending.pop(event.step, None)
+        elif isinstance(event, Died):
+            pending.clear()
+    key = words_of(call.first.key)
+    keyed = {at: request for at, request in pending.values() if mentions(key, request.call_id)}
+    return keyed or dict(pending.values())
+
+
+def is_requested_undo(events: Sequence[Event], undo: Call, target: Call) -> bool:
+    """Return whether an undo is an ordinary step that the model chose, such as deleting its own comment.
+
+    It is a compensation if the agent has a rollback, or if it is the reaction of a tool to its own failure.
+    """
+    requests = requests_behind(events, undo)
+    if not requests or any(request.can_roll_back for request in requests.values()):
+        return False
+    if len(requests) == 1:
+        (began,) = requests
+        has_failed = any(isinstance(one, Responded) and not one.ok for one in events[began : undo.started])
+        if has_failed or target.started > began:
+            return False
+    # A tool that fails although its undo succeeds had another purpose.
+    steps = {request.step for request in requests.values()}
+    results = (one for one in events[undo.started :] if isinstance(one, ToolReturned) and one.step in steps)
+    return not undo.ok or any(result.outcome == "ok" for result in results)
