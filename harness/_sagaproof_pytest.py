@@ -137,6 +137,12 @@ class _ReportListener:
             _session(self._config).conclude_machines(item, results, report, error)
         return report
 
+    def pytest_keyboard_interrupt(self) -> None:
+        # An interrupted test gets no report, so its machines are still pending.
+        pending = sys.modules[_MACHINES].RESULTS if _MACHINES in sys.modules else []
+        while pending:
+            _session(self._config).show_interrupted(pending.pop(0))
+
 
 @pytest.fixture
 def world(request: pytest.FixtureRequest) -> Iterator[WorldHandle | None]:

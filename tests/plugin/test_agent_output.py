@@ -88,3 +88,10 @@ def test_a_machine_names_a_problem_while_it_still_searches(example):
     during_the_test = output_of(example, MACHINE, "-v").partition("FAILED")[0]
     assert "found so far: billing.issue_credit" in during_the_test
     assert "found so far" not in output_of(example, MACHINE)
+
+
+def test_an_interrupted_machine_shows_what_it_has_found(example):
+    interrupted = MACHINE.replace('print("chatter")', "if self._session.seen: raise KeyboardInterrupt")
+    output = example({"test_it": AGENT + interrupted}).run("-rN", apart=True).came_to(2).output
+    assert "billing.issue_credit" in card_in(output)
+    assert "interrupted, so examples may not be shrunk" in output

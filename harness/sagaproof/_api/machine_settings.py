@@ -46,7 +46,7 @@ def announce(cause: Cause) -> None:
     """Tell the user of a problem that a machine has just found."""
     show = _ACTIVE[-1].show
     if show is not None:
-        show(f"found so far: {title_of(cause.mistake, cause.step)}; still searching")
+        show(f"found so far: {title_of(cause.mistake, cause.step, cause.operation)}; still searching")
 
 
 def machine_settings(project: ProjectOptions, exploration: Exploration) -> Settings:

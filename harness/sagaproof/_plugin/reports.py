@@ -141,12 +141,13 @@ _ALWAYS_LISTED: Final = ("incomplete", "empty")
 
 def summarize_campaign(part: ScenarioPart, line: str, whole: str = "") -> CampaignSummary:
     """Return the summary of a campaign. `whole` is its report as JSON, if that is needed at the end."""
+    problems = [problem for problem in problems_of(part) if not (part.exit_code and problem.known)]
     return {
         "status": "known" if part.status == "findings" and not part.exit_code else part.status,
         "failed": bool(part.exit_code),
         "line": line,
         "runs": part.runs,
-        "problems": len(problems_of(part)),
+        "problems": len(problems),
         "notes": list(part.notes),
         # The message of a failed test lists its accepted problems itself.
         "warnings": [*(() if part.exit_code else accepted_lines(part)), *warning_lines(part)],

@@ -410,6 +410,14 @@ class PytestSession:
             if are_problems(error):
                 self._omit_captured_output(report)
 
+    def show_interrupted(self, result: MachineResult) -> None:
+        """Add to the summary what a machine had found when the user interrupted it."""
+        campaign = result.campaign(result.name)
+        Collector(campaign).incomplete("interrupted, so examples may not be shrunk")
+        self._final_lines.append(
+            f"{result.name}  {self._failure_text(self.report_of(campaign).scenarios[0])}"
+        )
+
     def record_machines(self, summaries: Sequence[MachineSummary]) -> None:
         """Record the results of machines that ran in this process or in a worker."""
         for one in summaries:

@@ -144,7 +144,8 @@ _GENERAL: Final[dict[str, str]] = {
         Give {operations} a separate retry budget: the number declared in attempts=, or at most 50.""",
     _M.BLIND_RETRY: """
         Retry {operations} only after a timeout, a 5xx or a 429, and wait between attempts. Other 4xx
-        responses are final.""",
+        responses are final. Behind sagaproof.saga.Runtime, turn off the SDK's own retries: while they are on,
+        it cannot take a rejection as final.""",
     _M.EARLY_RETRY: """
         After a 429, wait at least as long as its Retry-After header says.""",
 }

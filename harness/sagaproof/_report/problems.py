@@ -69,7 +69,7 @@ def _problem(mistake: str, occurrences: Sequence[OccurrencePart]) -> ProblemPart
     locations = (one.location for one in (*own, *occurrences) if one.location is not None)
     return ProblemPart(
         id=mistake,
-        title=title_of(mistake, lead.step),
+        title=title_of(mistake, lead.step, lead.location.operation if lead.location else ""),
         severity=min((one.severity for one in own), key=SEVERITIES.index),
         locations=tuple(dict.fromkeys(locations)),
         plan=lead.example.plan,
