@@ -295,3 +295,8 @@ def test_state_before_a_call_is_kept_whole_or_the_call_is_refused():
     for state in (Login(password="abc"), {"handle": object()}):
         result, undone = undone_after(lambda: {"id": 1}, before=lambda _args, state=state: state)
         assert (result.outcome, undone) == ("failed, not applied", [])
+
+
+def test_a_json_schema_in_place_of_a_model_is_refused():
+    with pytest.raises(ToolMistake, match=r"'find': schema=\{'type': 'object'\} is not a pydantic"):
+        Tool(lambda **_: None, effect="read", name="find", schema={"type": "object"})

@@ -232,7 +232,7 @@ async def read_before(core: Core, tool: Tool, args: dict[str, Any]) -> tuple[Any
     )
     if read.error is not None:
         return None, refused(
-            f"{tool.name} was not called: what it will change cannot be read: {describe_error(read.error)}"
+            f"{tool.name} was not called: its `before` function failed: {describe_error(read.error)}"
         )
     value, _, lost = serialize_answer(read.answer)
     if lost or holds_secret(read.answer):

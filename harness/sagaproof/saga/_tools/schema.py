@@ -50,6 +50,11 @@ class Schema:
     def of(cls, function: Callable[..., Any], name: str, model: type[BaseModel] | None) -> Schema:
         """Build the schema of a function. Raise `ToolMistake` if its signature is unusable."""
         if model is not None:
+            if not hasattr(model, "model_fields"):
+                raise ToolMistake(
+                    f"tool {name!r}: schema={model!r} is not a pydantic 2 model. Pass a BaseModel class, "
+                    "or omit it to use the signature of the function"
+                )
             return cls(model, {field: field for field in model.model_fields})
         parameters = _parameters(function, name)
         hints = _hints(function, name)
