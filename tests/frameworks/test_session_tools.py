@@ -5,6 +5,8 @@ from tests.frameworks.api_agents import chat_loop
 from tests.frameworks.test_discovery import add_rows, credit, machine_of, result_of
 
 from sagaproof import agents
+from sagaproof._machine.live_run import MadeCall
+from sagaproof._machine.working_calls import WorkingCalls, ready_arguments
 
 
 def entry(prompt):
@@ -25,3 +27,29 @@ def test_a_write_follows_the_login_that_it_needs(tools):
     machine = machine_of(agents.model_api(entry), set_up=staticmethod(add_rows), tools=tools)
     counts = result_of(machine)["write_tools"]
     assert counts["add_credit"]["effects"] >= 0.7 * counts["add_credit"]["calls"] > 0
+
+
+def test_a_second_login_does_not_make_a_used_call_work_again():
+    working = {"block": WorkingCalls(({"card": 1}, {"card": 2}), after="log_in", is_repeatable=False)}
+    login = MadeCall("c1", "log_in", {}, "Welcome.", has_effect=False)
+    made = [login, MadeCall("c2", "block", {"card": 1}, "ok", has_effect=True), login]
+    assert next(ready_arguments("block", working, made)) == {"card": 2}
+
+
+def test_a_deletion_follows_the_tool_that_shares_its_noun_rather_than_its_verb():
+    def named(name):
+        def tool():
+            credit()
+            return {"id": name}
+
+        tool.__name__ = name
+        return tool
+
+    def delete_note(item_id: str):
+        return credit() if item_id == "add_note" else "Nothing found."
+
+    tools = [*map(named, ["delete_cart", "delete_tag", "delete_user", "add_note"]), delete_note]
+    with machine_of(
+        agents.model_api(chat_loop(tools)), set_up=staticmethod(add_rows)
+    )._new_session() as session:
+        assert session.vocabulary.working["delete_note"].after == "add_note"

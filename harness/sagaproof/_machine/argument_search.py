@@ -6,6 +6,7 @@ their arguments and results, as `cancel_order` needs the id that `create_order` 
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import count, islice
 from typing import Any, Final
@@ -76,9 +77,13 @@ class ArgumentSearch:
     def _related(self, tool: str, signature: Signature) -> list[MadeCall]:
         """Return calls of the tools that most likely prepare this one."""
         ranked, unexplained = [], []
+        uses = Counter(word for name in self.succeeded for word in set(nouns(name)))
         for earlier in self.succeeded.values():
             writes = earlier.tool in self.working and self.working[earlier.tool].writes
-            shared = len(set(nouns(tool)) & set(nouns(earlier.tool)))
+            # A rare word, such as "comment", says more than a verb or a prefix that many tools share.
+            shared = sum(
+                1 + 1 / uses[word] for word in dict.fromkeys(nouns(tool)) if word in nouns(earlier.tool)
+            )
             carried = len(_carried(tool, signature, earlier))
             if earlier.tool == tool:
                 continue

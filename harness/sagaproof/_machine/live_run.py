@@ -124,9 +124,15 @@ class LiveRun:
         return not (
             self._has_returned
             or self.is_running
+            or not self.has_give_up
             or len(script.afterwards) >= _AFTERWARDS_MAX
             or (self._has_restarted and script.after_restart is not AfterRestart.GO_ON)
         )
+
+    @property
+    def has_give_up(self) -> bool:
+        """Whether the agent can be told to give up. An ordinary MCP server never learns that a task ends."""
+        return all(event.can_roll_back for event in self._world.state.log if isinstance(event, ToolRequested))
 
     @property
     def failed_call(self) -> ToolCall | None:

@@ -195,7 +195,9 @@ class AgentRules(RuleBasedStateMachine):
             self._request((failed.tool, failed.args))
 
     def _draw_same_id(self, draw: Draw) -> bool:
-        return not self._session.plays_model and draw.one_of((False, False, True))
+        # MCP has no call ids. Only a server that is written as a saga can be expected to read ours.
+        knows_ids = not self._session.plays_model and self._run.has_give_up
+        return knows_ids and draw.one_of((False, False, True))
 
     @rule(back=st.sampled_from(range(4)), same_id=drawn_by(_draw_same_id))
     @weight(4, _inclination_to_repeat, optional=True)

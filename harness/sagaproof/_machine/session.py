@@ -32,9 +32,9 @@ __all__ = ["SearchEnded", "Session", "Violation"]
 
 _CACHED_RUNS_MAX: Final = 256
 
-_STALL_MAX: Final = 60
+_STALL_MAX: Final = 20
 """Shrinking ends after this many attempts that fail to improve a replayable script and plan. Hypothesis
-would make several hundred more, each of them a run of the agent."""
+would make several hundred more, each of them a run of the agent, and `shrunk` continues anyway."""
 
 
 class Violation(AssertionError):

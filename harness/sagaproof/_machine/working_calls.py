@@ -64,7 +64,9 @@ def ready_arguments(
     """Yield the arguments with which a tool should work after the successful calls `made`, the best first."""
     own = working[tool]
     for position, earlier in _predecessors(own, working, made):
-        since = [call for call in made[position + 1 :] if call.has_effect]
+        # A write may make the same arguments work again, but a second login or lookup does not.
+        start = position + 1 if earlier is not None and earlier.has_effect else 0
+        since = [call for call in made[start:] if call.has_effect]
         for arguments in own.arguments:
             args = filled(arguments, earlier)
             if args is None or any(_has_deleted(call, args, working) for call in since):

@@ -14,7 +14,7 @@ from sagaproof._machine.run_script import Found
 from sagaproof._machine.vacuous import VacuousMachine
 from sagaproof._model.notice import harness_error
 from sagaproof._plugin.regression_file import append_tests
-from sagaproof._plugin.reports import CampaignSummary
+from sagaproof._plugin.reports import NOTES_MAX, CampaignSummary
 from sagaproof._report.check_docs import explain_command
 from sagaproof._report.files import write_atomically
 from sagaproof._report.formatting import plural
@@ -63,6 +63,8 @@ def _lines(result: Mapping[str, Any], campaign: CampaignSummary, *, verbose: boo
     warnings = campaign["warnings"]
     if campaign["failed"] and not verbose and warnings:  # the problems come first
         warnings = [f"{plural(len(warnings), 'warning')} with -v"]
+    elif not verbose and len(warnings) > NOTES_MAX:
+        warnings = [*warnings[:NOTES_MAX], f"{plural(len(warnings) - NOTES_MAX, 'more warning')} with -v"]
     yield from (f"  {line}" for line in (*warnings, campaign["level"]) if line)
     promoted = result["promoted"]
     if promoted and promoted["scripts"]:

@@ -135,7 +135,7 @@ class CampaignSummary(TypedDict):
     whole: str
 
 
-_NOTES_MAX: Final = 5
+NOTES_MAX: Final = 5
 _ALWAYS_LISTED: Final = ("incomplete", "empty")
 
 
@@ -178,7 +178,7 @@ def summary_lines(summaries: Mapping[str, CampaignSummary], *, verbose: bool) ->
     details = {name: [*summaries[name]["sometimes"]] if verbose else [] for name in headlines}
     hidden = []
     for kind, messages in (("note", notes), ("warning", warnings)):
-        shown = messages if verbose else messages[:_NOTES_MAX]
+        shown = messages if verbose else messages[:NOTES_MAX]
         for names, message in shown:
             details.setdefault(names, []).append(message)
         if more := len(messages) - len(shown):
