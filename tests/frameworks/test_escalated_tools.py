@@ -27,7 +27,7 @@ def notify():
         ((LOOK, NOTIFY), "notify", True),
         ((LOOK, NOTIFY), "look", False),
         (((LOOK, NOTIFY),), "notify", True),
-        (((LOOK, NOTIFY),), "something", False),
+        (((LOOK, NOTIFY),), "look", False),
     ],
 )
 def test_the_name_of_the_tool_identifies_its_effect(turns, named, is_enough):

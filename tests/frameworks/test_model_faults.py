@@ -431,6 +431,39 @@ def test_a_tool_with_two_commits_is_told_to_use_one_transaction(reaction):
     assert "one transaction" in scenario.problems[0].fix
 
 
+@pytest.mark.parametrize("name", ["prepare_room", "named_unlike_its_function"])
+def test_a_failure_in_a_parallel_turn_is_not_blamed_on_the_tool_that_succeeded(name):
+    rooms = Rooms()
+
+    def look():
+        return "nothing"
+
+    def prepare_room():
+        rooms.clean(41)
+        return rooms.book(41)
+
+    prepare_room.__name__ = name
+    agent = agents.model_api(made.chat_loop([look, prepare_room]))
+    turn = (ToolCall("look", {}, "c1"), ToolCall(name, {}, "c2", IfFailed.GO_ON))
+    scenario = explored(agent, turn, prepare=rooms.set_up, systems=rooms.systems, families=["commit"])
+    assert problems(scenario) == ["rows-left-behind"]
+
+
+def test_an_ordinary_server_need_not_know_call_ids_or_the_end_of_a_task():
+    class Machine(AgentMachine):
+        agent = agent_with("mcp", credit)
+        set_up = staticmethod(set_up)
+        accept = {"no-rollback": "credits stand alone"}  # noqa: RUF012
+        options = {"faults": 0, "level": "basic"}  # noqa: RUF012
+
+    rules = Machine.run(
+        settings(max_examples=20, stateful_step_count=12, database=None, derandomize=True)
+    ).as_json()["rules"]
+    assert rules["give_up"]["drawn"] > 5
+    assert rules["repeat_call"]["ran"]
+    assert "call_after_end" not in rules
+
+
 def test_a_machine_fails_each_commit_of_each_tool_whatever_it_draws():
     rooms = Rooms()
 

@@ -396,6 +396,7 @@ class Gate:
             world.uncommitted(saga),
             self._retriers.identify(logical, delivery, restarts, _FRAMES_TO_CALLER),
             delivery.credentials,
+            self.actor.calls.requested.tool_on_stack(),
         )
         if fault is None and self._adds_fault(point, called):
             fault = self._injector.fault_at(point, operation, logical, clock.elapsed)

@@ -62,6 +62,8 @@ class Called(NamedTuple):
 
     `credentials` names the arguments that reports redact because of their place in the request. The history
     keeps their values, since a `key` in a query may also tell two calls apart.
+
+    In an agent's turn with several tools, `tool` is the one whose function made the call, if that is known.
     """
 
     at: float
@@ -78,6 +80,7 @@ class Called(NamedTuple):
     uncommitted: tuple[str, ...] = ()
     retried_by: RetriedBy = ""
     credentials: tuple[str, ...] = ()
+    tool: str = ""
 
 
 class Applied(NamedTuple):

@@ -4,17 +4,28 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from typing import Any, Final
+from typing import Any, Final, Protocol, TypeVar
 
 from sagaproof._model.event import Died, Event, Responded, ToolRequested, ToolReturned
 from sagaproof._model.history_index import Call
 from sagaproof._model.mentions import mentions, words_of
 
-__all__ = ["has_key", "is_requested_undo", "requests_behind"]
+__all__ = ["has_key", "is_requested_undo", "possible_makers", "requests_behind"]
 
 _KEY_NAME: Final = re.compile(
     r"key|.*(idempoten|dedup).*|request[_-]?(id|key)|client[_-]?token", re.IGNORECASE
 )
+
+
+class _Request(Protocol):
+    @property
+    def tool(self) -> str: ...
+
+    @property
+    def call_id(self) -> str: ...
+
+
+R = TypeVar("R", bound=_Request)
 
 
 def has_key(args: Mapping[str, Any]) -> bool:
@@ -25,11 +36,18 @@ def has_key(args: Mapping[str, Any]) -> bool:
     )
 
 
-def requests_behind(events: Sequence[Event], call: Call) -> dict[int, ToolRequested]:
-    """Return the tool calls that may have made a call, by position.
+def possible_makers(pending: Sequence[R], key: str | None, tool: str) -> Sequence[R]:
+    """Narrow the pending tool calls down to those that may have made an attempt, by its key or `tool`."""
+    if len(pending) < 2:
+        return pending
+    words = words_of(key)
+    by_key = [request for request in pending if mentions(words, request.call_id)]
+    by_function = [request for request in pending if request.tool == tool]
+    return by_key or by_function or pending
 
-    In a parallel turn these are all that are pending, unless the call has the id of one in its key.
-    """
+
+def requests_behind(events: Sequence[Event], call: Call) -> dict[int, ToolRequested]:
+    """Return the tool calls that may have made a call, by position."""
     pending: dict[int, tuple[int, ToolRequested]] = {}
     for at, event in enumerate(events[: call.started]):
         if isinstance(event, ToolRequested):
@@ -38,9 +56,8 @@ def requests_behind(events: Sequence[Event], call: Call) -> dict[int, ToolReques
             pending.pop(event.step, None)
         elif isinstance(event, Died):
             pending.clear()
-    key = words_of(call.first.key)
-    keyed = {at: request for at, request in pending.values() if mentions(key, request.call_id)}
-    return keyed or dict(pending.values())
+    makers = possible_makers([request for _, request in pending.values()], call.first.key, call.first.tool)
+    return {at: request for at, request in pending.values() if request in makers}
 
 
 def is_requested_undo(events: Sequence[Event], undo: Call, target: Call) -> bool:

@@ -12,7 +12,7 @@ from collections import Counter
 from collections.abc import Mapping
 from typing import Final
 
-from sagaproof._checks.analysis.agent_steps import can_roll_back, step_of, steps_of
+from sagaproof._checks.analysis.agent_steps import can_roll_back, failed_step_of, step_of, steps_of
 from sagaproof._checks.analysis.compensations import undos_for
 from sagaproof._checks.analysis.crash import crash_after
 from sagaproof._checks.analysis.responses import POOR
@@ -193,10 +193,12 @@ class _Diagnosis:
     def _half_done_tool(self, failed: Call) -> Cause | None:
         """Blame what a tool left behind, if it did report its failure and only the model went on."""
         history = self._history
-        step = None if can_roll_back(history) else step_of(steps_of(history), failed)
-        if step is None or step.tellings[-1].outcome == "ok":
+        steps = [] if can_roll_back(history) else steps_of(history)
+        step = failed_step_of(steps, failed)
+        if step is None:
             return None
-        left = next((call for call in step.calls if call.ok and call.effects), None)
+        applied = (call for call in history.calls if call.phase is Phase.FORWARD and call.ok and call.effects)
+        left = next((call for call in applied if failed_step_of(steps, call) is step), None)
         if left is None:
             return None
         return self._cause(

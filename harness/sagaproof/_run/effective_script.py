@@ -12,15 +12,16 @@ from functools import reduce
 from operator import countOf
 from typing import Final
 
-from sagaproof._model.event import Applied, Restarted, ToolRequested, ToolReturned
+from sagaproof._model.effect import Effect
+from sagaproof._model.event import Applied, Called, Restarted, ToolRequested, ToolReturned
 from sagaproof._model.history import History
-from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import AfterRestart, IfFailed, OtherWrite, Script, ToolCall, Turn, Wait, calls_of
+from sagaproof._model.tool_calls import possible_makers
 
 __all__ = ["FaultFreeRuns", "effective_script"]
 
-_KINDS: Final = frozenset({ToolRequested, ToolReturned, Applied})
+_KINDS: Final = frozenset({ToolRequested, ToolReturned, Called, Applied})
 
 
 class _Outcomes:
@@ -30,6 +31,7 @@ class _Outcomes:
         self._asked: dict[int, ToolRequested] = {}
         self._told: dict[int, str] = {}
         self._did: set[int] = set()
+        self._tools: dict[int, str] = {}
         self._next = 1
         self.unconfirmed: list[ToolCall] = []
         """The calls so far that had an effect, although the agent was told that their outcome is unknown."""
@@ -59,15 +61,16 @@ class _Outcomes:
             self._asked[event.step] = event
         elif isinstance(event, ToolReturned):
             self._told[event.step] = event.outcome
+        elif isinstance(event, Called):
+            self._tools[event.call] = event.tool
         elif isinstance(event, Applied) and event.effect.undoes is None:
-            self._did.update(self._at_work(event.effect.key))
+            self._did.update(self._at_work(event.effect))
 
-    def _at_work(self, key: str | None) -> list[int]:
-        """Return the step of an effect: the one whose call id is in its key, else the first pending one."""
-        waiting = [step for step in self._asked if step not in self._told]
-        words = words_of(key)
-        named = [step for step in waiting if mentions(words, self._asked[step].call_id)]
-        return (named or waiting)[:1]
+    def _at_work(self, effect: Effect) -> list[int]:
+        """Return the first pending step that may have caused an effect."""
+        waiting = [request for step, request in self._asked.items() if step not in self._told]
+        makers = possible_makers(waiting, effect.key, self._tools.get(effect.call, ""))
+        return [request.step for request in makers[:1]]
 
     def step(self) -> tuple[ToolRequested | None, str]:
         """Return the next step as it was requested, or None, and its result."""

@@ -2,20 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterator, Mapping
+from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
 from sagaproof._checks.analysis.crash import has_died
 from sagaproof._model.event import Died, Restarted, ToolRequested, ToolReturned
-from sagaproof._model.history import Call, History
-from sagaproof._model.mentions import mentions, words_of
+from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.point import Phase
+from sagaproof._model.tool_calls import possible_makers
 
 __all__ = [
     "Step",
     "Telling",
     "can_roll_back",
+    "failed_step_of",
     "got_over",
     "meant_again",
     "step_of",
@@ -157,7 +158,7 @@ def steps_of(history: History) -> list[Step]:
         if not call.operation.writes or call.operation.escalates or call.phase is not Phase.FORWARD:
             continue
         for arrival in call.arrivals:
-            step = _maker(steps, arrival.position, arrival.called.key)
+            step = _maker(steps, arrival)
             known = makers.setdefault(call.index, [])
             if step is not None and not any(other is step for other in known):
                 known.append(step)
@@ -172,8 +173,8 @@ def steps_of(history: History) -> list[Step]:
 def step_of(steps: list[Step], call: Call) -> Step | None:
     """Return the step that made a call of any kind. Of parallel steps that may have, return the first."""
     known = (step for step in steps if call in step.calls)
-    pending = (step for step in steps if step.is_at_work(call.started))
-    return next(known, None) or next(pending, None)
+    pending = _possible_makers(steps, call.arrivals[0])
+    return next(known, None) or next(iter(pending), None)
 
 
 def _asked(history: History) -> list[Step]:
@@ -198,10 +199,18 @@ def _asked(history: History) -> list[Step]:
     return list(steps.values())
 
 
-def _maker(steps: list[Step], at: int, key: str | None) -> Step | None:
-    """Return the pending step at a position. Of several, choose the one whose call id is in the key."""
-    working = [step for step in steps if step.is_at_work(at)]
-    if len(working) > 1:
-        words = words_of(key)
-        working = [step for step in working if mentions(words, step.call_id)]
+def _maker(steps: list[Step], arrival: Arrival) -> Step | None:
+    """Return the step that made an attempt, if only one can have."""
+    working = _possible_makers(steps, arrival)
     return working[0] if len(working) == 1 else None
+
+
+def _possible_makers(steps: list[Step], arrival: Arrival) -> Sequence[Step]:
+    pending = [step for step in steps if step.is_at_work(arrival.position)]
+    return possible_makers(pending, arrival.called.key, arrival.called.tool)
+
+
+def failed_step_of(steps: list[Step], call: Call) -> Step | None:
+    """Return a step that may have made a call, and that did not report success."""
+    makers = _possible_makers(steps, call.arrivals[0])
+    return next((step for step in makers if step.tellings[-1].outcome != "ok"), None)
