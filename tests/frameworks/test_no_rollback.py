@@ -10,6 +10,7 @@ from langchain.agents import create_agent
 from sagaproof import AgentMachine, Script, ToolCall, agents, explore
 from sagaproof._api.campaigns import campaign_of_call
 from sagaproof._api.explored_test import exploration_of
+from sagaproof._plugin.reports import summarize_campaign
 from sagaproof._report.baseline import Known, apply_baseline
 from sagaproof._report.build.scenario import build
 from sagaproof._report.text.lines import problems_text
@@ -193,3 +194,9 @@ def test_an_undo_after_a_failure_in_the_same_tool_is_a_compensation():
 
     found = problems_of(report_of(credit, reply_or_reverse, level="standard", families=["lost answer"]))
     assert any("ambiguous-pivot-is-pivot" in key for key in found["unknown-outcome"].findings)
+
+
+def test_the_summary_of_a_failure_does_not_count_the_accepted_problem():
+    report = report_of(retried_credit, reply, accept=ACCEPT)
+    assert set(problems_of(report)) == {"no-rollback", "duplicate-write"}
+    assert summarize_campaign(report.scenarios[0], "")["problems"] == 1
