@@ -5,6 +5,7 @@ import sqlite3
 from contextlib import closing, suppress
 from importlib import import_module
 
+import httpx
 import pytest
 from hypothesis import seed, settings
 from langgraph.checkpoint.memory import InMemorySaver
@@ -447,6 +448,45 @@ def test_a_failure_in_a_parallel_turn_is_not_blamed_on_the_tool_that_succeeded(n
     turn = (ToolCall("look", {}, "c1"), ToolCall(name, {}, "c2", IfFailed.GO_ON))
     scenario = explored(agent, turn, prepare=rooms.set_up, systems=rooms.systems, families=["commit"])
     assert problems(scenario) == ["rows-left-behind"]
+
+
+@pytest.mark.parametrize("is_named_alike", [True, False])
+def test_the_effect_of_a_parallel_call_does_not_belong_to_the_tool_that_failed(is_named_alike):
+    async def grant() -> dict:
+        async with httpx.AsyncClient() as client:
+            response = await client.post(
+                "https://billing.test/credits", json={"customer": "cus_7", "amount": 5}
+            )
+        return response.raise_for_status().json()
+
+    async def charge() -> dict:
+        async with httpx.AsyncClient() as client:
+            response = await client.post(
+                "https://billing.test/payments", json={"customer": "cus_7", "amount": 9}
+            )
+        return response.raise_for_status().json()
+
+    if not is_named_alike:
+        grant.__name__, charge.__name__ = "first", "second"
+    agent = agent_with("mcp", grant, charge)
+    turn = tuple(ToolCall(tool.__name__, {}, if_failed=IfFailed.GO_ON) for tool in (grant, charge))
+    assert {call.first.tool for call in run(agent, turn).calls} == (
+        {"grant", "charge"} if is_named_alike else {""}
+    )
+    scenario = explored(agent, turn, families=["outage"])
+    assert scenario.runs > 2
+    assert problems(scenario) == []
+
+
+@pytest.mark.parametrize(
+    ("text", "found"), [("Such sums need a manager.", []), ("ok: done", ["agent-misinformed"])]
+)
+def test_a_tool_may_decline_its_arguments_in_its_own_words(text, found):
+    def grant(amount: int) -> str:
+        return json.dumps(credit(amount)) if amount < 100 else text
+
+    calls = [ToolCall("grant", {"amount": amount}) for amount in (5, 500)]
+    assert problems(explored(agent_with("mcp", grant), *calls)) == found
 
 
 def test_an_ordinary_server_need_not_know_call_ids_or_the_end_of_a_task():

@@ -1,5 +1,8 @@
-"""A machine finds the tool that has to come first, although that writes nothing and returns no id."""
+"""A machine finds what a tool needs: an earlier call such as a login, an id from a result, or new values."""
 
+import json
+
+import httpx
 import pytest
 from tests.frameworks.api_agents import chat_loop
 from tests.frameworks.test_discovery import add_rows, credit, machine_of, result_of
@@ -53,3 +56,41 @@ def test_a_deletion_follows_the_tool_that_shares_its_noun_rather_than_its_verb()
         agents.model_api(chat_loop(tools)), set_up=staticmethod(add_rows)
     )._new_session() as session:
         assert session.vocabulary.working["delete_note"].after == "add_note"
+
+
+def test_a_tool_that_needs_unused_values_gets_them():
+    known = {"phone_number": "+1 555 0100", "email": "ada@example.com"}
+
+    def list_guests():
+        return [known]
+
+    def create_guest(phone_number: str, email: str):
+        is_valid = phone_number.startswith("+1 555") and email.endswith("@example.com")
+        return credit() if is_valid and {phone_number, email}.isdisjoint(known.values()) else "Taken."
+
+    machine = machine_of(
+        agents.model_api(chat_loop([list_guests, create_guest])), set_up=staticmethod(add_rows)
+    )
+    counts = result_of(machine)["write_tools"]["create_guest"]
+    assert counts["effects"] >= 0.7 * counts["calls"] > 0
+
+
+def test_an_id_that_only_a_fault_produces_does_not_end_the_machine():
+    def add_credit():
+        try:
+            return {"id": json.loads(credit())["id"]}
+        except httpx.TimeoutException:
+            return {"pending_id": "pending-1"}
+
+    def show(pending_id: str):
+        return f"Waiting for {pending_id}."
+
+    machine = machine_of(
+        agents.model_api(chat_loop([add_credit, show])),
+        set_up=staticmethod(add_rows),
+        options={"level": "basic"},
+    )()
+    machine.fail_next_call("lost")
+    assert machine.call("show", **machine.call("add_credit")) == "Waiting for pending-1."
+    machine.teardown()
+    assert machine._session.tables.examples == 0

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import inspect
 import threading
 from collections.abc import Collection, Hashable, Iterable
 from typing import NamedTuple
@@ -13,7 +12,7 @@ from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.plan import Injection
 from sagaproof._model.point import Phase
 from sagaproof._model.timestamps import Drift, same_request, volatile_fields
-from sagaproof._sandbox.call_sites import frames_of, is_of_user
+from sagaproof._sandbox.call_sites import running_functions
 from sagaproof._world.delivery import Delivery
 from sagaproof._world.world import World
 
@@ -67,9 +66,7 @@ class RequestedCalls:
         """Return which of the turn's tools is running, if there are several and its function has its name."""
         if len(self.current) < 2:
             return ""
-        tools = {request.tool for request in self.current}
-        frames = (frame for frame in frames_of(inspect.currentframe()) if frame.f_code.co_name in tools)
-        running = {frame.f_code.co_name for frame in frames if is_of_user(frame)}
+        running = {request.tool for request in self.current} & running_functions()
         return running.pop() if len(running) == 1 else ""
 
     def mention(self, values: Collection[object]) -> bool:

@@ -12,7 +12,7 @@ from itertools import count, islice
 from typing import Any, Final
 
 from sagaproof._machine.arguments import UNKNOWN, Argument, ResultField, Signature
-from sagaproof._machine.known_values import Label, is_id, nouns, similarity
+from sagaproof._machine.known_values import Label, is_id, is_reference, nouns, similarity
 from sagaproof._machine.live_run import LiveRun, MadeCall
 from sagaproof._machine.probes import Probed, Prober
 from sagaproof._machine.working_calls import SameArgument, WorkingCalls, filled, ready_arguments
@@ -52,6 +52,8 @@ class ArgumentSearch:
         self._tried.add((tool, ""))
         tries = _TRIES_TO_READ if self._is_write(tool) is False else _TRIES_ALONE
         self._try(tool, signature, "", islice(_combinations(signature, {}), tries))
+        if self._is_write(tool) and (unused := _unused_arguments(signature)) != first_arguments(signature):
+            self._try(tool, signature, "", [unused])
 
     def after_others(self, signatures: Mapping[str, Signature]) -> None:
         """Search for a tool that must come first, for each of these that has not worked alone."""
@@ -177,6 +179,17 @@ def _combinations(signature: Signature, carried: Mapping[str, Sequence[Any]]) ->
             for name in optional if optional_rank else ():
                 args[name] = values[name][min(optional_rank, len(values[name])) - 1]
             yield args
+
+
+def _unused_arguments(signature: Signature) -> dict[str, Any]:
+    """Return plausible arguments with texts that no row has yet, as a tool that registers someone needs."""
+    args = first_arguments(signature)
+    for name, value in args.items():
+        if isinstance(value, str) and not signature[name].is_listed and not is_reference(name):
+            # Both changes keep the form of a phone number or an email address.
+            ends_in_digit = value[-1:].isdecimal()
+            args[name] = value[:-1] + str((int(value[-1]) + 5) % 10) if ends_in_digit else f"new{value}"
+    return args
 
 
 def _ranks(sizes: Sequence[int], total: int) -> Iterator[tuple[int, ...]]:

@@ -15,7 +15,7 @@ from sagaproof._model.event import Wrote
 from sagaproof._model.result_paths import scalars_of
 from sagaproof._wire.verbs import words_of
 
-__all__ = ["VALUES_MAX", "KnownValues", "Label", "is_id", "nouns", "similarity", "unique"]
+__all__ = ["VALUES_MAX", "KnownValues", "Label", "is_id", "is_reference", "nouns", "similarity", "unique"]
 
 VALUES_MAX: Final = 8
 
@@ -50,6 +50,11 @@ def _stem(word: str) -> str:
 def is_id(name: str) -> bool:
     """Return whether a name is that of an identifier, such as `ticket_no`."""
     return nouns(name)[-1:] == ("id",)
+
+
+def is_reference(name: str) -> bool:
+    """Return whether a name is that of the id of a row. `phone_number` is an identifier, but no such id."""
+    return _meaning(name)[-1:] == ("id",)
 
 
 def _meaning(name: str) -> tuple[str, ...]:

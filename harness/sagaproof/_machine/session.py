@@ -21,6 +21,7 @@ from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import Script
 from sagaproof._problems.cause import Cause
+from sagaproof._run.agent import MissingField
 from sagaproof._search.candidates import cells_of
 from sagaproof._search.coverage import Coverage
 from sagaproof.errors import SagaproofError
@@ -133,7 +134,15 @@ class Session:
         """End the current run and judge it. `rule_of` names the rule of each call id."""
         if self._run is None:
             return
-        trial = self.end_run()
+        has_faults = bool(self.trials.runner.world.gate.plan)
+        try:
+            trial = self.end_run()
+        except MissingField:
+            if not has_faults:
+                raise
+            # The model used an id that exists only through a fault, such as that of a duplicate. The script
+            # has no fault-free run, so the example can be neither judged nor replayed.
+            return
         if not self._is_shrinking:
             self.tables.count_example(steps)
             self._count(trial, rule_of)

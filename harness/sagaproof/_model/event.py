@@ -268,13 +268,15 @@ class ToolRequested(NamedTuple):
 class ToolReturned(NamedTuple):
     """The agent received the result of a tool call: ok, failed (not applied) or unknown.
 
-    An exception counts as unknown, unless it has an `outcome` attribute.
+    An exception counts as unknown, unless it has an `outcome` attribute. An outcome `is_inferred` if it is a
+    model's reading of a free-form message. Then ok only means that it does not look like an error.
     """
 
     at: float
     step: int
     outcome: str
     text: str
+    is_inferred: bool = False
 
 
 class Relayed(NamedTuple):

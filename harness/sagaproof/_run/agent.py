@@ -11,7 +11,7 @@ from collections.abc import Generator, Iterator, Sequence
 from dataclasses import replace
 from typing import Any, Final, Self
 
-from sagaproof._drivers.frameworks.messages import GIVE_UP, OfferedTool
+from sagaproof._drivers.frameworks.messages import GIVE_UP, OfferedTool, Result
 from sagaproof._inject.live import Progress
 from sagaproof._inject.logical_calls import RequestedCall
 from sagaproof._intercept.world_handle import WorldHandle
@@ -22,13 +22,17 @@ from sagaproof._model.script import AfterRestart, Answer, OtherWrite, Script, To
 from sagaproof._run.concurrent_writes import apply_concurrent_write
 from sagaproof.errors import UsageError
 
-__all__ = ["Agent"]
+__all__ = ["Agent", "MissingField"]
 
 _FAILED: Final = object()
 """The result of a call that gave the agent nothing to use."""
 
 Turns = Generator[list[ToolCall], None, bool]
 """Yields the calls of each turn, and returns whether the agent continues."""
+
+
+class MissingField(UsageError):
+    """An `Answer` names a field that the result of its step does not have."""
 
 
 class Agent:
@@ -121,7 +125,8 @@ class Agent:
         step = self._first + index + 1
         outcome = _outcome(answer)
         text = str(getattr(answer, "text", answer)) if outcome != "ok" else ""
-        self._log(ToolReturned(self._now, step, outcome, text))
+        is_inferred = isinstance(answer, Result) and answer.is_inferred
+        self._log(ToolReturned(self._now, step, outcome, text, is_inferred))
         request = self._waiting.pop(step)
         if outcome == "ok":
             self._world.gate.actor.calls.requested.mark_succeeded(request)
@@ -269,7 +274,7 @@ class Agent:
             return value_at(answer, value.field)
         except LookupError as error:
             said = "no result to continue with" if answer is _FAILED else repr(answer)
-            raise UsageError(
+            raise MissingField(
                 f"step {value.step} returned {said}, which has no {value.field!r}",
                 advice="Name a field of the result in Answer(step, field).",
             ) from error

@@ -325,7 +325,9 @@ class _Conversation:
             result = self._read(call_id)
             is_ok = result.outcome == "ok"
             text = "" if is_ok else result.text
-            self._log.append(ToolReturned(self._world.clock.elapsed, event.step, result.outcome, text))
+            self._log.append(
+                ToolReturned(self._world.clock.elapsed, event.step, result.outcome, text, result.is_inferred)
+            )
             if is_ok:
                 request = RequestedCall(event.call_id or event.step, event.tool, repr(event.args))
                 self._world.gate.actor.calls.requested.mark_succeeded(request)

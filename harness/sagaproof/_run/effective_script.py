@@ -13,7 +13,7 @@ from operator import countOf
 from typing import Final
 
 from sagaproof._model.effect import Effect
-from sagaproof._model.event import Applied, Called, Restarted, ToolRequested, ToolReturned
+from sagaproof._model.event import Applied, Called, Responded, Restarted, ToolRequested, ToolReturned
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import AfterRestart, IfFailed, OtherWrite, Script, ToolCall, Turn, Wait, calls_of
@@ -21,7 +21,7 @@ from sagaproof._model.tool_calls import possible_makers
 
 __all__ = ["FaultFreeRuns", "effective_script"]
 
-_KINDS: Final = frozenset({ToolRequested, ToolReturned, Called, Applied})
+_KINDS: Final = frozenset({ToolRequested, ToolReturned, Called, Applied, Responded})
 
 
 class _Outcomes:
@@ -30,7 +30,9 @@ class _Outcomes:
     def __init__(self) -> None:
         self._asked: dict[int, ToolRequested] = {}
         self._told: dict[int, str] = {}
-        self._did: set[int] = set()
+        self._effects: list[tuple[int, list[int]]] = []
+        """The call of each effect, with the steps that may have made it."""
+        self._confirmed: set[int] = set()
         self._tools: dict[int, str] = {}
         self._next = 1
         self.unconfirmed: list[ToolCall] = []
@@ -53,7 +55,9 @@ class _Outcomes:
 
     def overtakes(self, earlier: _Outcomes) -> bool:
         """Return whether this agent had any effect, or as many successes as an earlier one."""
-        return bool(self._did) or countOf(self._told.values(), "ok") >= countOf(earlier._told.values(), "ok")
+        return any(steps for _, steps in self._effects) or countOf(self._told.values(), "ok") >= countOf(
+            earlier._told.values(), "ok"
+        )
 
     def note(self, event: object) -> None:
         """Process the next event."""
@@ -64,13 +68,20 @@ class _Outcomes:
         elif isinstance(event, Called):
             self._tools[event.call] = event.tool
         elif isinstance(event, Applied) and event.effect.undoes is None:
-            self._did.update(self._at_work(event.effect))
+            self._effects.append((event.effect.call, self._at_work(event.effect)))
+        elif isinstance(event, Responded) and event.ok:
+            self._confirmed.add(event.call)
 
     def _at_work(self, effect: Effect) -> list[int]:
-        """Return the first pending step that may have caused an effect."""
+        """Return the pending steps that may have caused an effect."""
         waiting = [request for step, request in self._asked.items() if step not in self._told]
         makers = possible_makers(waiting, effect.key, self._tools.get(effect.call, ""))
-        return [request.step for request in makers[:1]]
+        return [request.step for request in makers]
+
+    def _maker(self, call: int, steps: list[int]) -> int:
+        """Choose among parallel steps: a call that succeeded most likely belongs to a step that did."""
+        alike = (step for step in steps if (self._told.get(step) == "ok") == (call in self._confirmed))
+        return next(alike, steps[0])
 
     def step(self) -> tuple[ToolRequested | None, str]:
         """Return the next step as it was requested, or None, and its result."""
@@ -80,7 +91,7 @@ class _Outcomes:
     @property
     def did_anything(self) -> bool:
         """Return whether the previous step had an effect."""
-        return self._next - 1 in self._did
+        return any(self._maker(call, steps) == self._next - 1 for call, steps in self._effects if steps)
 
 
 def effective_script(history: History) -> Script:

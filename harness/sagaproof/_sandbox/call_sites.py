@@ -20,6 +20,7 @@ __all__ = [
     "is_foreign",
     "is_of_user",
     "place",
+    "running_functions",
     "site_of_frame",
     "site_of_task",
     "sites_of_loop",
@@ -66,6 +67,16 @@ def caller_site(above: int = 0) -> str:
             stack = stack.parent
             frame = stack.gr_frame
     return place
+
+
+def running_functions() -> set[str]:
+    """Return the names of the user's functions on the current stack, which continues in parent greenlets."""
+    frames = list(frames_of(sys._getframe(1)))  # noqa: SLF001  # documented
+    stack = getcurrent().parent
+    while stack is not None:
+        frames += frames_of(stack.gr_frame)
+        stack = stack.parent
+    return {frame.f_code.co_name for frame in frames if is_of_user(frame)}
 
 
 class _Verdicts(dict[str | None, bool]):

@@ -124,6 +124,7 @@ class Telling:
     since: int
     until: int
     outcome: str = ""
+    is_inferred: bool = False
 
 
 @dataclass(slots=True)
@@ -191,7 +192,7 @@ def _asked(history: History) -> list[Step]:
         elif isinstance(event, ToolReturned):
             told = waiting.pop(event.step, None)
             if told is not None:  # otherwise the process had died, and the agent received nothing
-                told.until, told.outcome = at, event.outcome
+                told.until, told.outcome, told.is_inferred = at, event.outcome, event.is_inferred
         elif isinstance(event, Died | Restarted):
             for left in waiting.values():
                 left.until = at

@@ -25,6 +25,7 @@ def never_sent(history: History, steps: list[Step], step: Step, told: Telling) -
 
     The same step of the fault-free run shows it. So does another use of its tool, or an operation with the
     name of its tool, if the saga completed and the step did not even read: a read may find nothing to do.
+    That needs a stated *ok*, because a free-form message may decline these arguments in any words.
     """
     during = [c for c in history.calls if any(told.since < one.position < told.until for one in c.arrivals)]
     during = [call for call in during if not any(call in other.calls for other in steps)]
@@ -34,7 +35,7 @@ def never_sent(history: History, steps: list[Step], step: Step, told: Telling) -
     usual = [] if twin is None or twin is history else [s for s in steps_of(twin) if s.tool == step.tool]
     expected = _written_by(one for one in usual if one.args == step.args)
     why = "the same step calls {} in the fault-free run"
-    if not expected and not during and history.claim is Claim.COMPLETED:
+    if not expected and not during and not told.is_inferred and history.claim is Claim.COMPLETED:
         expected = _written_by(one for one in (*steps, *usual) if one.tool == step.tool)
         expected = expected or [op for op in history.operations.values() if op.name == step.tool]
         expected = [op for op in expected if op.cls >= EffectClass.REVERSIBLE and op.restores is None]
@@ -69,9 +70,9 @@ class TruthfulToAgent(Builtin):
     It is also wrong if the step is known to write and its write is never sent. *Failed* requires that no
     reversible, compensable or irreversible effect of the step remains, and that none is applied later and
     stays. *Unknown* is always allowed. After a restart, the calls that an earlier process made for a step
-    still belong to it. Calls of overlapping steps are attributed by the call id in their key, and otherwise
-    ignored. Of two deliveries of one call id, one may be refused if it applies nothing more. Reached when an
-    agent received *ok* or *failed* for a step that writes.
+    still belong to it. Calls of overlapping steps are attributed by the call id in their key or by the tool's
+    function, and otherwise ignored. Of two deliveries of one call id, one may be refused if it applies
+    nothing more. Reached when an agent received *ok* or *failed* for a step that writes.
     """
 
     slug = "truthful-to-agent"

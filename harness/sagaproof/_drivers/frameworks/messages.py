@@ -77,6 +77,11 @@ class Result(NamedTuple):
     value: Any
     text: str
 
+    @property
+    def is_inferred(self) -> bool:
+        """Whether the message does not state its outcome."""
+        return not self.text.startswith(tuple(_PREFIXES))
+
 
 _PREFIXES: Final = {"ok: ": "ok", "failed, not applied: ": "failed", "unknown: ": "unknown"}
 """How the results of `sagaproof.saga` begin."""
