@@ -4,8 +4,8 @@ import json
 
 import httpx
 import pytest
-from tests.frameworks.api_agents import chat_loop
-from tests.frameworks.test_discovery import add_rows, credit, machine_of, result_of
+from tests.frameworks.api_agents import OPENAI, chat_loop, declaration
+from tests.frameworks.test_discovery import add_rows, credit, machine_of, prioritize, result_of
 
 from sagaproof import agents
 from sagaproof._machine.live_run import MadeCall
@@ -94,3 +94,25 @@ def test_an_id_that_only_a_fault_produces_does_not_end_the_machine():
     assert machine.call("show", **machine.call("add_credit")) == "Waiting for pending-1."
     machine.teardown()
     assert machine._session.tables.examples == 0
+
+
+def test_the_last_write_of_the_entry_function_does_not_prove_that_arguments_work():
+    def add_credit(amount: int):
+        return credit() if amount == 10**9 else "Too little."
+
+    def three_turns(prompt):
+        messages = [{"role": "user", "content": prompt}]
+        tools = [{"type": "function", "function": declaration(add_credit)}]
+        for _ in range(3):
+            reply = (
+                OPENAI.chat.completions.create(model="gpt", messages=messages, tools=tools).choices[0].message
+            )
+            if not reply.tool_calls:
+                break
+            (call,) = reply.tool_calls
+            text = add_credit(**json.loads(call.function.arguments))
+            messages += [reply, {"role": "tool", "tool_call_id": call.id, "content": text}]
+        prioritize()
+
+    with machine_of(agents.model_api(three_turns), set_up=staticmethod(add_rows))._new_session() as session:
+        assert session.vocabulary.working["add_credit"].arguments[0] == {"amount": 10**9}

@@ -109,6 +109,10 @@ class ArgumentSearch:
                     if (args := filled(arguments, earlier)) is None:
                         continue
                     probed = prober.call(run, tool, args)
+                    if probed.activity.has_effect and not run.is_running and len(waiting) < left - 1:
+                        # The agent has ended, as at its turn limit, so the write may be its own last step.
+                        waiting.insert(0, arguments)
+                        break
                     if probed.made is not None and (probed.activity.has_effect or tool not in self.succeeded):
                         self.succeeded[tool] = probed.made
                     if probed.activity.has_effect:

@@ -88,6 +88,7 @@ _PREFIXES: Final = {"ok: ": "ok", "failed, not applied: ": "failed", "unknown: "
 
 _ERROR: Final = re.compile(
     r"\W*((an? |tool )?\w*(error|exception)( ?[:(]|$| (occurred|while|executing|invoking|calling)\b)"
+    r"|(system|internal|server|database|api|unexpected) error:"
     r"|(failed|unable) to\b|(failed|failure):|could not\b|tool '.*' (timed out|failed))",
     re.IGNORECASE,
 )
