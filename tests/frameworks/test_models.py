@@ -177,6 +177,7 @@ def test_model_retry_is_unknown_and_another_exception_ends_the_run():
         ('{"error": "down"}', False, "unknown", {"error": "down"}),
         ('{"note": "the payment failed"}', True, "ok", {"note": "the payment failed"}),
         ("Error: no such order", False, "unknown", "Error: no such order"),
+        ("System Error: taken", False, "unknown", "System Error: taken"),
         ("Error rates are normal", False, "ok", "Error rates are normal"),
         ("Billing is down", False, "ok", "Billing is down"),
         ("Billing is down", True, "unknown", "Billing is down"),
