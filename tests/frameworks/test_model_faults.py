@@ -214,6 +214,9 @@ def test_compensating_before_the_new_run_is_correct(examples_max):
         agent = agents.langgraph(entry)
         options = {"families": ["agent", "outage", "lost answer"]}  # noqa: RUF012
 
+    grant = ToolCall("issue_credit", {"customer": "cus_7", "amount": 100}, "c1")
+    reply = ToolCall("reply", {"to": "ada@example.com", "text": "Done."}, "c2")
+    Machine.replay(Script("the second attempt escalates", (grant, reply), give_up_after=2), FIRST_FAILS)
     result = Machine.run(settings(max_examples=examples_max, stateful_step_count=12, database=None)).as_json()
     assert result["level"] == "strict"
     assert sum(step["injected"] for name, step in result["steps"].items() if "model_request" in name) > 2
