@@ -55,9 +55,9 @@ class _Outcomes:
 
     def overtakes(self, earlier: _Outcomes) -> bool:
         """Return whether this agent had any effect, or as many successes as an earlier one."""
-        return any(steps for _, steps in self._effects) or countOf(self._told.values(), "ok") >= countOf(
-            earlier._told.values(), "ok"
-        )
+        if self._effects:
+            return True
+        return countOf(self._told.values(), "ok") >= countOf(earlier._told.values(), "ok")
 
     def note(self, event: object) -> None:
         """Process the next event."""
@@ -68,7 +68,8 @@ class _Outcomes:
         elif isinstance(event, Called):
             self._tools[event.call] = event.tool
         elif isinstance(event, Applied) and event.effect.undoes is None:
-            self._effects.append((event.effect.call, self._at_work(event.effect)))
+            if steps := self._at_work(event.effect):
+                self._effects.append((event.effect.call, steps))
         elif isinstance(event, Responded) and event.ok:
             self._confirmed.add(event.call)
 
@@ -91,7 +92,7 @@ class _Outcomes:
     @property
     def did_anything(self) -> bool:
         """Return whether the previous step had an effect."""
-        return any(self._maker(call, steps) == self._next - 1 for call, steps in self._effects if steps)
+        return any(self._maker(call, steps) == self._next - 1 for call, steps in self._effects)
 
 
 def effective_script(history: History) -> Script:
