@@ -13,7 +13,7 @@ from sagaproof._model.mentions import mentions, words_of
 __all__ = ["has_key", "is_requested_undo", "possible_makers", "requests_behind"]
 
 _KEY_NAME: Final = re.compile(
-    r"key|.*(idempoten|dedup).*|request[_-]?(id|key)|client[_-]?token", re.IGNORECASE
+    r"key|.*(idempoten|dedup).*|(request|operation)[_-]?(id|key|token)|client[_-]?token", re.IGNORECASE
 )
 
 
