@@ -193,6 +193,29 @@ class History:
         return [at for at, event in enumerate(self.events) if isinstance(event, ToolRequested)]
 
     @cached
+    def reruns_at(self) -> list[int]:
+        """The positions of the tool calls that are repeated because the application ran its agent again."""
+        return [at for at, one in enumerate(self.events) if isinstance(one, ToolRequested) and one.rerun]
+
+    @cached
+    def effects_of_last_attempt(self) -> list[Effect]:
+        """The effects that the agent's last attempt made or inherited.
+
+        If the application runs its agent again, the new attempt inherits what was not compensated by then.
+        """
+        if not self.reruns_at:
+            return self.effects
+        rerun = self.reruns_at[-1]
+        return [
+            one for one in self.effects if not (self.is_undone(one) and self.is_undone_before(one, rerun))
+        ]
+
+    def is_undone_before(self, effect: Effect, at: int) -> bool:
+        """Return whether an effect was compensated before a position, in full where amounts are known."""
+        undos = [undo for undo in self.undone_by.get(effect.id, ()) if self.applied_at[undo.id] < at]
+        return is_complete(effect, undos, self.operations)
+
+    @cached
     def failed_relays(self) -> dict[int, Relayed]:
         """The results of tools that a fault kept from the model, by position."""
         events = enumerate(self.events) if Relayed in self.kinds else ()

@@ -14,7 +14,7 @@ from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
-from sagaproof._model.event import Died, ToolRequested
+from sagaproof._model.event import Died
 from sagaproof._model.history import Call, History
 from sagaproof._model.mentions import mentions
 from sagaproof._model.operation import EffectClass
@@ -54,27 +54,13 @@ class FullPicture(Builtin):
 
 
 def _to_be_named(history: History, last: int) -> Iterator[Effect]:
-    for effect in history.effects:
+    for effect in history.effects_of_last_attempt:
         if effect.cls < EffectClass.REVERSIBLE or effect.undoes is not None or effect.environment:
             continue
         routine = any(undo.full in history.routine for undo in history.undone_by.get(effect.id, ()))
         known = history.calls[effect.call].started < last
-        if (
-            known
-            and not routine
-            and not history.is_hollow(effect)
-            and not _is_of_closed_attempt(history, effect)
-        ):
+        if known and not routine and not history.is_hollow(effect):
             yield effect
-
-
-def _is_of_closed_attempt(history: History, effect: Effect) -> bool:
-    """Return whether an effect was compensated before the application ran its agent again, as a new saga."""
-    undos = history.undone_by.get(effect.id, ())
-    if not undos or not history.is_undone(effect):
-        return False
-    undone_at = max(history.applied_at[undo.id] for undo in undos)
-    return any(isinstance(event, ToolRequested) and event.rerun for event in history.events[undone_at:])
 
 
 def _open_calls(history: History, last: int) -> Iterator[tuple[Call, str]]:

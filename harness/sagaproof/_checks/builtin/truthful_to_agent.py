@@ -17,7 +17,6 @@ from sagaproof._model.effect import Effect
 from sagaproof._model.event import Applied, Landed
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass, Operation
-from sagaproof._model.reversal import is_complete
 
 
 def never_sent(history: History, steps: list[Step], step: Step, told: Telling) -> str:
@@ -116,7 +115,7 @@ def _judge(history: History, step: Step, told: Telling, calls: list[Call]) -> Ve
         effects = [e for n, e in enumerate(effects) if _repeats(history, e, effects[:n])]
     for effect in effects:
         if history.applied_at[effect.id] < told.until:
-            if not _is_undone_by(history, effect, told.until):
+            if not history.is_undone_before(effect, told.until):
                 return _done_after_all(history, step, effect, "had been applied")
         elif _lands_later(history, effect, step, told):
             return _done_after_all(history, step, effect, "was applied later")
@@ -189,12 +188,6 @@ def _is_second_delivery(history: History, step: Step, told: Telling) -> bool:
 
 def _repeats(history: History, effect: Effect, earlier: list[Effect]) -> bool:
     return any(history.same_request(history.calls[effect.call], history.calls[one.call]) for one in earlier)
-
-
-def _is_undone_by(history: History, effect: Effect, at: int) -> bool:
-    """Whether an effect had been taken back at a position of the history, in full where amounts are known."""
-    undos = [u for u in history.undone_by.get(effect.id, ()) if history.applied_at[u.id] < at]
-    return is_complete(effect, undos, history.operations)
 
 
 def _lands_later(history: History, effect: Effect, step: Step, told: Telling) -> bool:

@@ -9,7 +9,7 @@ from sagaproof._checks.analysis.committed_rows import rows_differ
 from sagaproof._checks.fate.record import Repeat
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
-from sagaproof._model.event import Called, ToolRequested, ToolReturned
+from sagaproof._model.event import Called, ToolReturned
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import MCP_RESULT, MODEL_REQUEST
@@ -23,7 +23,7 @@ def repeats_between(history: History, first: int, again: int) -> Iterator[Repeat
             continue
         if relayed.point.operation == MCP_RESULT.full:
             yield Repeat.LOST_RESULT
-        elif any(isinstance(event, ToolRequested) and event.rerun for event in history.events[at:again]):
+        elif any(at < rerun < again for rerun in history.reruns_at):
             yield Repeat.RERUN
 
 
