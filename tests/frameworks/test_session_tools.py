@@ -94,6 +94,7 @@ def test_an_id_that_only_a_fault_produces_does_not_end_the_machine():
     assert machine.call("show", **machine.call("add_credit")) == "Waiting for pending-1."
     machine.teardown()
     assert machine._session.tables.examples == 0
+    assert any("not judged" in notice.text for notice in machine._session.trials.runner.notices())
 
 
 def test_the_last_write_of_the_entry_function_does_not_prove_that_arguments_work():
@@ -116,3 +117,22 @@ def test_the_last_write_of_the_entry_function_does_not_prove_that_arguments_work
 
     with machine_of(agents.model_api(three_turns), set_up=staticmethod(add_rows))._new_session() as session:
         assert session.vocabulary.working["add_credit"].arguments[0] == {"amount": 10**9}
+
+
+def test_a_write_of_the_application_does_not_hide_that_a_tool_always_raises():
+    def add_credit():
+        raise RuntimeError("not configured")
+
+    def saves_the_conversation(prompt):
+        messages = [{"role": "user", "content": prompt}]
+        tools = [{"type": "function", "function": declaration(add_credit)}]
+        try:
+            response = OPENAI.chat.completions.create(model="gpt", messages=messages, tools=tools)
+            if response.choices[0].message.tool_calls:
+                add_credit()
+        finally:
+            prioritize()
+
+    result = result_of(machine_of(agents.model_api(saves_the_conversation), set_up=staticmethod(add_rows)))
+    assert result["write_tools"]["add_credit"]["effects"] == 0
+    assert "the tool add_credit" in result["unchecked"]

@@ -110,7 +110,7 @@ class ArgumentSearch:
                         continue
                     probed = prober.call(run, tool, args)
                     if probed.activity.has_effect and not run.is_running and len(waiting) < left - 1:
-                        # The agent has ended, as at its turn limit, so the write may be its own last step.
+                        # The write may be the application's reaction to its turn limit. A new run will tell.
                         waiting.insert(0, arguments)
                         break
                     if probed.made is not None and (probed.activity.has_effect or tool not in self.succeeded):

@@ -80,7 +80,10 @@ class Session:
         self.begin_level(levels[-1])
         trials = self.trials
         self.plays_model = bool(getattr(trials.subject.driver, "plays_model", False))
-        self.tables = Tables(write_tools={tool: ToolCount() for tool in vocabulary.write_tools})
+        self.tables = Tables(
+            write_tools={tool: ToolCount() for tool in vocabulary.write_tools},
+            application_sites=vocabulary.routes.application_sites,
+        )
         self.notes: list[str] = []
         self.on_problem: Callable[[Cause], None] = lambda _cause: None
         self.promotion: Promotion | None = None
@@ -142,6 +145,9 @@ class Session:
                 raise
             # The model used an id that exists only through a fault, such as that of a duplicate. The script
             # has no fault-free run, so the example can be neither judged nor replayed.
+            self.trials.runner.note(
+                "some examples were not judged, because the model used an id that only a fault produces"
+            )
             return
         if not self._is_shrinking:
             self.tables.count_example(steps)

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from sagaproof._machine.run_script import Trial, classes_by_point
-from sagaproof._machine.tool_effects import Activity, activity_in
+from sagaproof._machine.tool_effects import Activity, Site, activity_in, without_sites
 from sagaproof._model.event import ToolRequested, ToolReturned
 from sagaproof._model.history import History
 from sagaproof._model.plan import Injection
@@ -100,6 +100,7 @@ class Tables:
     write_tools: dict[str, ToolCount] = field(default_factory=dict)
     tool_errors: dict[str, str] = field(default_factory=dict)
     why_not: dict[str, Counter[str]] = field(default_factory=dict)
+    application_sites: frozenset[Site] = frozenset()
 
     def count_example(self, steps: Sequence[str]) -> None:
         """Count an example, and the rules that were drawn for it."""
@@ -132,7 +133,7 @@ class Tables:
     def _effects(self, history: History) -> None:
         first_fault = _first_fault_at(history)
         counted = []
-        for requests, end, activity in _turns(history):
+        for requests, end, activity in _turns(history, self.application_sites):
             if len(requests) > 1:  # the effects of parallel calls cannot be told apart
                 continue
             tool = requests[0].tool
@@ -188,7 +189,9 @@ def _first_fault_at(history: History) -> int:
     return next((at for at, event in events if getattr(event, "point", None) in points), len(history.events))
 
 
-def _turns(history: History) -> Iterator[tuple[list[ToolRequested], int, Activity]]:
+def _turns(
+    history: History, application_sites: frozenset[Site]
+) -> Iterator[tuple[list[ToolRequested], int, Activity]]:
     """Yield the requests of each turn, the position of its last result, and what happened in between."""
     requests: list[ToolRequested] = []
     start = waiting = 0
@@ -204,5 +207,6 @@ def _turns(history: History) -> Iterator[tuple[list[ToolRequested], int, Activit
                 events, is_ok = history.events[start:at], event.outcome == "ok"
                 yield requests, at, activity_in(events, history.operations, history.tables, succeeded=is_ok)
     if waiting:  # the agent has let the exception of a tool end the run
-        activity = activity_in(history.events[start:], history.operations, history.tables, succeeded=False)
+        events = list(without_sites(history.events[start:], application_sites))
+        activity = activity_in(events, history.operations, history.tables, succeeded=False)
         yield requests, len(history.events) - 1, activity

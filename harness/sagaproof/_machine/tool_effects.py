@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
 from sagaproof._model.event import Applied, Called, Event
@@ -11,7 +11,15 @@ from sagaproof._model.point import Phase
 from sagaproof._wire.messages import Effect
 from sagaproof._wire.verbs import effect_of, words_of
 
-__all__ = ["Activity", "activity_in", "is_declared_write", "is_named_write"]
+__all__ = [
+    "Activity",
+    "Site",
+    "activity_in",
+    "is_declared_write",
+    "is_named_write",
+    "sites_in",
+    "without_sites",
+]
 
 # These count only as the first word of a name, because many of them are nouns too.
 _WRITING_VERBS: Final = frozenset(
@@ -25,6 +33,9 @@ _READING_VERBS: Final = frozenset(
     calculate calculator compare compute display estimate explain look ping show summarize think view
     """.split()  # noqa: SIM905
 )
+
+Site = tuple[str, str]
+"""An operation, and the place in the user's code that calls it."""
 
 
 class Activity(NamedTuple):
@@ -65,6 +76,25 @@ def activity_in(
             has_effect |= counts
             deletes |= counts and any(row.after is None for row in changes)
     return Activity(tried_write or has_effect, has_effect, deletes, has_call)
+
+
+def sites_in(events: Iterable[Event]) -> frozenset[Site]:
+    """Return the sites of all calls."""
+    return frozenset((event.point.operation, event.site) for event in events if isinstance(event, Called))
+
+
+def without_sites(events: Iterable[Event], sites: frozenset[Site]) -> Iterator[Event]:
+    """Leave out the calls from these sites, and their effects.
+
+    If a run ends in a tool call, no result separates the tool's calls from those that the application makes
+    afterwards, as when it saves the conversation. Their sites do.
+    """
+    left_out = set()
+    for event in events:
+        if isinstance(event, Called) and (event.point.operation, event.site) in sites:
+            left_out.add(event.call)
+        elif not (isinstance(event, Applied) and event.effect.call in left_out):
+            yield event
 
 
 def is_declared_write(tool: Any) -> bool | None:
