@@ -10,6 +10,7 @@ from pathlib import Path
 
 import freezegun
 import pytest
+from hypothesis import given, settings, strategies
 from tests import slow
 
 WANT = "needs "
@@ -36,7 +37,14 @@ def freeze_survivors() -> None:
     gc.freeze()
 
 
+@settings(database=None, deadline=None)
+@given(strategies.none())
+def start_hypothesis(_):
+    """At its first use Hypothesis looks for references to its random generator, and misses frozen objects."""
+
+
 def pytest_collection_finish() -> None:
+    start_hypothesis()
     freeze_survivors()
 
 

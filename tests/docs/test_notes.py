@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import inspect
 import random
 import re
 import threading
@@ -147,7 +148,7 @@ def lines_of(name: str) -> tuple[str, ...]:
         world.crm.add_ticket("9104")
         return await body()
 
-    chosen = async_case if asyncio.iscoroutinefunction(body) else case
+    chosen = async_case if inspect.iscoroutinefunction(body) else case
     wanted: dict[str, Any] = {"faults": 1, "families": ["outage"]} | options
     exploration = exploration_of(explore(**wanted)(chosen))
     assert exploration is not None

@@ -63,6 +63,7 @@ def database(place: sqlite3.Connection | Path | str) -> Store:
     Errors are those of `sqlite3`. A path is opened each time. A connection must not be inside a transaction
     when a write returns.
     """
+    from sagaproof.saga._journal.database import SelfClosingConnection  # noqa: PLC0415  # loads the runtime
 
     def opened() -> sqlite3.Connection:
         return place if isinstance(place, sqlite3.Connection) else sqlite3.connect(place)
@@ -72,7 +73,9 @@ def database(place: sqlite3.Connection | Path | str) -> Store:
             connection.close()
 
     def before() -> sqlite3.Connection:
-        connection, image = opened(), sqlite3.connect(":memory:")
+        # Nothing says when an image is no longer needed.
+        image = sqlite3.connect(":memory:", check_same_thread=False, factory=SelfClosingConnection)
+        connection = opened()
         connection.backup(image)
         done(connection)
         return image

@@ -101,6 +101,12 @@ def line_of(text: str) -> int:
     return next(number for number, line in lines if f'"{text}"' in line)
 
 
+@pytest.fixture(autouse=True)
+def c_tracer(monkeypatch):
+    """Choose the core as the plugin does. From Python 3.14 on, the default is sys.monitoring."""
+    monkeypatch.setenv("COVERAGE_CORE", "ctrace")
+
+
 @pytest.fixture
 def campaign(shop: System, monkeypatch: pytest.MonkeyPatch) -> Callable[..., Campaign]:
     """`campaign(body)`: explored with coverage, not counted in what measures these tests themselves."""

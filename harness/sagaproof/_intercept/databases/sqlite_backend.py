@@ -106,7 +106,7 @@ class SqliteBackend(Backend):
         self.identity = self._path
         self._caller = caller.get()
         if isinstance(place, Path):
-            place = sqlite3.connect(place, _WAIT_S, isolation_level=None, check_same_thread=False)
+            place = sqlite3.connect(place, timeout=_WAIT_S, isolation_level=None, check_same_thread=False)
         self._connection = place
         self._copy: sqlite3.Connection | None = None
         self._catalogue: _Catalogue | None = None
@@ -224,7 +224,9 @@ class SqliteBackend(Backend):
         with suppress(sqlite3.Error):
             if self._path is None:
                 return _rewind(self._connection, earlier)
-            with closing(sqlite3.connect(f"{self._path.as_uri()}?mode=rw", 0, uri=True)) as connection:
+            with closing(
+                sqlite3.connect(f"{self._path.as_uri()}?mode=rw", timeout=0, uri=True)
+            ) as connection:
                 run(connection, "PRAGMA synchronous = OFF")
                 return _rewind(connection, earlier)
         return earlier

@@ -117,13 +117,13 @@ class _CoroutineThread(threading.Thread):
     def __init__(self, work: Coroutine[Any, Any, Any]) -> None:
         super().__init__(name="saga-call", daemon=True)
         self._work = work
-        self._context = contextvars.copy_context()
+        self._caller_context = contextvars.copy_context()  # `Thread` has its own `_context` from 3.14 on
         self.value: Any = None
         self.error: BaseException | None = None
 
     def run(self) -> None:
         try:
-            self.value = self._context.run(run_sync, self._work)
+            self.value = self._caller_context.run(run_sync, self._work)
         except BaseException as error:  # noqa: BLE001 - raised again in the waiting thread
             self.error = error
 

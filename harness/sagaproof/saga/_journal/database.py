@@ -17,6 +17,7 @@ __all__ = [
     "APPLICATION_ID",
     "VERSION",
     "OpenedFile",
+    "SelfClosingConnection",
     "WalGuard",
     "has_wal_reset_bug",
     "open_file",
@@ -149,6 +150,17 @@ PRAGMA user_version = {VERSION};
 """
 
 
+class SelfClosingConnection(sqlite3.Connection):
+    """A connection that its owner need not close, as in `Runtime(tools, journal=SqliteJournal(path))`.
+
+    Any connection is closed when it is collected, but from Python 3.13 on with a `ResourceWarning`.
+    """
+
+    def __del__(self) -> None:
+        with suppress(sqlite3.ProgrammingError):  # it failed to open
+            self.close()
+
+
 def open_memory() -> sqlite3.Connection:
     """Create an in-memory journal that lasts as long as its connection."""
     connection = _connect(":memory:")
@@ -216,7 +228,9 @@ def open_read_only(path: str) -> sqlite3.Connection:
 
 def _connect_read_only(path: str, how: str) -> sqlite3.Connection:
     address = f"{Path(path).absolute().as_uri()}?{how}"
-    connection = sqlite3.connect(address, uri=True, timeout=_WAIT_FOR_LOCK_S, check_same_thread=False)
+    connection = sqlite3.connect(
+        address, uri=True, timeout=_WAIT_FOR_LOCK_S, check_same_thread=False, factory=SelfClosingConnection
+    )
     connection.text_factory = _DECODE_TEXT
     try:
         _validate(connection, path)
@@ -229,7 +243,11 @@ def _connect_read_only(path: str, how: str) -> sqlite3.Connection:
 def _connect(path: str) -> sqlite3.Connection:
     # Without an isolation level each statement is a transaction of its own.
     connection = sqlite3.connect(
-        path, timeout=_WAIT_FOR_LOCK_S, isolation_level=None, check_same_thread=False
+        path,
+        timeout=_WAIT_FOR_LOCK_S,
+        isolation_level=None,
+        check_same_thread=False,
+        factory=SelfClosingConnection,
     )
     connection.text_factory = _DECODE_TEXT
     return connection
