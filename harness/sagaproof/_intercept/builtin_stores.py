@@ -57,13 +57,19 @@ def _split(now: bytes, old: bytes | None) -> tuple[bytes, bytes]:
     return b"", now
 
 
+class _Image(sqlite3.Connection):
+    """A copy of a database in memory. It closes itself, since a store is not told when a copy is obsolete."""
+
+    def __del__(self) -> None:
+        self.close()
+
+
 def database(place: sqlite3.Connection | Path | str) -> Store:
     """Return a store for a SQLite database. A transaction can be lost but not torn.
 
     Errors are those of `sqlite3`. A path is opened each time. A connection must not be inside a transaction
     when a write returns.
     """
-    from sagaproof.saga._journal.database import SelfClosingConnection  # noqa: PLC0415  # loads the runtime
 
     def opened() -> sqlite3.Connection:
         return place if isinstance(place, sqlite3.Connection) else sqlite3.connect(place)
@@ -73,8 +79,7 @@ def database(place: sqlite3.Connection | Path | str) -> Store:
             connection.close()
 
     def before() -> sqlite3.Connection:
-        # Nothing says when an image is no longer needed.
-        image = sqlite3.connect(":memory:", check_same_thread=False, factory=SelfClosingConnection)
+        image = sqlite3.connect(":memory:", check_same_thread=False, factory=_Image)
         connection = opened()
         connection.backup(image)
         done(connection)

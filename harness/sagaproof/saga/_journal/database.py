@@ -17,7 +17,6 @@ __all__ = [
     "APPLICATION_ID",
     "VERSION",
     "OpenedFile",
-    "SelfClosingConnection",
     "WalGuard",
     "has_wal_reset_bug",
     "open_file",
@@ -150,7 +149,7 @@ PRAGMA user_version = {VERSION};
 """
 
 
-class SelfClosingConnection(sqlite3.Connection):
+class _SelfClosingConnection(sqlite3.Connection):
     """A connection that its owner need not close, as in `Runtime(tools, journal=SqliteJournal(path))`.
 
     Any connection is closed when it is collected, but from Python 3.13 on with a `ResourceWarning`.
@@ -229,7 +228,7 @@ def open_read_only(path: str) -> sqlite3.Connection:
 def _connect_read_only(path: str, how: str) -> sqlite3.Connection:
     address = f"{Path(path).absolute().as_uri()}?{how}"
     connection = sqlite3.connect(
-        address, uri=True, timeout=_WAIT_FOR_LOCK_S, check_same_thread=False, factory=SelfClosingConnection
+        address, uri=True, timeout=_WAIT_FOR_LOCK_S, check_same_thread=False, factory=_SelfClosingConnection
     )
     connection.text_factory = _DECODE_TEXT
     try:
@@ -247,7 +246,7 @@ def _connect(path: str) -> sqlite3.Connection:
         timeout=_WAIT_FOR_LOCK_S,
         isolation_level=None,
         check_same_thread=False,
-        factory=SelfClosingConnection,
+        factory=_SelfClosingConnection,
     )
     connection.text_factory = _DECODE_TEXT
     return connection
