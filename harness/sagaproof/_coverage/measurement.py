@@ -53,9 +53,13 @@ def collector_of(measuring: Coverage) -> Collector:
 
 
 def close_data(data: CoverageData) -> None:
-    """Close a database in memory, of which Python 3.13 would warn. That needs coverage.py 7.10.6."""
+    """Close a database in memory, of which Python 3.13 would warn."""
     if hasattr(data, "close"):
         data.close(force=True)
+        return
+    for database in data._dbs.values():  # noqa: SLF001  # coverage.py before 7.10.6 never closes it
+        if database.con is not None:
+            database.con.close()
 
 
 class Sink(CoverageData):
