@@ -48,7 +48,7 @@ class Fingerprint(NamedTuple):
     Attributes:
         trace: The signature, plus those properties of the faults that a saga is expected to remember.
         full_trace: The signature with the responses to faulted calls.
-        cause: The responses that triggered compensation.
+        cause: The errors whose text matters if the saga copies it into an escalation.
         escalated: Whether the saga escalated.
         reads_date: Whether the saga may have read the wall clock.
         reads_time: Whether the saga may have read any clock.
@@ -67,7 +67,7 @@ def fingerprint_of(history: History) -> Fingerprint:
     return Fingerprint(
         (signature(history), _successful_responses(history), _certainties(history)),
         signature(history, full=True),
-        _cause(history),
+        (_cause(history), _errors_of_unnamed_effects(history)),
         bool(history.cases),
         history.dated,
         history.timed or history.dated,
@@ -154,6 +154,20 @@ def _cause(history: History) -> Hashable:
     failed = failed_before(history, history.unwind_began) if history.undo_calls else ()
     return frozenset(
         (response.learnt, response.status) for call in failed if (response := call.last_told) is not None
+    )
+
+
+def _errors_of_unnamed_effects(history: History) -> Hashable:
+    """Return the calls without a key that were applied and got an error status.
+
+    An escalation can name their effects only by the operation. Whether the text of an error does that
+    depends on whether it is about a status or about the connection.
+    """
+    return frozenset(
+        response.call
+        for response in history.of(Responded)
+        if response.learnt == Observed.STATUS
+        and any(effect.key is None for effect in history.calls[response.call].effects)
     )
 
 

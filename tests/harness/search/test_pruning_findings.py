@@ -106,7 +106,12 @@ def test_a_correct_saga_is_clean_without_pruning_too(name):
 
 
 @pytest.mark.parametrize(
-    ("bug", "families"), [("M28", ("outage", "rejection")), soak("M12", ("outage", "lost answer"))]
+    ("bug", "families"),
+    [
+        ("M28", ("outage", "rejection")),
+        ("M11", ("outage", "lost answer")),
+        soak("M12", ("outage", "lost answer")),
+    ],
 )
 def test_pruning_keeps_the_findings_of_a_planted_bug(bug, families):
     campaign = assert_same_findings(planted([bug])[0].scenario, families)
