@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 
-__all__ = ["mentions", "words_of"]
+__all__ = ["mentions", "mentions_call_id", "words_of"]
 
 _WORD = re.compile(r"[\w.@:/-]*\w")
 
@@ -27,6 +27,12 @@ def mentions(words: frozenset[str], name: str | None) -> bool:
         return True
     inside = re.compile(rf"(?<![\w-]){re.escape(name)}(?![\w-])")
     return any(name in word and inside.search(word) for word in words)
+
+
+def mentions_call_id(words: frozenset[str], call_id: str) -> bool:
+    """Whether a word is the id of a tool call, or a key that is derived from it, such as `order-7-c3`."""
+    part = re.compile(rf"(?<![^\W_]){re.escape(call_id)}(?![^\W_])")
+    return any(map(part.search, words))
 
 
 def _texts(value: object) -> Iterator[str]:

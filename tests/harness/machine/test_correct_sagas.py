@@ -37,6 +37,15 @@ BOOK_AGAIN: Final = Script(
 )
 
 RUNS: Final = {
+    "an interrupted step is escalated by its key, beside one that was fenced": (
+        "A00",
+        Script(
+            "s",
+            (ToolCall("mail", MAIL, "c2", if_failed=(ToolCall("mail", MAIL, "c3"),)),),
+            after_restart=AfterRestart.GIVE_UP,
+        ),
+        "journal.append.3=crash-after,mail.send.1=503/all",
+    ),
     "a step that was not journaled is requested again": ("A00", BOOK_AGAIN, "journal.append.1=write-fails"),
     "a step that was not sent is requested again after a restart": (
         "A00",

@@ -9,6 +9,7 @@ from typing import Any, Final
 from sagaproof._checks.analysis.crash import has_died
 from sagaproof._model.event import Died, Restarted, ToolRequested, ToolReturned
 from sagaproof._model.history import Arrival, Call, History
+from sagaproof._model.mentions import mentions, mentions_call_id
 from sagaproof._model.point import Phase
 from sagaproof._model.tool_calls import possible_makers
 
@@ -145,6 +146,10 @@ class Step:
     def name(self) -> str:
         """The tool and its call id, for findings."""
         return f"{self.tool} ({self.call_id})" if self.call_id else self.tool
+
+    def is_named_in(self, words: frozenset[str]) -> bool:
+        """Return whether the words identify this step: by its call id, or by its tool if it has none."""
+        return mentions_call_id(words, self.call_id) if self.call_id else mentions(words, self.tool)
 
     def is_at_work(self, at: int) -> bool:
         """Return whether the step was pending at this position."""

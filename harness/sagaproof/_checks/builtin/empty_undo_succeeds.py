@@ -109,7 +109,7 @@ def _troubles(history: History, answers: list[_Answer]) -> Verdict | None:
     twin = history.twin or history
     if not history.cases or history.residue or history.differences or (twin is not history and twin.cases):
         return None
-    if any(mentions(history.told_words, step.call_id or step.tool) for step in untold_steps(history)):
+    if any(step.is_named_in(history.told_words) for step in untold_steps(history)):
         return None
     opened = history.applied_at[history.cases[-1].id]
     answers = [answer for answer in answers if _was_known(history, answer, opened)]
