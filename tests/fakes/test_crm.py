@@ -119,6 +119,15 @@ def test_to_confirm_cannot_be_taken_back_once_the_order_was_fulfilled(world: Wor
     assert world.crm.orders["4921"]["status"] == "fulfilled"
 
 
+def test_undo_by_key_is_rejected_if_another_writer_has_set_the_same_value(world):
+    world.direct.crm.set_order_status(order_id="4921", status="confirmed", key="k")
+    world.crm.orders.patch("4921", status="pending")
+    world.crm.orders.patch("4921", status="confirmed")
+    with pytest.raises(ToolError, match="409 changed_since"):
+        world.direct.crm.undo_by_key("set_order_status", "k")
+    assert world.crm.orders["4921"]["status"] == "confirmed"
+
+
 # Tickets -------------------------------------------------------------------------------------------------
 
 

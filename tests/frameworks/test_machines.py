@@ -164,3 +164,16 @@ def test_a_crash_resumes_from_the_checkpoint_and_repeats_the_call():
     with pytest.raises(Found) as found:
         machine.teardown()
     assert found.value.kind in {Kind("duplicate-write"), Kind("forgotten-after-crash")}
+
+
+def test_an_undo_by_key_keeps_the_value_of_another_writer_that_equals_its_own():
+    calls = tuple(
+        ToolCall("set_status", {"ticket": "9104", "status": status}, f"c{number}")
+        for number, status in enumerate(["pending", "open", "solved"])
+    )
+    agent = behind_adapter("mcp")
+    machine = machine_of(agent, recover=agent)
+    # The other writer sets "pending". A replay raises if a check fails.
+    machine.replay(
+        Script("updates", calls, give_up_after=3), "crm.set_ticket_status.3=meddled", level="strict"
+    )

@@ -8,6 +8,7 @@ from collections.abc import Collection, Hashable, Iterable
 from typing import NamedTuple
 
 from sagaproof._model.effect import Binding
+from sagaproof._model.event import GaveUp
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.plan import Injection
 from sagaproof._model.point import Phase
@@ -254,12 +255,17 @@ class LogicalCalls:
     def _binding(self, operation: Operation, delivery: Delivery, world: World) -> Binding | None:
         if delivery.target_key is None:
             binding = world.bind(operation, delivery)
+            if operation.restores and not self._targets_step(binding) and self._is_agent_rolling_back(world):
+                binding = self._open_no_op(self.all, operation, delivery, world) or binding
             # Restoring a value is an undo only if the agent did not request it.
             is_wanted = binding and not binding.certain and self._is_requested(operation, delivery)
             owner = self._saga if binding is None or binding.call is None else self.all[binding.call].saga
             if is_wanted or owner != self._saga or binding is None:
                 return None
-            return binding if binding.certain else self._later_no_op(binding, operation, delivery, world)
+            if binding.certain:
+                return binding
+            later = self.all[(binding.call or 0) + 1 :]
+            return self._open_no_op(later, operation, delivery, world) or binding
         for target in operation.undoes:
             forward = self._by_key.get((self._saga, f"{operation.system}.{target}", delivery.target_key))
             if forward is not None:
@@ -275,17 +281,27 @@ class LogicalCalls:
         earlier = (call for call in self.all if call.phase is Phase.FORWARD and call.requested & repeated)
         return any((call.operation, call.args) == (operation.full, delivery.args) for call in earlier)
 
-    def _later_no_op(
-        self, binding: Binding, operation: Operation, delivery: Delivery, world: World
-    ) -> Binding:
-        """Prefer a later update that set the same values and changed nothing, since its undo repeats it."""
+    def _targets_step(self, binding: Binding | None) -> bool:
+        target = None if binding is None else binding.call
+        return target is not None and self.all[target].phase is Phase.FORWARD
+
+    def _is_agent_rolling_back(self, world: World) -> bool:
+        """Return whether an agent with finished steps has given up, or has begun to compensate them."""
+        if not self.requested.succeeded:
+            return False
+        return self._saga in self._unwinding or any(isinstance(event, GaveUp) for event in world.log)
+
+    def _open_no_op(
+        self, calls: list[LogicalCall], operation: Operation, delivery: Delivery, world: World
+    ) -> Binding | None:
+        """Bind to the last of `calls` that set the same values and changed nothing: its undo repeats it."""
         undone = {call.undoes.call for call in self.all if call.undoes is not None}
-        for call in reversed(self.all[(binding.call or 0) + 1 :]):
+        for call in reversed(calls):
             is_same = (call.operation, call.args, call.saga) == (operation.full, delivery.args, self._saga)
             is_open = call.phase is Phase.FORWARD and call.succeeded and call.index not in undone
             if is_same and is_open and world.standing.of_call(call.index) is None:
                 return Binding(call.index, None, certain=False)
-        return binding
+        return None
 
     def _phase(self, operation: Operation, undoes: Binding | None) -> Phase:
         if undoes is not None:

@@ -231,6 +231,7 @@ class _Diagnosis:
             or self._applied_twice()
             or self._compensation_past_pivot()
             or self._unchecked_response()
+            or self._restored_no_op()
             or self._restored_oldest_first()
             or self._forward_after_rollback()
             or self._leftover()
@@ -432,6 +433,19 @@ class _Diagnosis:
     def _went_on(self, call: Call) -> bool:
         later = [one for one in self._history.calls[call.index + 1 :] if one.operation.writes]
         return later[0].phase is Phase.FORWARD if later else self._history.claim is Claim.COMPLETED
+
+    def _restored_no_op(self) -> Cause | None:
+        """Find the restore of an update that changed nothing, which has replaced another writer's value."""
+        history = self._history
+        foreign_rows = {(one.system, one.change.table, one.change.key) for _, one in history.index.outside}
+        for fate in (*self._fates.left, *self._fates.traces):
+            effect = fate.effect
+            rows = {(effect.system, change.table, change.key) for change in effect.changes}
+            call = history.calls[effect.call]
+            is_restore = call.phase is Phase.UNDO and call.operation.restores is not None
+            if is_restore and effect.undoes is None and rows & foreign_rows:
+                return self._cause(Mistake.OVERWRITTEN_UPDATE, call)
+        return None
 
     def _restored_oldest_first(self) -> Cause | None:
         """Find a field that was written twice, restored to its first value, and then written again.

@@ -6,7 +6,6 @@ from collections.abc import Callable
 from typing import Any
 
 from sagaproof._intercept.world_handle import WorldHandle
-from sagaproof._model.event import Wrote
 from sagaproof._model.script import OtherWrite
 from sagaproof._world.delivery import Delivery
 from sagaproof.errors import UsageError, suggest
@@ -24,7 +23,8 @@ def apply_concurrent_write(world: WorldHandle, write: OtherWrite, turn: int) -> 
     if write.operation in state.operations:
         name, _, operation = write.operation.partition(".")
         handled = state.systems[name].handle(Delivery(operation, dict(write.args)))
-        state.log.extend(Wrote(state.clock.elapsed, name, change) for change in handled.changes)
+        for change in handled.changes:
+            state.systems[name].on_outside_write(change)
     elif turn not in actor.calls.set_up_turns:
         actor.calls.set_up_turns.add(turn)
         _set_up_method(world, write.operation)(**write.args)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 from sagaproof._model.effect import Binding, Change, Effect, Record, agree
 from sagaproof._model.operation import ANY_FIELD, Operation
@@ -23,11 +23,16 @@ class ActiveEffects:
         self._parts_left: dict[int, set[str]] = {}
         """For each effect whose compensation takes several calls, the operations that it still needs."""
 
-    def add(self, effect: Effect, operation: Operation) -> None:
-        """Add an effect. If it undoes another one, that one is no longer active."""
+    def add(self, effect: Effect, operation: Operation, *, is_undo: bool = False) -> None:
+        """Add an effect. If it undoes another one, that one is no longer active.
+
+        The undo of an update that changed nothing has no effect to refer to, so only `is_undo` marks it.
+        It is no step, and a later restore is never bound to it.
+        """
         self.effects.append(effect)
         self._by_ref.setdefault((effect.system, effect.operation, effect.ref), []).append(effect)
-        if operation.restores is not None:
+        is_undo_of_no_op = is_undo and effect.undoes is None
+        if operation.restores is not None and not is_undo_of_no_op:
             table, field = operation.restores
             for change in effect.changes:
                 if change.table == table:
@@ -55,10 +60,9 @@ class ActiveEffects:
         return any(at[:2] == (system, table) for at in self._by_field)
 
     def updates(self, system: str, change: Change) -> Iterator[tuple[Effect, Change]]:
-        """Yield the active updates of any field of the same row with their change, the latest first."""
-        for effect in reversed(self._by_field.get((system, change.table, change.key, ANY_FIELD), ())):
-            if effect.id not in self._undone:
-                yield from ((effect, one) for one in effect.changes if one[:2] == change[:2])
+        """Yield the active updates of any field of the same row with their change, the likeliest first."""
+        for effect in self._restorable(self._by_field.get((system, change.table, change.key, ANY_FIELD), ())):
+            yield from ((effect, one) for one in effect.changes if one[:2] == change[:2])
 
     def of_call(self, call: int) -> Effect | None:
         """Return the latest effect of a logical call, if any."""
@@ -79,10 +83,15 @@ class ActiveEffects:
         key = str(args.get(operation.ref or ""))
         wrote = self._by_field.get((operation.system, table, key, field), ())
         new = args.get(field)
-        return next(
-            (e for e in reversed(wrote) if e.id not in self._undone and _before(e, table, key, field) == new),
-            None,
-        )
+        return next((e for e in self._restorable(wrote) if _before(e, table, key, field) == new), None)
+
+    def _restorable(self, updates: Sequence[Effect]) -> list[Effect]:
+        """Return the active updates, the latest first, but steps before undos.
+
+        If a value recurs, restoring it may also look like reverting the previous undo.
+        """
+        active = [effect for effect in reversed(updates) if effect.id not in self._undone]
+        return sorted(active, key=lambda effect: effect.undoes is not None)
 
     def _latest(self, effects: Iterable[Effect], undo: str) -> Effect | None:
         """Return the latest active effect, or else the latest, so that a double undo is recognized."""

@@ -49,7 +49,7 @@ def revert_writes(tables: Mapping[str, Table], cls: EffectClass, entry: KeyEntry
         elif after is None:
             _put_row_back(table, key, before)
         else:
-            _put_fields_back(table, key, before, after)
+            _put_fields_back(table, key, before, after, entry)
 
 
 def _put_row_back(table: Table, key: str, before: Record) -> None:
@@ -60,14 +60,14 @@ def _put_row_back(table: Table, key: str, before: Record) -> None:
         raise _changed_since(f"{table.name} {key} has been recreated")
 
 
-def _put_fields_back(table: Table, key: str, before: Record, after: Record) -> None:
+def _put_fields_back(table: Table, key: str, before: Record, after: Record, entry: KeyEntry) -> None:
     row = table.get(key)
     if row is None:
         raise _changed_since(f"{table.name} {key} no longer exists")
     old = {f: before.get(f) for f in after if before.get(f) != after[f] and f not in table.info.volatile}
     if all(row.get(f) == v for f, v in old.items()):
         return  # already reverted
-    clash = [f for f in old if row.get(f) != after[f]]
+    clash = [f for f in old if row.get(f) != after[f] or (table.name, key, f) in entry.overwritten]
     if clash:
         raise _changed_since(f"{table.name} {key}: {clash[0]} is now {row.get(clash[0])!r}")
     table.patch(key, **old, **{f: next_version(row) for f in ("version",) if f in row})

@@ -25,7 +25,10 @@ def key_flaw(key: object, length_max: int) -> str:
 
 
 class KeyEntry(NamedTuple):
-    """The entry of one key. `state` is done, in-flight or fenced; `is_reverted` means undone by key."""
+    """The entry of one key. `state` is done, in-flight or fenced; `is_reverted` means undone by key.
+
+    `overwritten` has the table, key and field of each value in its rows that another writer has set since.
+    """
 
     state: str
     operation: str
@@ -36,6 +39,7 @@ class KeyEntry(NamedTuple):
     at: float
     wire: Any = None
     is_reverted: bool = False
+    overwritten: tuple[tuple[str, str, str], ...] = ()
 
 
 class KeyMemory:
@@ -77,6 +81,16 @@ class KeyMemory:
     def mark_reverted(self, key: str) -> None:
         """Record that the writes of a call have been reverted."""
         self.entries[key] = self.entries[key]._replace(is_reverted=True)
+
+    def mark_overwritten(self, change: Change) -> None:
+        """Record another writer's change. The row cannot show it if it repeats a value that a call wrote."""
+        before, after = change.before or {}, change.after or {}
+        for key, entry in self.entries.items():
+            if any((own.table, own.key) == (change.table, change.key) for own in entry.changes):
+                fields = [
+                    (change.table, change.key, name) for name in after if before.get(name) != after[name]
+                ]
+                self.entries[key] = entry._replace(overwritten=(*entry.overwritten, *fields))
 
     def fence(self, key: str, operation: str, now: float) -> None:
         """Reject any call that still arrives with this key."""

@@ -78,6 +78,7 @@ class World:
 
         def wrote(change: Change, name: str = system.name) -> None:
             self.log.append(Wrote(self.clock.elapsed, name, change))
+            system.keys.mark_overwritten(change)
 
         def sent(emission: Emission) -> None:
             self.outbox.append((system, emission))
@@ -255,7 +256,7 @@ class World:
             undoes=None if operation.is_commit else self._target(undoes),
             environment=again and not operation.keyed and not operation.undoes,
         )
-        self.standing.add(effect, operation)
+        self.standing.add(effect, operation, is_undo=undoes is not None)
         at = self.clock.elapsed
         self.log.append(Applied(at, effect, late, again))
         for name, detail in system.broken():

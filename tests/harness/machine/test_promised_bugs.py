@@ -10,6 +10,7 @@ from sagaproof._machine.profiles import PROFILES
 from sagaproof._machine.run_script import Found
 from sagaproof._report.build.scenario import build_scenario
 from sagaproof._search.expected_findings import Outcome
+from sagaproof.machine import OtherWrite
 
 DEFAULT = settings(**PROFILES["default"], database=None, derandomize=False)
 
@@ -62,6 +63,47 @@ def test_restoring_an_update_that_changed_nothing_does_not_disturb_the_order():
     machine_of("credit-ticket-reply", Careful).replay(script, "", level="basic")
     with pytest.raises(Found, match=ORDER):
         machine_of("credit-ticket-reply", Careful, ORDER).replay(script, "", level="basic")
+
+
+def turn_of(word, call_id):
+    """A credit, an update to a status, or another writer's update if the word is `other:STATUS`."""
+    if word == "credit":
+        return ToolCall("issue_credit", {"customer": "cus_7", "amount": 250000}, call_id)
+    if word.startswith("other:"):
+        return OtherWrite(
+            "crm.set_ticket_status", {"ticket_id": "9104", "status": word.removeprefix("other:")}
+        )
+    return ToolCall("set_ticket_status", {"ticket": "9104", "status": word}, call_id)
+
+
+def given_up(words):
+    turns = tuple(turn_of(word, f"c{number}") for number, word in enumerate(words.split()))
+    return Script("updates", turns, give_up_after=len(turns))
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        "solved credit solved other:open",
+        "solved solved credit pending solved",
+        "open credit solved open",
+        "open solved credit solved other:open",
+        "solved credit other:open pending open",
+    ],
+)
+def test_values_that_recur_do_not_disturb_the_order(words):
+    script = given_up(words)
+    machine_of("credit-ticket-reply", Careful).replay(script, "", level="basic")
+    with pytest.raises(Found):
+        machine_of("credit-ticket-reply", Careful, ORDER).replay(script, "", level="basic")
+
+
+@pytest.mark.parametrize(
+    "words", ["open other:solved", "open other:solved open", "open credit other:solved pending"]
+)
+def test_restoring_a_no_op_over_the_value_of_another_writer_is_an_overwritten_update(words):
+    with pytest.raises(Found, match="overwritten-update"):
+        machine_of("credit-ticket-reply", Careful).replay(given_up(words), "", level="basic")
 
 
 def test_updates_that_are_restored_in_order_are_not_blamed_for_a_mail_that_stays():
