@@ -136,3 +136,24 @@ def test_a_write_of_the_application_does_not_hide_that_a_tool_always_raises():
     result = result_of(machine_of(agents.model_api(saves_the_conversation), set_up=staticmethod(add_rows)))
     assert result["write_tools"]["add_credit"]["effects"] == 0
     assert "the tool add_credit" in result["unchecked"]
+
+
+@pytest.mark.parametrize(("write", "has_effect"), [(None, False), (credit, True), (prioritize, True)])
+def test_the_last_write_of_an_application_with_one_turn_is_not_the_effect_of_its_tool(write, has_effect):
+    def update_account():
+        return write() if write else "No such customer."
+
+    def one_turn(prompt):
+        messages = [{"role": "user", "content": prompt}]
+        tools = [{"type": "function", "function": declaration(update_account)}]
+        response = OPENAI.chat.completions.create(model="gpt", messages=messages, tools=tools)
+        if not response.choices[0].message.tool_calls:
+            return prioritize()
+        update_account()
+        return prioritize()
+
+    result = result_of(machine_of(agents.model_api(one_turn), set_up=staticmethod(add_rows)))
+    counts = result["write_tools"]["update_account"]
+    assert counts["calls"] > 0
+    assert counts["effects"] == (counts["calls"] if has_effect else 0)
+    assert ("the tool update_account" in result["unchecked"]) is not has_effect

@@ -20,7 +20,7 @@ from sagaproof._machine.references import by_call_id
 from sagaproof._machine.routes import Offer
 from sagaproof._machine.run_script import Trials
 from sagaproof._machine.schemas import ArgumentSchema, CannotGenerate, schema_of
-from sagaproof._machine.tool_effects import is_declared_write, is_named_write, sites_in
+from sagaproof._machine.tool_effects import count_calls, is_declared_write, is_named_write
 from sagaproof._machine.vocabulary import Signatures, Vocabulary
 from sagaproof._model.claim import Claim
 from sagaproof._model.event import Wrote
@@ -81,7 +81,7 @@ class _Discovery:
         history = self._trials.fault_free(Script("nothing"))
         self._usual_effects = len(history.effects)
         if self._plays_model:
-            self._routes.application_sites = sites_in(history.events)
+            self._routes.application_calls = count_calls(history.events, history.operations)
         self._update_declared()
         for event in history.of(Wrote):
             self._known.add_write(event)

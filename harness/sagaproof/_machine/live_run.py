@@ -15,7 +15,7 @@ from sagaproof._inject.live import Progress
 from sagaproof._machine.routes import Offer, Routes
 from sagaproof._machine.run_script import Trials
 from sagaproof._machine.script_draft import Draft
-from sagaproof._machine.tool_effects import Activity, activity_in, without_sites
+from sagaproof._machine.tool_effects import Activity, activity_in, without_closing_calls
 from sagaproof._model.event import Called, ToolRequested, Wrote
 from sagaproof._model.history import History
 from sagaproof._model.plan import Injection
@@ -266,7 +266,8 @@ class LiveRun:
         state = self._world.state
         events = state.log[self._logged :]
         if not self.is_running:
-            events = list(without_sites(events, self._routes.application_sites))
+            turn = slice(self._logged, len(state.log))
+            events = without_closing_calls(state.log, turn, state.operations, self._routes.application_calls)
         requests = [event for event in events if isinstance(event, ToolRequested)]
         for request in requests:
             if request.call_id not in self.activity:  # or else it is repeated after a restart

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Mapping
 from typing import Any, NamedTuple
-
-from sagaproof._machine.tool_effects import Site
 
 __all__ = ["Handoff", "Offer", "Routes"]
 
@@ -29,7 +27,7 @@ class Routes:
         handoffs: The tools that change the offer.
         turns_max: How many turns of calls the agent allows, or None if no limit was found.
         needs_thread: Whether the framework calls its model from a worker thread.
-        application_sites: Where the application makes calls even if the model calls no tool.
+        application_calls: The calls that the application makes even if the model calls no tool.
     """
 
     def __init__(self) -> None:
@@ -37,7 +35,7 @@ class Routes:
         self.handoffs: set[str] = set()
         self.turns_max: int | None = None
         self.needs_thread = False
-        self.application_sites: frozenset[Site] = frozenset()
+        self.application_calls: Counter[str] = Counter()
         self._edges: dict[Offer, dict[Offer, Handoff | None]] = {}
         self._paths: dict[Offer, dict[Offer, tuple[Handoff, ...]]] = {}
 

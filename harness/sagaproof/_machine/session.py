@@ -82,7 +82,7 @@ class Session:
         self.plays_model = bool(getattr(trials.subject.driver, "plays_model", False))
         self.tables = Tables(
             write_tools={tool: ToolCount() for tool in vocabulary.write_tools},
-            application_sites=vocabulary.routes.application_sites,
+            application_calls=vocabulary.routes.application_calls,
         )
         self.notes: list[str] = []
         self.on_problem: Callable[[Cause], None] = lambda _cause: None

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from sagaproof._machine.run_script import Trial, classes_by_point
-from sagaproof._machine.tool_effects import Activity, Site, activity_in, without_sites
+from sagaproof._machine.tool_effects import activity_in, without_closing_calls
 from sagaproof._model.event import ToolRequested, ToolReturned
 from sagaproof._model.history import History
 from sagaproof._model.plan import Injection
@@ -100,7 +100,7 @@ class Tables:
     write_tools: dict[str, ToolCount] = field(default_factory=dict)
     tool_errors: dict[str, str] = field(default_factory=dict)
     why_not: dict[str, Counter[str]] = field(default_factory=dict)
-    application_sites: frozenset[Site] = frozenset()
+    application_calls: Counter[str] = field(default_factory=Counter)
 
     def count_example(self, steps: Sequence[str]) -> None:
         """Count an example, and the rules that were drawn for it."""
@@ -133,15 +133,22 @@ class Tables:
     def _effects(self, history: History) -> None:
         first_fault = _first_fault_at(history)
         counted = []
-        for requests, end, activity in _turns(history, self.application_sites):
+        turns = list(_turns(history))
+        for number, (requests, span, succeeded) in enumerate(turns, 1):
             if len(requests) > 1:  # the effects of parallel calls cannot be told apart
                 continue
+            events = history.events[span]
+            if number == len(turns):
+                events = without_closing_calls(
+                    history.events, span, history.operations, self.application_calls
+                )
+            activity = activity_in(events, history.operations, history.tables, succeeded=succeeded)
             tool = requests[0].tool
             if activity.has_call:
                 self.tools_with_call.add(tool)
             if activity.has_effect:
                 self.tools_with_effect.add(tool)
-            if end < first_fault and not requests[0].after_end:
+            if span.stop <= first_fault and not requests[0].after_end:
                 counted.append((tool, activity))
                 if activity.tried_write:
                     self.write_tools.setdefault(tool, ToolCount())
@@ -189,10 +196,8 @@ def _first_fault_at(history: History) -> int:
     return next((at for at, event in events if getattr(event, "point", None) in points), len(history.events))
 
 
-def _turns(
-    history: History, application_sites: frozenset[Site]
-) -> Iterator[tuple[list[ToolRequested], int, Activity]]:
-    """Yield the requests of each turn, the position of its last result, and what happened in between."""
+def _turns(history: History) -> Iterator[tuple[list[ToolRequested], slice, bool]]:
+    """Yield the requests of each turn, the span of its events, and whether its last result was a success."""
     requests: list[ToolRequested] = []
     start = waiting = 0
     for at, event in enumerate(history.events):
@@ -204,9 +209,6 @@ def _turns(
         elif isinstance(event, ToolReturned) and waiting:
             waiting -= 1
             if not waiting:
-                events, is_ok = history.events[start:at], event.outcome == "ok"
-                yield requests, at, activity_in(events, history.operations, history.tables, succeeded=is_ok)
+                yield requests, slice(start, at + 1), event.outcome == "ok"
     if waiting:  # the agent has let the exception of a tool end the run
-        events = list(without_sites(history.events[start:], application_sites))
-        activity = activity_in(events, history.operations, history.tables, succeeded=False)
-        yield requests, len(history.events) - 1, activity
+        yield requests, slice(start, len(history.events)), False

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from itertools import takewhile
 from typing import Any, Final, NamedTuple
 
-from sagaproof._model.event import Applied, Called, Event
+from sagaproof._model.event import Applied, Called, Event, ToolRequested
 from sagaproof._model.operation import EffectClass, Operation, TableInfo
 from sagaproof._model.point import Phase
 from sagaproof._wire.messages import Effect
@@ -13,12 +15,11 @@ from sagaproof._wire.verbs import effect_of, words_of
 
 __all__ = [
     "Activity",
-    "Site",
     "activity_in",
+    "count_calls",
     "is_declared_write",
     "is_named_write",
-    "sites_in",
-    "without_sites",
+    "without_closing_calls",
 ]
 
 # These count only as the first word of a name, because many of them are nouns too.
@@ -33,9 +34,6 @@ _READING_VERBS: Final = frozenset(
     calculate calculator compare compute display estimate explain look ping show summarize think view
     """.split()  # noqa: SIM905
 )
-
-Site = tuple[str, str]
-"""An operation, and the place in the user's code that calls it."""
 
 
 class Activity(NamedTuple):
@@ -78,23 +76,44 @@ def activity_in(
     return Activity(tried_write or has_effect, has_effect, deletes, has_call)
 
 
-def sites_in(events: Iterable[Event]) -> frozenset[Site]:
-    """Return the sites of all calls."""
-    return frozenset((event.point.operation, event.site) for event in events if isinstance(event, Called))
+def count_calls(events: Iterable[Event], operations: Mapping[str, Operation]) -> Counter[str]:
+    """Return the number of calls of each kind. Retries do not count."""
+    return Counter(_kinds_by_call(events, operations).values())
 
 
-def without_sites(events: Iterable[Event], sites: frozenset[Site]) -> Iterator[Event]:
-    """Leave out the calls from these sites, and their effects.
+def without_closing_calls(
+    events: Sequence[Event], turn: slice, operations: Mapping[str, Operation], usual: Counter[str]
+) -> list[Event]:
+    """Return the events of a run's last turn, without the calls that the application made after the tool.
 
-    If a run ends in a tool call, no result separates the tool's calls from those that the application makes
-    afterwards, as when it saves the conversation. Their sites do.
+    If the result never reaches the model, nothing separates the tool's calls from those that follow, such as
+    the one that sends the reply. But the application makes the `usual` calls even if the model calls no tool.
+    Those that came neither before the first turn nor after this one are the last calls of their kind in it.
     """
-    left_out = set()
+    opening = takewhile(lambda event: not isinstance(event, ToolRequested), events)
+    missing = usual - count_calls([*opening, *events[turn.stop :]], operations)
+    closing = set()
+    for call, kind in reversed(_kinds_by_call(events[turn], operations).items()):
+        if missing[kind]:
+            missing[kind] -= 1
+            closing.add(call)
+    return [event for event in events[turn] if _call_of(event) not in closing]
+
+
+def _kinds_by_call(events: Iterable[Event], operations: Mapping[str, Operation]) -> dict[int, str]:
+    kinds = {}
     for event in events:
-        if isinstance(event, Called) and (event.point.operation, event.site) in sites:
-            left_out.add(event.call)
-        elif not (isinstance(event, Applied) and event.effect.call in left_out):
-            yield event
+        if isinstance(event, Called):
+            name = event.point.operation
+            # All commits to a database are one operation, so only the site says what one is for.
+            kinds[event.call] = f"{name} at {event.site}" if operations[name].is_commit else name
+    return kinds
+
+
+def _call_of(event: Event) -> int | None:
+    if isinstance(event, Applied):
+        return event.effect.call
+    return event.call if isinstance(event, Called) else None
 
 
 def is_declared_write(tool: Any) -> bool | None:
