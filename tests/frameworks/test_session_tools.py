@@ -1,13 +1,15 @@
 """A machine finds what a tool needs: an earlier call such as a login, an id from a result, or new values."""
 
 import json
+import sqlite3
+from contextlib import closing
 
 import httpx
 import pytest
 from tests.frameworks.api_agents import OPENAI, chat_loop, declaration
 from tests.frameworks.test_discovery import add_rows, credit, machine_of, prioritize, result_of
 
-from sagaproof import agents
+from sagaproof import agents, database
 from sagaproof._machine.live_run import MadeCall
 from sagaproof._machine.working_calls import WorkingCalls, ready_arguments
 
@@ -157,3 +159,50 @@ def test_the_last_write_of_an_application_with_one_turn_is_not_the_effect_of_its
     assert counts["calls"] > 0
     assert counts["effects"] == (counts["calls"] if has_effect else 0)
     assert ("the tool update_account" in result["unchecked"]) is not has_effect
+
+
+@pytest.mark.parametrize("turns", [1, 3, 30])
+def test_statements_of_the_application_do_not_decide_which_tools_write(tmp_path, turns):  # noqa: C901  # nested tools
+    path = tmp_path / "rooms.db"
+
+    def execute(sql, *values):
+        with closing(sqlite3.connect(path)) as connection, connection:
+            return str(connection.execute(sql, values).fetchall())
+
+    def book():
+        return execute("insert into bookings (room) values (701)")
+
+    def vacancies():
+        return execute("select * from bookings")
+
+    def tidy():
+        return execute("delete from bookings where 0")
+
+    def concierge():
+        return "Noted in memory."
+
+    functions = {function.__name__: function for function in (book, vacancies, tidy, concierge)}
+
+    def keeps_records(prompt):
+        execute("insert into chat (text) values (?)", prompt)
+        messages = [{"role": "user", "content": prompt}]
+        tools = [{"type": "function", "function": declaration(one)} for one in functions.values()]
+        for _ in range(turns):
+            response = OPENAI.chat.completions.create(model="gpt", messages=messages, tools=tools)
+            reply = response.choices[0].message
+            if not reply.tool_calls:
+                break
+            messages.append(reply)
+            for call in reply.tool_calls:
+                text = functions[call.function.name]()
+                if call.function.name != "concierge":
+                    execute("insert into chat (text) values (?)", text)
+                messages.append({"role": "tool", "tool_call_id": call.id, "content": text})
+        execute("insert into visits default values")
+
+    execute("create table bookings (id integer primary key, room integer)")
+    execute("create table chat (id integer primary key, text text)")
+    execute("create table visits (id integer primary key)")
+    with machine_of(agents.model_api(keeps_records), systems=[database(path)])._new_session() as session:
+        assert set(session.vocabulary.write_tools) == {"book", "tidy"}
+        assert set(session.vocabulary.opaque_tools) == {"concierge"}

@@ -20,7 +20,7 @@ from sagaproof._machine.references import by_call_id
 from sagaproof._machine.routes import Offer
 from sagaproof._machine.run_script import Trials
 from sagaproof._machine.schemas import ArgumentSchema, CannotGenerate, schema_of
-from sagaproof._machine.tool_effects import count_calls, is_declared_write, is_named_write
+from sagaproof._machine.tool_effects import count_calls, count_effects, is_declared_write, is_named_write
 from sagaproof._machine.vocabulary import Signatures, Vocabulary
 from sagaproof._model.claim import Claim
 from sagaproof._model.event import Wrote
@@ -79,7 +79,7 @@ class _Discovery:
 
     def vocabulary(self) -> Vocabulary:
         history = self._trials.fault_free(Script("nothing"))
-        self._usual_effects = len(history.effects)
+        self._usual_effects = count_effects(history)
         if self._plays_model:
             self._routes.application_calls = count_calls(history.events, history.operations)
         self._update_declared()
@@ -266,7 +266,7 @@ class _Discovery:
 
     def _is_opaque(self, tool: str) -> bool:
         is_explained = tool in {*self._prober.callers, *self._routes.handoffs, *self._deferred}
-        return tool in self._search.succeeded and not is_explained and self._is_write(tool) is None
+        return self._prober.has_called(tool) and not is_explained and self._is_write(tool) is None
 
     def _why_write(self, tool: str) -> str:
         """Return the reason to expect an effect while a tool runs, or an empty string."""

@@ -13,7 +13,7 @@ from sagaproof._intercept.dispatcher import UndeclaredWrites
 from sagaproof._machine.live_run import LiveRun, MadeCall
 from sagaproof._machine.routes import Handoff, Routes
 from sagaproof._machine.run_script import Trials
-from sagaproof._machine.tool_effects import Activity
+from sagaproof._machine.tool_effects import Activity, count_effects
 from sagaproof._wire.vendor import NotModelled
 from sagaproof.errors import LeakError, UsageError
 
@@ -51,6 +51,8 @@ class Prober:
         self._trials = trials
         self._calls: Counter[str] = Counter()
         self._last_tool = ""
+        self._closing_statements: Counter[str] = Counter()
+        """The statements that the application sends at the end of a run without any tool call."""
         systems = trials.runner.world.state.systems.values()
         self.databases = [system for system in systems if isinstance(system, Database)]
 
@@ -58,6 +60,10 @@ class Prober:
     def is_exhausted(self) -> bool:
         """Whether the budget of calls is used up."""
         return self._calls.total() >= max(_CALLS_MAX, _CALLS_PER_TOOL * len(self._calls))
+
+    def has_called(self, tool: str) -> bool:
+        """Return whether any probe has called a tool."""
+        return tool in self._calls
 
     @contextmanager
     def run(self) -> Iterator[LiveRun]:
@@ -80,11 +86,14 @@ class Prober:
     def finish(self, run: LiveRun) -> int:
         """End a run, and note the later stages of a pipeline. Return the number of its effects."""
         stage = max(len(run.offers) - 1, 0)
+        statements, is_idle = self._statements(), run.is_running and not self._last_tool
         run.end(gives_up=False)
         history = run.finish()
+        if is_idle:
+            self._closing_statements = self._statements() - statements
         for before, after in pairwise(run.offers[stage:]):
             self.routes.add(before, after, None)
-        return len(history.effects)
+        return count_effects(history)
 
     def call(self, run: LiveRun, tool: str, args: Mapping[str, Any]) -> Probed:
         """Call a tool, after the handoffs that lead to it."""
@@ -93,21 +102,24 @@ class Prober:
         self._calls[tool] += 1
         self._last_tool = tool
         call = run.draft.new_call(tool, args)
-        statements, writes = self._statements(), self._write_statements()
+        before = self._statements()
         run.take_turn(call)
         if self._trials.runner.has_leaked:
             run.finish()  # raises, before a later call could be blamed
         activity = run.activity.get(call.call_id, Activity())
-        if activity.tried_write or self._write_statements() > writes:
+        statements = self._statements() - before
+        if not run.is_running:
+            statements -= self._closing_statements
+        if activity.tried_write or statements["writes"]:
             self.writers.add(tool)
-        if activity.has_call or self._statements() > statements:
+        if activity.has_call or statements["all"]:
             self.callers.add(tool)
         if run.is_running and len(run.offers) > 1 and tool in run.offers[-2]:
             self.routes.add(run.offers[-2], run.offers[-1], Handoff(tool, args))
         return Probed(next((made for made in run.made() if made.call_id == call.call_id), None), activity)
 
-    def _statements(self) -> int:
-        return sum(database.statements for database in self.databases)
-
-    def _write_statements(self) -> int:
-        return sum(database.write_statements for database in self.databases)
+    def _statements(self) -> Counter[str]:
+        return Counter(
+            all=sum(database.statements for database in self.databases),
+            writes=sum(database.write_statements for database in self.databases),
+        )

@@ -8,6 +8,7 @@ from itertools import takewhile
 from typing import Any, Final, NamedTuple
 
 from sagaproof._model.event import Applied, Called, Event, ToolRequested
+from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass, Operation, TableInfo
 from sagaproof._model.point import Phase
 from sagaproof._wire.messages import Effect
@@ -17,6 +18,7 @@ __all__ = [
     "Activity",
     "activity_in",
     "count_calls",
+    "count_effects",
     "is_declared_write",
     "is_named_write",
     "without_closing_calls",
@@ -74,6 +76,14 @@ def activity_in(
             has_effect |= counts
             deletes |= counts and any(row.after is None for row in changes)
     return Activity(tried_write or has_effect, has_effect, deletes, has_call)
+
+
+def count_effects(history: History) -> int:
+    """Return the number of a run's effects, without the commits that only write to a journal."""
+    return sum(
+        activity_in([event], history.operations, history.tables, succeeded=True).has_effect
+        for event in history.of(Applied)
+    )
 
 
 def count_calls(events: Iterable[Event], operations: Mapping[str, Operation]) -> Counter[str]:

@@ -39,13 +39,14 @@ def why_no_effect(vocabulary: Vocabulary, tables: Tables) -> str:
 
 
 def _gap(tool: str, vocabulary: Vocabulary, tables: Tables) -> str:  # noqa: PLR0911  # one for each reason
-    if tool in vocabulary.opaque_tools and tool not in tables.tools_with_call:
+    only_failed = tool in tables.tool_errors and tool not in tables.tools_ok
+    if tool in vocabulary.opaque_tools and tool not in tables.tools_with_call and not only_failed:
         return (
             "made no call that sagaproof can see, and its name does not say whether it writes. If it does, "
             "add what it writes to in `systems`; otherwise list the other tools in `tools`"
         )
     if tool in tables.tools_with_effect:
-        is_tested = tool in tables.tools_ok or tool not in tables.tool_errors
+        is_tested = not only_failed
     else:
         is_tested = tool in tables.tools_ok and tool not in tables.write_tools
     if is_tested or (tool in vocabulary.routes.handoffs and tool not in tables.write_tools):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Any, Final
+from typing import Any, Final, Literal
 
 from sagaproof._inject.gate import Gate
 from sagaproof._intercept.databases.backend import Backend, RowChange
@@ -102,7 +102,7 @@ class Database(System):
             columns = row.after or row.before or {}
             volatile = self.spec.ignored_columns(row.table, columns) | {_CANCELLED}
             self._recognize_conversation(row, gate)
-            role = "journal" if row.table in self._conversations else self.spec.role_of(row.table)
+            role = self.role_of(row.table)
             tables[self.name, row.table] = TableInfo(
                 self.name, row.table, ((_CANCELLED, (True,)),), volatile, role
             )
@@ -111,6 +111,10 @@ class Database(System):
         return Delivery(
             COMMIT, {"tables": ", ".join(args)}, request=changes, reverts=self._reverted(changes, gate)
         )
+
+    def role_of(self, table: str) -> Literal["business", "journal", "outbox"]:
+        """Return the role of a table. One that stores an agent's conversation is a journal."""
+        return "journal" if table in self._conversations else self.spec.role_of(table)
 
     def _recognize_conversation(self, row: RowChange, gate: Gate) -> None:
         """Note a table in which an agent stores its prompt, outside any tool. It only records the attempt."""

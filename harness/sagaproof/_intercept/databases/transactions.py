@@ -140,7 +140,7 @@ class Watched(ABC):
             tables = parsed.written(self.backend.schema(self.connection))
             self.written |= dict.fromkeys(tables)
             database = self.database
-            database.write_statements += any(database.spec.role_of(table) == "business" for table in tables)
+            database.write_statements += any(database.role_of(table) == "business" for table in tables)
             self.saga = self.gate.scheduler.saga()
 
     def commit(self, apply: Callable[[], T], discard: Callable[[], object], *, is_step: bool = True) -> T:
