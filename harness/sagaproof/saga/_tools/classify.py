@@ -22,7 +22,7 @@ from sagaproof.saga._tools.client_errors import (
 )
 from sagaproof.saga.errors import NotApplied, NothingToUndo, PartialEffect
 
-__all__ = ["Verdict", "classify", "classify_undo", "retry_after"]
+__all__ = ["Classified", "Verdict", "classify", "classify_undo", "retry_after"]
 
 
 class Verdict(StrEnum):
@@ -36,6 +36,13 @@ class Verdict(StrEnum):
     """The call may have been applied, or may still be."""
     NOTHING = "nothing to undo"
     """For an undo: the effect does not exist."""
+
+
+class Classified(Exception):
+    """Stands for an error that was classified where it was raised, in another process."""
+
+    verdict: Verdict = Verdict.AMBIGUOUS
+    retry_after: float | None = None
 
 
 _AMBIGUOUS_STATUS: Final = frozenset({408, 409})
@@ -55,6 +62,8 @@ _AWS_AMBIGUOUS: Final = re.compile(r"^RequestTimeout|^PriorRequestNotComplete$|I
 
 def classify(error: Exception) -> Verdict:
     """Classify the error of a call. It is ambiguous unless none of its requests can have been applied."""
+    if isinstance(error, Classified):
+        return error.verdict
     if isinstance(error, NotApplied | PartialEffect):
         return Verdict.DEFINITE
     verdict = _classify_last_request(error)

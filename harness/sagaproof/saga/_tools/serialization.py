@@ -15,6 +15,7 @@ from sagaproof.saga._tools.client_errors import attribute, is_a
 from sagaproof.saga.journal import to_text
 
 __all__ = [
+    "SerializedAnswer",
     "holds_secret",
     "is_plain",
     "is_same",
@@ -43,6 +44,8 @@ def serialize_answer(answer: object, ref: str | None = None) -> SerializedAnswer
 
     `ref` names the field or attribute that holds the reference.
     """
+    if isinstance(answer, SerializedAnswer):  # by the process that made the call
+        return answer
     lost: dict[tuple[str, ...], str] = {}
     value = _convert(answer, (), (), lost)
     found = None
