@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import sys
 import time
+from datetime import timedelta
 from importlib import import_module
 from pathlib import Path
 from typing import Any
@@ -28,6 +30,7 @@ __all__ = [
     "format_details",
     "format_summary",
     "parse_decision",
+    "prune",
     "read_overview",
     "resolve",
     "retry",
@@ -108,6 +111,28 @@ async def _retry_async(
     if decision is None:
         return (await runtime.retry(saga)).ending
     return (await runtime.decide(saga, decision, by=by, id=name)).ending
+
+
+def prune(path: Path, older_than: str, *, dry_run: bool) -> str:
+    """Delete or count the sagas that finished longer ago than an age such as "90d", and say how many."""
+    age = _parse_age(older_than)
+    JournalReader(path).close()  # refuses a file that is missing or damaged
+    with SqliteJournal(path) as journal:
+        count = journal.prune(age, dry_run=dry_run)
+    verb = "would delete" if dry_run else "deleted"
+    noun = "saga" if count == 1 else "sagas"
+    return f"{verb} {count} finished {noun}"
+
+
+def _parse_age(text: str) -> timedelta:
+    seconds = dict(_UNITS, s=1)
+    found = re.fullmatch(r"([1-9]\d{0,8})([a-z]+)", text)
+    if found is None or found[2] not in seconds:
+        raise UsageError(
+            f"--older-than {text!r} is not an age",
+            advice="Write a positive whole number and d, h, min or s, such as 90d.",
+        )
+    return timedelta(seconds=int(found[1]) * seconds[found[2]])
 
 
 def _describe_ending(saga: str, ending: Ending | None) -> tuple[str, bool]:

@@ -1,4 +1,4 @@
-"""The `sagaproof saga` commands: list, show, resolve and retry the sagas in a production journal."""
+"""The `sagaproof saga` commands: list, show, resolve, retry and prune the sagas in a production journal."""
 
 # ruff: noqa: PLC0415  # the runtime needs pydantic 2, and the other commands work without it
 from __future__ import annotations
@@ -120,6 +120,25 @@ def retry_saga(
 
         decision = Decision.go_on(reason) if forward else Decision.retry(reason, anyway=anyway)
         _exit_with(journals.retry(journal, saga, decision, by, name, factory=runtime))
+
+
+@saga_app.command("prune", epilog=_EPILOG)
+def prune_sagas(
+    journal: _Journal,
+    *,
+    older_than: Annotated[
+        str,
+        typer.Option(
+            "--older-than", metavar="AGE", help="The time since a saga finished, such as 90d or 12h."
+        ),
+    ],
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only count the sagas.")] = False,
+) -> None:
+    """Delete old, finished sagas. A request for a deleted saga runs again."""
+    with _exit_on_error():
+        from sagaproof._cli import journals
+
+        echo(journals.prune(journal, older_than, dry_run=dry_run))
 
 
 def _exit_with(result: tuple[str, bool]) -> NoReturn:

@@ -357,3 +357,27 @@ def test_a_journal_is_read_where_nothing_can_be_written(
             assert run("list", copy) == 3
         assert "Copy both" in capsys.readouterr().err
     assert bank.credits
+
+
+@pytest.mark.usefixtures("bank")
+def test_prune_deletes_only_finished_sagas_of_that_age(path, capsys):
+    with SqliteJournal(path) as journal:
+        journal._connection.execute("UPDATE saga SET closed_at = closed_at - 86400")
+    for options in (["2d"], ["12h", "--dry-run"], ["12h"]):
+        assert run("prune", path, "--older-than", *options) == 0
+    assert capsys.readouterr().out.splitlines() == [
+        "deleted 0 finished sagas",
+        "would delete 1 finished saga",
+        "deleted 1 finished saga",
+    ]
+    assert [run("show", path, saga) for saga in ("done", "running", "failed", "asking")] == [3, 0, 0, 0]
+
+
+@pytest.mark.parametrize(
+    ("age", "message"),
+    [("30", "not an age"), ("0d", "not an age"), ("3m", "not an age"), ("3d", "no journal")],
+)
+def test_prune_refuses_bad_input_and_creates_no_file(path, capsys, age, message):
+    assert run("prune", path, "--older-than", age) == 3
+    assert message in capsys.readouterr().err
+    assert not path.exists()

@@ -66,13 +66,6 @@ def test_open_sagas_are_those_started_and_not_closed_oldest_first(journal: Sqlit
     assert journal.open_sagas() == ["zebra", "bee"]
 
 
-def test_finding_open_sagas_costs_nothing_for_the_records_of_closed_ones(journal: SqliteJournal) -> None:
-    from sagaproof.saga._journal.sqlite import _OPEN  # noqa: PLC0415 - the very text
-
-    plan = journal._connection.execute(f"EXPLAIN QUERY PLAN {_OPEN}").fetchall()
-    assert not [step for *_, step in plan if step.startswith("SCAN")], plan
-
-
 def test_a_number_in_use_supersedes_the_later_writer(journal: SqliteJournal) -> None:
     fill(journal, "order-1", STARTED)
     with pytest.raises(Superseded, match=r"record 1 of saga 'order-1'.*another runner"):

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from sagaproof.saga._journal.lease_table import COUNT_TRIGGER, LEASE_TABLE
+from sagaproof.saga._journal.saga_table import SAGA_TABLE
 from sagaproof.saga.journal import JournalError, UnreadableJournal
 
 __all__ = [
@@ -144,6 +145,7 @@ CREATE TABLE record (
 CREATE INDEX bounds ON record (kind, saga) WHERE kind = 'started' OR kind = 'closed';
 {LEASE_TABLE}
 {COUNT_TRIGGER}
+{";".join(SAGA_TABLE)};
 PRAGMA application_id = {APPLICATION_ID};
 PRAGMA user_version = {VERSION};
 """
@@ -176,7 +178,7 @@ def open_file(path: str) -> sqlite3.Connection:
     except (OSError, sqlite3.OperationalError) as error:
         raise JournalError(f"the journal {path} cannot be opened: {error}") from error
     try:
-        _validate(connection, path)
+        _validate(connection, path, whole=False)
         _set_durable(connection, path)
         _migrate(connection)
     except sqlite3.OperationalError as error:
@@ -290,12 +292,15 @@ def _set_durable(connection: sqlite3.Connection, path: str) -> None:
 
 def _migrate(connection: sqlite3.Connection) -> None:
     """Migrate an earlier schema atomically. Another process may be doing the same."""
-    if connection.execute("PRAGMA user_version").fetchone()[0] == VERSION:
+    if _is_current(connection):
         return
     connection.execute("BEGIN IMMEDIATE")
     try:
         for statement in _MIGRATIONS.get(connection.execute("PRAGMA user_version").fetchone()[0], ()):
             connection.execute(statement)
+        if not _has_saga_table(connection):
+            for statement in SAGA_TABLE:
+                connection.execute(statement)
         connection.execute(f"PRAGMA user_version = {VERSION}")
         connection.execute("COMMIT")
     except BaseException:
@@ -304,12 +309,43 @@ def _migrate(connection: sqlite3.Connection) -> None:
         raise
 
 
-def _validate(connection: sqlite3.Connection, path: str) -> None:
-    """Raise `UnreadableJournal` unless the file is an intact journal of a known version. Never writes."""
+def _is_current(connection: sqlite3.Connection) -> bool:
+    return connection.execute("PRAGMA user_version").fetchone()[0] == VERSION and _has_saga_table(connection)
+
+
+def _has_saga_table(connection: sqlite3.Connection) -> bool:
+    return bool(connection.execute("SELECT 1 FROM sqlite_master WHERE name = 'saga'").fetchall())
+
+
+_PROBES: Final = (
+    "SELECT * FROM record ORDER BY id DESC LIMIT 1",
+    "SELECT * FROM record ORDER BY saga, number LIMIT 1",
+    "SELECT * FROM saga ORDER BY id LIMIT 1",
+    "SELECT * FROM saga ORDER BY closed_at LIMIT 1",
+)
+"""Descend once into the tables and indexes that grow with the history."""
+
+
+def _check_integrity(connection: sqlite3.Connection, *, whole: bool) -> str:
+    """Return "ok" or the first problem. A file that is about to be migrated is always checked whole."""
+    if not whole and _is_current(connection):
+        connection.execute("PRAGMA cell_size_check = ON")  # check the other pages when they are read
+        with suppress(sqlite3.OperationalError):  # the schema is damaged
+            for probe in _PROBES:
+                connection.execute(probe).fetchall()
+            return str(connection.execute("PRAGMA integrity_check(lease)").fetchone()[0])
+    return str(connection.execute("PRAGMA integrity_check(1)").fetchone()[0])
+
+
+def _validate(connection: sqlite3.Connection, path: str, *, whole: bool = True) -> None:
+    """Raise `UnreadableJournal` unless the file is an intact journal of a known version. Never writes.
+
+    Without `whole`, finished sagas are not read. Their records are verified when they are used.
+    """
     try:
         owner = connection.execute("PRAGMA application_id").fetchone()[0]
         version = connection.execute("PRAGMA user_version").fetchone()[0]
-        problem = connection.execute("PRAGMA integrity_check(1)").fetchone()[0]
+        problem = _check_integrity(connection, whole=whole)
     except sqlite3.OperationalError:
         raise  # a lock or a read-only directory, not a corrupt file
     except (sqlite3.DatabaseError, UnicodeDecodeError) as error:  # SQLite quotes corrupt names verbatim

@@ -51,10 +51,10 @@ _CLAIM: Final = _INSERT.replace("INSERT", "INSERT OR REPLACE")
 _RENEW: Final = f"UPDATE lease SET since = ?, until = ? WHERE {IS_CURRENT_LEASE}"  # noqa: S608 - a constant
 _SETTLE: Final = f"UPDATE lease SET attempts = 0 WHERE {IS_CURRENT_LEASE}"  # noqa: S608 - a constant
 _CLEAR_HOLDER: Final = f"UPDATE lease SET holder = '', until = 0 WHERE {IS_CURRENT_LEASE}"  # noqa: S608 - a constant
-# An open saga keeps its row, which holds its record count.
+# An open saga keeps its row, which holds its record count. The count is 0 if a pruned saga was claimed.
 _RELEASE: Final = (
-    f"DELETE FROM lease WHERE {IS_CURRENT_LEASE} AND 'closed' = "  # noqa: S608 - a constant
-    "(SELECT kind FROM record WHERE record.saga = lease.saga ORDER BY record.number DESC LIMIT 1)"
+    f"DELETE FROM lease WHERE {IS_CURRENT_LEASE} AND (number = 0 OR 'closed' = "  # noqa: S608 - a constant
+    "(SELECT kind FROM record WHERE record.saga = lease.saga ORDER BY record.number DESC LIMIT 1))"
 )
 _PARK: Final = f"UPDATE lease SET holder = '', until = 0, parked = ?, told = 0 WHERE {IS_CURRENT_LEASE}"  # noqa: S608
 _PARKED: Final = (

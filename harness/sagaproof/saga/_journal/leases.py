@@ -24,6 +24,7 @@ __all__ = [
     "Machine",
     "ParkedSaga",
     "ThisMachine",
+    "boot_id",
     "is_held_here",
     "new_holder",
 ]
@@ -200,7 +201,7 @@ class ThisMachine:
     """
 
     def __init__(self) -> None:
-        self._boot = _read_text("/proc/sys/kernel/random/boot_id")
+        self._boot = boot_id()
         self._names: dict[int, str] = {}
 
     def now(self) -> float:
@@ -230,6 +231,11 @@ class ThisMachine:
             return False
         start = _start_time(int(pid))
         return start is None or start == started
+
+
+def boot_id() -> str:
+    """Return the id of the running kernel; empty outside Linux."""
+    return _read_text("/proc/sys/kernel/random/boot_id")
 
 
 def _since_boot() -> float:

@@ -21,8 +21,11 @@ from sagaproof.saga._journal.database import (
     open_read_only,
     open_wal_guard,
 )
-from sagaproof.saga._journal.lease_table import IS_CURRENT_LEASE, WriteOffTable, read_write_offs
+from sagaproof.saga._journal.host_lock import HostLock
+from sagaproof.saga._journal.lease_table import IS_CURRENT_LEASE, read_write_offs
 from sagaproof.saga._journal.leases import Lease, Machine, ThisMachine
+from sagaproof.saga._journal.retention import Retention
+from sagaproof.saga._journal.saga_table import OPEN_SAGAS
 from sagaproof.saga._journal.state import Decided
 from sagaproof.saga.journal import JournalError, Kind, Record, Superseded, UnreadableJournal, to_text
 
@@ -39,12 +42,6 @@ _RELEASE: Final = "DELETE FROM lease WHERE saga = ?"
 _CLAIMED: Final = "SELECT saga, settled IS NOT NULL FROM lease ORDER BY saga"
 _NUMBER: Final = "SELECT number FROM lease WHERE saga = ?"
 _READ: Final = "SELECT number, kind, body, checksum FROM record WHERE saga = ? ORDER BY number"
-# The kinds are literals, as in the partial index: with parameters SQLite would not use it.
-_OPEN: Final = (
-    "SELECT saga FROM record AS first WHERE kind = 'started' AND NOT EXISTS "
-    "(SELECT 1 FROM record AS last WHERE last.kind = 'closed' AND last.saga = first.saga AND NOT EXISTS "
-    "(SELECT 1 FROM record AS later WHERE later.saga = last.saga AND later.number > last.number)) ORDER BY id"
-)
 
 _GONE: Final = re.compile("no such (table|column)|has no column")
 
@@ -54,7 +51,7 @@ _FAILURES: Final = (sqlite3.Error, UnicodeDecodeError)
 _decode = JSONDecoder().decode
 
 
-class SqliteJournal(WriteOffTable):
+class SqliteJournal(Retention):
     """A `LeasedJournal` in one SQLite file. Each record is on disk when `append` returns.
 
     Threads may share an instance, and several processes may open the same file. Open it after a fork, not
@@ -66,22 +63,30 @@ class SqliteJournal(WriteOffTable):
 
     Raises:
         UnreadableJournal: If the file is not an intact journal of a known version.
-        JournalError: If the file cannot be opened.
+        JournalError: If the file cannot be opened, or is in use on another host.
     """
 
     _file: OpenedFile | None = None  # None for in-memory and read-only journals
     _guard: WalGuard | None = None
+    _host: HostLock | None = None
 
     def __init__(self, path: str | os.PathLike[str], *, machine: Machine | None = None) -> None:
         self.path = os.fspath(path)
         self.machine = machine or ThisMachine()
         self._lock = threading.Lock()
         self._in_memory = self.path == ":memory:"
-        self._connection = open_memory() if self._in_memory else open_file(self.path)
         self._process = os.getpid()
-        if not self._in_memory:
+        if self._in_memory:
+            self._connection = open_memory()
+            return
+        self._host = HostLock(self.path)
+        try:
+            self._connection = open_file(self.path)
             self._file = OpenedFile(self.path)
             self._guard = open_wal_guard(self._connection, self.path)
+        except BaseException:
+            self._host.release()
+            raise
 
     def begin(self, saga: str, record: Record, seconds: float) -> Lease:
         """Append the first record of a saga and claim it; see `LeasedJournal.begin`."""
@@ -167,7 +172,7 @@ class SqliteJournal(WriteOffTable):
         with self._reading():
             connection = self._checked_connection()
             with self._lock:
-                found = dict.fromkeys(saga for (saga,) in connection.execute(_OPEN))
+                found = dict.fromkeys(saga for (saga,) in connection.execute(OPEN_SAGAS))
                 # A saga with a lease row but no `started` record is damaged, and must be listed too.
                 claimed = dict(connection.execute(_CLAIMED).fetchall())
         return [saga for saga in {**found, **claimed} if not claimed.get(saga)]
@@ -187,6 +192,8 @@ class SqliteJournal(WriteOffTable):
             if self._guard is not None:
                 self._guard.close()
             self._connection.close()
+            if self._host is not None:
+                self._host.release()
 
     def __enter__(self) -> Self:
         return self
@@ -273,6 +280,7 @@ class JournalReader(SqliteJournal):
         self.machine = ThisMachine()
         self._lock = threading.Lock()
         self._in_memory = False
+        self._host = HostLock(self.path, read_only=True)
         self._connection = open_read_only(self.path)
         self._process = os.getpid()
 

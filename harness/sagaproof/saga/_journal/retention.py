@@ -1,0 +1,85 @@
+"""Delete the sagas of a SQLite journal that finished long ago."""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Iterator
+from datetime import timedelta
+from typing import Final
+
+from sagaproof.saga._journal.lease_table import WriteOffTable
+from sagaproof.saga._journal.state import SagaState
+from sagaproof.saga.errors import SagaMisuse
+from sagaproof.saga.journal import Record, UnreadableJournal
+
+__all__ = ["Retention"]
+
+_BATCH: Final = 200
+"""The sagas in one transaction, for which running sagas have to wait."""
+
+_CLOSED_BEFORE: Final = (
+    "SELECT closed_at, id FROM saga WHERE (closed_at, id) > (?, ?) AND closed_at < ? "
+    "ORDER BY closed_at, id LIMIT ?"
+)
+# A lease row means that the saga is held, parked or written off.
+_IS_UNTOUCHED: Final = (
+    "SELECT 1 FROM saga WHERE closed_at = ? AND id = ? "
+    "AND NOT EXISTS (SELECT 1 FROM lease WHERE lease.saga = saga.id)"
+)
+
+
+class Retention(WriteOffTable):
+    """The part of `SqliteJournal` that deletes finished sagas."""
+
+    def read(self, saga: str) -> list[Record]:
+        """Return the records of a saga."""
+        raise NotImplementedError
+
+    def prune(self, older_than: timedelta, *, dry_run: bool = False) -> int:
+        """Delete the sagas that finished more than `older_than` ago, and return their number.
+
+        A saga that is open, parked or unreadable, or whose case is not settled, is kept. It is safe to
+        interrupt this, and to call it while sagas run.
+
+        Args:
+            older_than: Make it longer than any request can be redelivered. The id of a deleted saga is
+                unknown again, so `resume` would run it a second time.
+            dry_run: Only count the sagas.
+
+        Raises:
+            SagaMisuse: If `older_than` is not a positive `timedelta`.
+        """
+        if not isinstance(older_than, timedelta) or older_than <= timedelta(0):
+            raise SagaMisuse(
+                f"older_than={older_than!r} is not a positive timedelta. Pass one, such as timedelta(days=90)"
+            )
+        count = 0
+        for batch in self._closed_before(time.time() - older_than.total_seconds()):
+            finished = [(closed_at, saga) for closed_at, saga in batch if self._is_finished(saga)]
+            with self.transaction("finished sagas were not deleted") as connection:
+                for closed_at, saga in finished:
+                    if connection.execute(_IS_UNTOUCHED, (closed_at, saga)).fetchone() is None:
+                        continue
+                    count += 1
+                    if not dry_run:
+                        connection.execute("DELETE FROM record WHERE saga = ?", (saga,))
+        return count
+
+    def _closed_before(self, cutoff: float) -> Iterator[list[tuple[float, str]]]:
+        after = (-math.inf, "")
+        while True:
+            with self.transaction("finished sagas cannot be listed") as connection:
+                batch = connection.execute(_CLOSED_BEFORE, (*after, cutoff, _BATCH)).fetchall()
+            if not batch:
+                return
+            yield batch
+            after = batch[-1]
+
+    def _is_finished(self, saga: str) -> bool:
+        try:
+            state = SagaState.of(saga, self.read(saga))
+        except UnreadableJournal:
+            return False
+        has_open_case = state.case is not None and not state.settled
+        return state.is_closed and not has_open_case
