@@ -228,7 +228,7 @@ async def read_before(core: Core, tool: Tool, args: dict[str, Any]) -> tuple[Any
         return None, None
     attempt = partial(core.config.port.call, tool.before, json_copy(args))
     read = await core.run(
-        Attempts(attempt, tool.retry, core.classifier(tool), core.config.clock), "before", tool.name
+        Attempts(attempt, tool.retry, core.forward_classifier(tool), core.config.clock), "before", tool.name
     )
     if read.error is not None:
         return None, refused(

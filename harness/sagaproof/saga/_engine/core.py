@@ -22,6 +22,7 @@ from sagaproof.saga._journal.leases import ATTEMPTS_MAX, LEASE_S, LeasedJournal
 from sagaproof.saga._journal.state import SagaState, StepState
 from sagaproof.saga._pydantic import to_jsonable_python
 from sagaproof.saga._tools.classify import Verdict, classify, classify_undo
+from sagaproof.saga._tools.control_flow import Flow, flow_of
 from sagaproof.saga.journal import Journal, Kind, Record
 from sagaproof.saga.tool import Retry, Step, Tool
 
@@ -84,7 +85,8 @@ class Core:
 
     `unreported` holds the successful steps that the agent may not know of: their outcome was discovered while
     it was not waiting, or an earlier process may have died before reporting it. `failed_reads` describes
-    each read request whose latest call failed; reads are not journalled.
+    each read request whose latest call failed; reads are not journalled. `origins` holds, by call id, where
+    in its conversation an adapter received a call; that is journalled with the call.
     """
 
     config: Config
@@ -95,6 +97,7 @@ class Core:
     original_error: BaseException | None = None
     last_failure: str | None = None
     failed_reads: dict[str, str] = field(default_factory=dict)
+    origins: dict[str, dict[str, Any]] = field(default_factory=dict)
     is_ending: bool = False
     is_recovering: bool = False
     changed: Signal = field(init=False)
@@ -115,6 +118,8 @@ class Core:
             body = body | {
                 name: self.redactor.text(body[name]) for name in _ERROR_FIELDS if _may_quote(body.get(name))
             }
+            if (kind == "intent" or "same_as" in body) and body["call_id"] in self.origins:
+                body["origin"] = self.origins[body["call_id"]]
             record, number = Record(kind, body), self.state.number + 1
             try:
                 if self.config.leases is None:
@@ -189,6 +194,21 @@ class Core:
         return self.lease.guard(
             usual if errors is None else partial(_classify_with_override, self, errors, usual)
         )
+
+    def flow_of(self, error: Exception) -> Flow | None:
+        """Return what an exception asks of the agent's framework. A person's decision runs outside any."""
+        return flow_of(error) if self.state.decision is None else None
+
+    def forward_classifier(self, tool: Tool) -> Callable[[Exception], Verdict]:
+        """Return the classifier for a call and its `before` hook, which raises a framework's control flow."""
+        usual = self.classifier(tool)
+
+        def classify_or_raise(error: Exception) -> Verdict:
+            if self.flow_of(error) is not None:
+                raise error
+            return usual(error)
+
+        return classify_or_raise
 
     def log_error(self, message: str, *, trace: bool = False) -> None:
         """Log a redacted error. `trace` appends the traceback of the exception being handled."""

@@ -107,7 +107,9 @@ async def _run_before_pivot(core: Core, tool: Tool, args: dict[str, Any]) -> str
     view = pivot_view(core, tool, args)
     try:
         said = await core.config.port.call(check, view)
-    except Exception as error:  # noqa: BLE001 - a failing check counts as a refusal
+    except Exception as error:  # a failing check counts as a refusal
+        if core.flow_of(error) is not None:
+            raise
         return f"{tool.name} was held back: {describe_error(error)}"
     if said is None:
         return None

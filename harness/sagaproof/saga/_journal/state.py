@@ -135,6 +135,7 @@ class StepState:
     at: float
     outcome: Outcome | None = None  # None: sent or about to be sent, with no response yet
     partial: bool = False
+    is_paused: bool = False  # the tool has paused its framework, which may call it again
     answer: Any = None
     ref: Any = None
     error: str | None = None
@@ -184,6 +185,7 @@ class SagaState:
     unreported: dict[str, StepState] = field(default_factory=dict)
     irreversible: dict[str, StepState] = field(default_factory=dict)
     same_as: dict[str, str] = field(default_factory=dict)
+    origins: dict[str, dict[str, Any]] = field(default_factory=dict)  # see `Core.origins`
     notes: list[Note] = field(default_factory=list)
     is_unwinding: bool = False
     cause: str | None = None
@@ -226,6 +228,8 @@ class SagaState:
             )
         try:
             fold(self, record.body)
+            if "origin" in record.body:
+                self.origins[record.body["call_id"]] = record.body["origin"]
         except (KeyError, TypeError) as error:
             raise UnreadableJournal(
                 f"record {self.number + 1} of saga {self.id!r}, {record.kind}, is not whole or does not "
@@ -278,6 +282,9 @@ def _outcome(state: SagaState, body: dict[str, Any]) -> None:
         state.unreported[step.call_id] = step
     if step.outcome is Outcome.FAILED:
         state.irreversible.pop(step.call_id, None)
+    step.is_paused = body.get("paused", False)
+    if body.get("open", False):  # the tool has not returned, so the same id resumes the call
+        step.outcome = None
 
 
 def _unwinding(state: SagaState, body: dict[str, Any]) -> None:
