@@ -9,29 +9,40 @@ from functools import partial
 from sagaproof.saga._engine.admission import AdmittedCall, Call, admit, recorded_result
 from sagaproof.saga._engine.attempts import Attempts
 from sagaproof.saga._engine.core import CALLING_SAGA, Core, describe_error, json_copy
-from sagaproof.saga._engine.outcomes import record_applied, record_outcome, record_partial, resolve
+from sagaproof.saga._engine.outcomes import (
+    record_applied,
+    record_open,
+    record_outcome,
+    record_partial,
+    record_rejection,
+    resolve,
+)
 from sagaproof.saga._journal.state import StepState
+from sagaproof.saga._tools.classify import Verdict
+from sagaproof.saga._tools.control_flow import Flow, is_parent_command
 from sagaproof.saga._tools.key_parameter import KEY
 from sagaproof.saga._tools.result import Outcome, Result, with_redaction
-from sagaproof.saga.errors import PartialEffect
+from sagaproof.saga.errors import NotApplied, PartialEffect
 from sagaproof.saga.tool import EffectClass, Tool
 
 __all__ = ["call", "call_all", "execute"]
 
 
 async def execute(core: Core, admitted: AdmittedCall) -> Result:
-    """Send an admitted call. A crash or cancellation propagates and leaves the outcome unknown."""
+    """Send an admitted call. A crash, a cancellation and a framework's control flow propagate."""
     step = admitted.step
     if step is None:
         return await _execute_read(core, admitted)
     inside = CALLING_SAGA.set(core.state.id)
     try:
-        await _execute_write(core, admitted, step)
+        answer = await _execute_write(core, admitted, step)
         core.unreported.discard(step.call_id)
     finally:
         CALLING_SAGA.reset(inside)
         core.in_flight.remove(step.call_id)  # only wakes waiters; nothing is journalled
     result = recorded_result(step)
+    if result.ok and is_parent_command(answer):
+        return Result(Outcome.OK, answer)
     if isinstance(result.value, dict | list):  # copy it, since the agent may modify it
         return Result(result.outcome, json_copy(result.value), result.error)
     return result
@@ -44,8 +55,8 @@ async def _execute_read(core: Core, admitted: AdmittedCall) -> Result:
     return Result(Outcome.OK, attempts.answer)
 
 
-async def _execute_write(core: Core, admitted: AdmittedCall, step: StepState) -> None:
-    """Send a write and journal its outcome, even if it is cancelled."""
+async def _execute_write(core: Core, admitted: AdmittedCall, step: StepState) -> object:
+    """Send a write and journal its outcome, even if it is cancelled. Return what the tool returned."""
     attempts = _attempts_for(core, admitted, step)
     try:
         await _send_and_record(core, admitted, step, attempts)
@@ -60,25 +71,61 @@ async def _execute_write(core: Core, admitted: AdmittedCall, step: StepState) ->
             )
             record_outcome(core, step, Outcome.UNKNOWN, error=error)
         raise
+    return attempts.answer
 
 
 async def _send_and_record(core: Core, admitted: AdmittedCall, step: StepState, attempts: Attempts) -> None:
     if admitted.is_resumed and not _may_send_again(core, admitted, step):
-        return await resolve(core, step, fence=True, error=step.error or "its answer was lost")
-    await core.run(attempts, "call", step.tool)
+        why = "its key expired while it was paused" if step.is_paused else step.error
+        return await resolve(core, step, fence=True, error=why or "its answer was lost")
+    was_paused = step.is_paused
+    if was_paused:
+        record_open(core, step, None)  # a crash from here on must not look like a pause
+    try:
+        await core.run(attempts, "call", step.tool)
+    except Exception as signal:
+        if core.flow_of(signal) is not None:
+            is_in_doubt = attempts.count > 1 if was_paused else attempts.maybe_applied
+            await _record_control_flow(core, admitted.tool, step, signal, is_in_doubt=is_in_doubt)
+        raise
     if attempts.error is None:
         return await record_applied(core, step, attempts.answer)
     error = describe_error(attempts.error)
     if isinstance(attempts.error, PartialEffect):
         return record_partial(core, step, attempts.error.answer, error)
+    if was_paused and attempts.count == 1 and isinstance(attempts.error, NotApplied):
+        # Unlike a service's refusal, this speaks for the whole call, including the part before the pause.
+        return await record_rejection(core, admitted.tool, step, error)
     if attempts.maybe_applied:
         return await resolve(core, step, fence=True, error=error)
     return record_outcome(core, step, Outcome.FAILED, error=error)
 
 
+async def _record_control_flow(
+    core: Core, tool: Tool, step: StepState, signal: Exception, *, is_in_doubt: bool
+) -> None:
+    """Journal a call that has raised control flow. `is_in_doubt` if an earlier attempt may have arrived."""
+    flow, name = core.flow_of(signal), type(signal).__name__
+    handled = signal.__cause__ or signal.__context__
+    if isinstance(handled, Exception) and core.flow_of(handled) is None:
+        # As in `except Timeout: raise ModelRetry(...)`.
+        is_ambiguous = core.classifier(tool)(handled) is Verdict.AMBIGUOUS
+        is_in_doubt = is_in_doubt or is_ambiguous or isinstance(handled, PartialEffect)
+    if flow is Flow.PAUSE:
+        record_open(core, step, f"it paused with {name} and was not resumed", paused=not is_in_doubt)
+    elif flow is Flow.LEAVE:
+        record_open(core, step, f"it raised {name} instead of returning")
+    elif is_in_doubt:
+        await resolve(core, step, fence=True, error=describe_error(signal))
+    else:
+        await record_rejection(core, tool, step, describe_error(signal))
+
+
 def _may_send_again(core: Core, admitted: AdmittedCall, step: StepState) -> bool:
     """Return whether a call that may have arrived can be sent again without a second effect."""
     tool = admitted.tool
+    if step.is_paused and not tool.keyed:
+        return True  # frameworks require that the code before a pause can be repeated
     return tool.cls <= EffectClass.CONVERGENT or (tool.keyed and core.is_key_valid(tool, step.at))
 
 
@@ -100,7 +147,7 @@ def _attempts_for(core: Core, admitted: AdmittedCall, step: StepState | None = N
     attempts = Attempts(
         attempt,
         tool.retry,
-        core.classifier(tool),
+        core.forward_classifier(tool),
         core.config.clock,
         repeatable=tool.is_repeatable,
         is_key_valid=_key_validity_check(core, tool, step),

@@ -13,7 +13,15 @@ from sagaproof.saga._tools.serialization import serialize_answer
 from sagaproof.saga.journal import JournalError, NotJson
 from sagaproof.saga.tool import ABSENT, Found, Hook, Tool, Unseen
 
-__all__ = ["call_hook", "record_applied", "record_outcome", "record_partial", "resolve"]
+__all__ = [
+    "call_hook",
+    "record_applied",
+    "record_open",
+    "record_outcome",
+    "record_partial",
+    "record_rejection",
+    "resolve",
+]
 
 
 async def resolve(
@@ -25,11 +33,15 @@ async def resolve(
     arrive. `error` is journalled if the outcome stays unknown. `untold` means that the agent will not see the
     result.
     """
+    if step.is_paused and not fence:
+        return None  # it can still be resumed, whatever it has written so far
     tool = core.tool(step)
     if tool is not None and (not step.partial or core.state.is_unwinding):
         found: Found | Unseen | None = await _lookup(core, tool, step)
         if found is ABSENT and fence and not step.partial and core.is_key_valid(tool, step.at):
             found = await _fence(core, tool, step)
+        if isinstance(found, Found) and step.is_paused and not core.state.is_unwinding:
+            return record_partial(core, step, found.answer, "it wrote, then paused, and was not resumed")
         if isinstance(found, Found):
             return await record_applied(core, step, found.answer, looked=True)
         if found is None:
@@ -112,6 +124,20 @@ def record_partial(core: Core, step: StepState, answer: object, error: str) -> N
     tool = core.tool(step)
     value, ref, _ = serialize_answer(answer, None if tool is None else tool.ref)
     record_outcome(core, step, Outcome.UNKNOWN, answer=value, ref=ref, error=error, partial=True)
+
+
+def record_open(core: Core, step: StepState, error: str | None, *, paused: bool = False) -> None:
+    """Journal that a tool has not returned. Unless its call is resumed, it is settled like an unknown one."""
+    body = {"call_id": step.call_id, "outcome": Outcome.UNKNOWN.value, "answer": None, "ref": None}
+    core.write("outcome", body | {"error": error, "open": True, "paused": paused})
+
+
+async def record_rejection(core: Core, tool: Tool, step: StepState, error: str) -> None:
+    """Journal that a tool has declined its work, unless its lookup shows that it wrote before it did so."""
+    found = await _lookup(core, tool, step)
+    if isinstance(found, Found):
+        return record_partial(core, step, found.answer, error)
+    return record_outcome(core, step, Outcome.FAILED if found is ABSENT else Outcome.UNKNOWN, error=error)
 
 
 def record_outcome(
