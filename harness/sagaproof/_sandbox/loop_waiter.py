@@ -58,6 +58,7 @@ class LoopWaiter(ABC):
         self._new_future = loop.create_future
         loop._selector.select = self._select  # noqa: SLF001
         loop.create_future = self._create_future
+        loop.sagaproof_clock = self._clock  # in virtual time, AsyncRuntime uses its journal without a thread
 
     @abstractmethod
     def _clock(self) -> Clock | None:
