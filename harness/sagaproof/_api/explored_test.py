@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import pkgutil
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, fields, replace
 from types import FunctionType
@@ -21,6 +22,7 @@ from sagaproof._checks.builtin.retry_budgets import RetryBudgets
 from sagaproof._checks.campaign_check import CampaignCheck, Check
 from sagaproof._checks.protocol import RunCheck
 from sagaproof._drivers.celery_task import CeleryTask, task_of
+from sagaproof._drivers.engines.temporal.workflow_class import WorkflowClass, workflow_of
 from sagaproof._drivers.saga_call import saga_of
 from sagaproof._drivers.tool_dispatcher import FedSaga
 from sagaproof._intercept.world_handle import WorldHandle
@@ -62,7 +64,7 @@ class Exploration:
     label: str = ""
     base: Settings | None = None
     options: Options = field(default_factory=Options)
-    saga: FunctionType | Route | CeleryTask | None = None
+    saga: FunctionType | Route | CeleryTask | WorkflowClass | None = None
     claim: Callable[[Any], object] | None = None
     invariants: tuple[Callable[[WorldHandle], object], ...] = ()
     independent: tuple[str | tuple[str, str], ...] = ()
@@ -101,6 +103,12 @@ class Exploration:
                 "with agent=, the test body only sets up each run and cannot be async",
                 where=self.name,
                 advice="Write it with `def`; the agent itself may be async.",
+            )
+        if isinstance(self.saga, WorkflowClass) and (self.recover is not None or self.redeliver):
+            raise UsageError(
+                "recover= and redeliver= do not apply to a Temporal workflow",
+                where=self.name,
+                advice='Remove them. Temporal resumes it; level="standard" crashes its workers.',
             )
         self._check_entries()
         self.settings()  # validates the options
@@ -167,7 +175,7 @@ class Exploration:
         With `saga=`, the default level is basic.
         """
         layers = [*below, self.options, *above]
-        if self.saga is not None:
+        if self.saga is not None and self.base is None:
             layers.insert(0, Options(level="basic"))
         own = merge_settings(layers[: len(layers) - len(above)], base=self.base)
         return self.with_conditions(override(merge_settings(layers, base=self.base), own))
@@ -215,7 +223,7 @@ def parse_arguments(arguments: Mapping[str, Any], options: Mapping[str, Any], wh
 
 def _parse(name: str, value: Any, where: str) -> Any:
     if name == "saga":
-        return task_of(value) or saga_of(value)
+        return workflow_of(value) or task_of(value) or saga_of(value)
     if name == "allow_fixtures" and not isinstance(value, bool):
         return frozenset(value)
     if name in _LISTS:
@@ -247,6 +255,8 @@ def exploration_of_scenario(scenario: Scenario) -> Exploration:
             advice=f"Install it: pip install {scenario.needs}",
         )
     arguments = {name: getattr(scenario, name, None) for name in ARGUMENTS}
+    if isinstance(scenario.saga, str):
+        arguments["saga"] = pkgutil.resolve_name(scenario.saga)
     if scenario.agent is None and tuple(scenario.scripts) == (OPAQUE,):
         del arguments["scripts"]  # the default, which stands for the body
     return Exploration(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import inspect
+import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
@@ -21,7 +22,8 @@ from sagaproof._checks.campaign_check import CampaignCheck, Check
 from sagaproof._checks.protocol import Facts, RunCheck
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._drivers.celery_task import CeleryTask, HostedTask
-from sagaproof._drivers.existing_test import HostedBody, HostedSaga, HostedTest, TestRuns
+from sagaproof._drivers.engines.temporal.workflow_class import WorkflowClass
+from sagaproof._drivers.existing_test import DirectCall, HostedBody, HostedSaga, HostedTest, TestRuns
 from sagaproof._drivers.frameworks.driver import ModelDriver
 from sagaproof._drivers.frameworks.factory import Factory, load
 from sagaproof._drivers.protocol import Driver
@@ -32,6 +34,7 @@ from sagaproof._search.scenario import Scenario
 from sagaproof._search.subject import Subject
 from sagaproof._sometimes import catalogue as states
 from sagaproof._sometimes.protocol import Sometimes
+from sagaproof._versions import require_version
 from sagaproof._world.system import System
 from sagaproof.errors import UsageError, suggest
 
@@ -76,6 +79,12 @@ def subject_of_test(
     elif saga is None:
         host = hosted = HostedBody(body, runs)
         driver = _driver(exploration, functools.wraps(body)(lambda _: hosted.call_body()))
+    elif isinstance(saga, WorkflowClass):
+        require_version("saga= with a workflow", "temporalio", sys.modules["temporalio"].__version__, "1.9")
+        from sagaproof._drivers.engines.temporal.hosted import HostedWorkflow  # noqa: PLC0415  # imports the SDK
+
+        host = HostedWorkflow(body, runs, saga, claim)
+        driver, claim = host.driver, host.claim
     else:
         redeliver = _redelivery(exploration) or exploration.redeliver
         hosting = HostedTask if isinstance(saga, CeleryTask) else HostedSaga
@@ -95,6 +104,15 @@ def subject_of_exploration(
     exploration: Exploration, name: str, world: WorldHandle, options: ProjectOptions
 ) -> Subject:
     """Return the subject of an exploration that has no fixtures: its body takes only the world."""
+    if exploration.saga is not None:
+
+        @functools.wraps(exploration.body)
+        def body() -> Any:
+            assert subject.host is not None
+            return exploration.body(subject.host.world)  # the runner may have another world than this one
+
+        subject = subject_of_test(exploration, name, {}, world, options, body=body, runs=DirectCall({}))
+        return subject
     driver = _driver(exploration, exploration.body)
     return _subject(exploration, name, driver, world, options, claim=exploration.claim)
 

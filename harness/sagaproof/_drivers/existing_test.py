@@ -75,7 +75,7 @@ class DirectCall:
         """Nothing is captured."""
 
 
-class _RunFinished(Exception):
+class RunFinished(Exception):
     """Skips the rest of the test body once a run with faults is over."""
 
 
@@ -84,6 +84,9 @@ class HostedTest:
 
     is_strict = False
     """Whether a write to a host that is not observed is an error."""
+
+    world: WorldHandle
+    """The world of the runs, which the runner sets."""
 
     def __init__(self, body: Callable[..., Any], runs: TestRuns) -> None:
         self.runs = runs
@@ -276,7 +279,7 @@ class HostedSaga(HostedTest):
         outcome, self._outcome = self._outcome, None
         if outcome is None or self._error is not None or not self._fault_free:
             self._fault_free = False  # the rest of the test says nothing about a saga that was stopped
-            raise _RunFinished
+            raise RunFinished
         return outcome()
 
     def _call_saga(self, _world: WorldHandle) -> Any:

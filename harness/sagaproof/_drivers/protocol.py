@@ -10,7 +10,7 @@ from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.script import Script, ToolCall
 from sagaproof.errors import UsageError
 
-__all__ = ["Driver", "MessageLost", "no_recovery", "recovered"]
+__all__ = ["Driver", "MessageLost", "engine_of", "no_recovery", "recovered"]
 
 
 _LOOP_IN_LOOP: Final = re.compile(
@@ -45,6 +45,11 @@ def recovered(recover: Callable[[WorldHandle], Any] | None, world: WorldHandle) 
             "recover= starts an event loop, but the saga is asynchronous and already has one",
             advice="Make it an `async def` that awaits the coroutine.",
         ) from error
+
+
+def engine_of(driver: Driver) -> str:
+    """Return the name of the workflow engine that makes the saga's calls in activities, if there is one."""
+    return getattr(driver, "engine", "")
 
 
 class Driver(Protocol):

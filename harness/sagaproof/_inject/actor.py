@@ -50,6 +50,8 @@ class Actor:
         self.storage = StorageFaults(world, self.process)
         self.escalation_failed = False
         """Whether a call that alerts a person has failed at least once."""
+        self.on_cancel: Callable[[], object] | None = None
+        """Cancels a saga that a workflow engine runs. The root task then only waits for its result."""
         self._root: asyncio.Task[Any] | None = None
 
     def forget_calls(self) -> None:
@@ -78,7 +80,9 @@ class Actor:
         """Cancel an asynchronous saga at its current or next await. Any thread may call this."""
         if self._root is None:
             return
-        if _current_task() is None:
+        if self.on_cancel is not None:
+            self.on_cancel()
+        elif _current_task() is None:
             self._root.get_loop().call_soon_threadsafe(self._root.cancel)
         else:
             self._root.cancel()

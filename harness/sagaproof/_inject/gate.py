@@ -16,6 +16,7 @@ from contextlib import AbstractContextManager, nullcontext
 from typing import Any, Final, NamedTuple
 
 from sagaproof._inject.actor import Actor, ActorState
+from sagaproof._inject.attempts import AttemptCalls, current_attempt
 from sagaproof._inject.delivery_faults import Deliveries, LateError
 from sagaproof._inject.injector import Injector, require_applicable
 from sagaproof._inject.live import Live
@@ -26,7 +27,7 @@ from sagaproof._inject.scheduler import Scheduler
 from sagaproof._inject.storage_faults import NO_HOOKS, Store, Write
 from sagaproof._model.claim import Claim
 from sagaproof._model.event import Applied, Called, Choice, Relayed, Responded
-from sagaproof._model.fault import Application, Fault, Lands, Observed
+from sagaproof._model.fault import ACTIVITY, Application, Fault, Lands, Observed
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import Operation
 from sagaproof._model.plan import EMPTY, Injection, Plan
@@ -224,6 +225,13 @@ class Gate:
         with self._lock:
             self._count_arrival()
 
+    def begin_attempt(self) -> AttemptCalls:
+        """Attribute the calls of the current task to a new attempt of an activity."""
+        attempt = AttemptCalls(self.world, self.actor.process, self._injector.end_lasting)
+        current_attempt.set(attempt)
+        self.actor.process.bind_context()
+        return attempt
+
     # Schedules and redeliveries
 
     def step(self) -> None:
@@ -381,6 +389,10 @@ class Gate:
         fault = (
             self._injector.fault_at(point, operation, logical, clock.elapsed) if self._has_faults else None
         )
+        site = caller_site(_FRAMES_TO_CALLER) if self._sites else ""
+        if (attempt := current_attempt.get()) is not None:
+            attempt.note_call(logical, fault)
+            site = attempt.site or site
         called = Called(
             clock.elapsed,
             logical.index,
@@ -389,7 +401,7 @@ class Gate:
             delivery.args if delivery.target_key is None else {"by_key": delivery.target_key},
             delivery.key,
             logical.undoes,
-            caller_site(_FRAMES_TO_CALLER) if self._sites else "",
+            site,
             None if fault is None else fault.name,
             delivery.over_http,
             logical.overtaken,
@@ -450,6 +462,9 @@ class Gate:
             self._deliveries.deliver_delayed_requests()
         if fault.learnt is Observed.DEATH:
             self.actor.storage.crash(admission.point)
+        if fault.family == ACTIVITY and handled is not None and (attempt := current_attempt.get()):
+            attempt.cut_off()  # the attempt gets its response, and the workflow the timeout
+            return service_reply(admission, handled)
         wait_s = self._delay_response(fault, admission)
         if fault.learnt is Observed.CANCELLED and handled is not None:
             return service_reply(admission, handled)._replace(learnt=Observed.CANCELLED)
@@ -527,11 +542,14 @@ class Gate:
         world, actor = self.world, self.actor
         actor.process.raise_if_dead()
         call, point, phase, learnt, ok, status, body, _, _, _, _ = reply
-        if ok:
+        response = Responded(world.clock.elapsed, call, point, ok, learnt.value, status, body)
+        if (attempt := current_attempt.get()) is not None:
+            response = attempt.as_saga_learns(response)
+        if response.ok:
             actor.calls.mark_succeeded(call)
         elif phase is Phase.ESCALATE:
             actor.escalation_failed = True
-        world.log.append(Responded(world.clock.elapsed, call, point, ok, learnt.value, status, body))
+        world.log.append(response)
         if phase is Phase.UNDO and self._deliveries:
             self._deliveries.deliver_delayed(Lands.UNDO)
         if world.outbox:

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable
 from math import inf
 
+from sagaproof._inject.attempts import current_attempt
 from sagaproof._inject.logical_calls import LogicalCall
-from sagaproof._model.fault import CALLABLE, FORWARDED, REDIRECTS, Fault, applicable, can_forward
+from sagaproof._model.fault import ACTIVITY, CALLABLE, FORWARDED, REDIRECTS, Fault, applicable, can_forward
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import COMMIT, RELAYS, Operation
 from sagaproof._model.plan import ALL, Injection, Plan
@@ -26,6 +27,11 @@ def require_applicable(fault: Fault, point: Point, operation: Operation, *, over
         raise UsageError(
             f"{fault.name!r} cannot be injected at {point}, which is not an HTTP call",
             advice="Use 'lost' for a write that is applied although its caller gets an error.",
+        )
+    if fault.family == ACTIVITY and current_attempt.get() is None:
+        raise UsageError(
+            f"{fault.name!r} cannot be injected at {point}, which is not a call of a Temporal activity",
+            advice="Use 'lost' for a write that is applied although its caller gets a timeout.",
         )
     if not can_forward(fault, operation):
         raise UsageError(
@@ -116,6 +122,15 @@ class Injector:
             logical.left -= 1
         self.hits[logical.injection] += 1
         return FAULTS[logical.injection.fault]
+
+    def end_lasting(self, logical: LogicalCall) -> None:
+        """End the faults that would hit further attempts of a call."""
+        logical.left = 0
+        self._lasting = [
+            (injection, until)
+            for injection, until in self._lasting
+            if not FAULTS[injection.fault].reaches(injection.point.operation, logical.operation)
+        ]
 
     def _reaching(self, operation: Operation, now: float) -> Injection | None:
         """Return the outage that began at an earlier call and affects this one."""

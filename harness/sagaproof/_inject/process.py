@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Collection, Hashable
+from contextvars import ContextVar
 from typing import Final, NamedTuple, NoReturn
 from weakref import WeakSet
 
@@ -26,6 +27,8 @@ AT_REST_S: Final = 3600.0
 
 PAUSE_S: Final = 3600.0
 """The duration of a process pause. It is longer than any reasonable lease."""
+
+_bound_to: Final[ContextVar[tuple[Process, int] | None]] = ContextVar("sagaproof_process", default=None)
 
 
 class ProcessState(NamedTuple):
@@ -54,6 +57,8 @@ class Process:
         """A hash of everything that the last restarted process could find, or None if that is unknown."""
         self.was_paused = False
         self._paused: tuple[int, ...] = ()
+        self.after_death: Callable[[], object] | None = None
+        """Tells a workflow engine of a crash, since its worker catches every exception."""
         self._on_death = on_death
         self._world = world
         self._died_at = 0.0
@@ -70,11 +75,22 @@ class Process:
         self.mark_dead(point)
         if self._on_death is not None:
             self._on_death()
+        if self.after_death is not None:
+            self.after_death()
         raise ProcessDied
 
+    def bind_context(self) -> None:
+        """Make the current task die with the current process, in whichever threads it does its work."""
+        _bound_to.set((self, self.restarts))
+
     def raise_if_dead(self) -> None:
-        """Raise `ProcessDied` in a dead process, and in the threads that one has left behind."""
-        if self.dead or (self._stale is not None and threading.current_thread() in self._stale):
+        """Raise `ProcessDied` in a dead process, and in the tasks and threads that one has left behind."""
+        bound_to = _bound_to.get()
+        if bound_to is not None:
+            is_left_behind = bound_to != (self, self.restarts)
+        else:
+            is_left_behind = self._stale is not None and threading.current_thread() in self._stale
+        if self.dead or is_left_behind:
             raise ProcessDied
 
     def restart(self, threads: Collection[threading.Thread] = (), *, at_rest: bool = False) -> None:

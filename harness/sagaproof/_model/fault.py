@@ -9,6 +9,7 @@ from sagaproof._model.operation import COMMIT, EffectClass, Operation
 from sagaproof._model.point import Phase
 
 __all__ = [
+    "ACTIVITY",
     "BATCH",
     "CALLABLE",
     "CALLS",
@@ -96,6 +97,9 @@ class Damage(StrEnum):
 
 REDIRECTS = frozenset({Observed.REDIRECT_DOWN, Observed.REDIRECT_FORBIDDEN})
 """The results that only an HTTP call can have."""
+
+ACTIVITY = "activity"
+"""The family of the faults that only a call in an activity of a workflow engine can have."""
 
 CALLS = frozenset(Phase) - {Phase.JOURNAL, Phase.EVENT, Phase.MODEL}
 

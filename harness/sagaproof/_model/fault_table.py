@@ -5,7 +5,7 @@ from __future__ import annotations
 import errno
 from typing import Any, Final
 
-from sagaproof._model.fault import BATCH, CALLS, Application, Damage, Fault, Lands, Observed, Scope
+from sagaproof._model.fault import ACTIVITY, BATCH, CALLS, Application, Damage, Fault, Lands, Observed, Scope
 from sagaproof._model.operation import COMMIT, MCP_RESULT, MODEL_REQUEST, Operation
 from sagaproof._model.point import Phase
 
@@ -325,6 +325,10 @@ _TABLE: Final = (
     _cancel(
         "cancel-twice", _YES, Observed.CANCELLED, "applied, the saga is cancelled here and at its next await",
         cancels_next=True,
+    ),
+    Fault(
+        "activity-timeout", 67, ACTIVITY, _YES, Observed.TIMEOUT,
+        "applied, the activity goes on but times out", writes_only=True,
     ),
     _crash("crash-before", 32, _NO, "the process crashes before the call", _NOT_MODEL),
     _crash("crash-after", 33, _YES, "applied, the process crashes before the response", _NOT_MODEL),

@@ -12,6 +12,7 @@ from sagaproof._checks.mistakes import Mistake
 from sagaproof._model.fault import CALLABLE
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._problems.cause import Cause, Conduct, Order
+from sagaproof._problems.temporal_advice import temporal_advice
 
 Operations: TypeAlias = Mapping[str, Operation]
 
@@ -208,7 +209,7 @@ _IN_EXPLORE: Final = re.compile(r"(delivery|best_effort)=([\[{].*?[\]}])( or \S+
 
 
 def advice_for(
-    cause: Cause, operations: Operations, level: str, *, is_machine: bool = False
+    cause: Cause, operations: Operations, level: str, *, is_machine: bool = False, engine: str = ""
 ) -> tuple[str, ...]:
     """Return the sentences of the fix for a cause, with `OPERATIONS` in place of its operation.
 
@@ -218,6 +219,8 @@ def advice_for(
     text = _GENERAL.get(cause.mistake, "")
     if operation is not None and specific is not None:
         text = " ".join(specific(operation, operations, cause.conduct))
+    if engine == "temporal":
+        text = temporal_advice(cause, operation) or text
     report = "" if cause.conduct.reported else _how_to_report(operations, level)
     text = " ".join(text.replace("{report}", report).split())
     if is_machine:

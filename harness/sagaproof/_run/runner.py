@@ -111,6 +111,7 @@ class Runner:
         __tracebackhide__ = True
         for system in self._env.dispatcher.observed:
             system.fixture_value = host.runs.fixture
+        host.world = self.world
         host.around_body = partial(self._env.databases.in_test, self.world, host.runs.fixture)
         self._reset(Script("set-up"), EMPTY)
         try:

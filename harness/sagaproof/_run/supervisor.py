@@ -10,7 +10,7 @@ from contextvars import Context
 from dataclasses import dataclass
 from typing import Any, Final
 
-from sagaproof._drivers.protocol import Driver
+from sagaproof._drivers.protocol import Driver, engine_of
 from sagaproof._drivers.reported_outcome import read_claim
 from sagaproof._inject.gate import Gate, Hooks
 from sagaproof._model.certainty import is_definite
@@ -287,7 +287,8 @@ class Supervisor:
         returned_at = len(log)
         with suppress(asyncio.CancelledError):  # a cancellation after the end has no effect
             await asyncio.sleep(0)
-        if ending.how != "hung":
+        # An engine's driver has waited for its activities. Other tasks are the test's and the worker's.
+        if ending.how != "hung" and not engine_of(self._driver):
             await self._env.background_tasks.finish(
                 older, lambda: process.dead or bool(gate.closed), is_fault_free=not gate.plan
             )

@@ -198,7 +198,8 @@ class Campaign:
     """The result of exploring one saga.
 
     `seconds` is real time. `notices` has the notes, gaps and harness errors. `warnings` has the smallest run
-    that shows each surfaced failure. `sample` is set for an `AgentMachine`.
+    that shows each surfaced failure. `sample` is set for an `AgentMachine`, and `engine` for a workflow with
+    activities.
     """
 
     name: str
@@ -219,6 +220,7 @@ class Campaign:
     warnings: dict[Caveat, RunName] = field(default_factory=dict)
     occurrences: list[Occurrence] = field(default_factory=list)
     sample: Sample | None = None
+    engine: str = ""
 
     @property
     def runs(self) -> int:

@@ -18,6 +18,7 @@ from sagaproof._model.event import (
     Together,
 )
 from sagaproof._model.fault import (
+    ACTIVITY,
     CALLABLE,
     FORWARDED,
     RAISES,
@@ -59,15 +60,27 @@ class Candidates:
     earlier faults (Filibuster's dynamic discovery, without its duplicates).
 
     `restarts`: the saga can recover from a crash, so crashes are injected and a failed escalation can be
-    retried later. `cancels`: the saga is asynchronous and can be cancelled.
+    retried later. `cancels`: the saga is asynchronous and can be cancelled. `has_activities`: a workflow
+    engine makes its calls in activities.
     """
 
-    def __init__(self, settings: Settings, *, restarts: bool = False, cancels: bool = False) -> None:
+    def __init__(
+        self,
+        settings: Settings,
+        *,
+        restarts: bool = False,
+        cancels: bool = False,
+        has_activities: bool = False,
+    ) -> None:
         self._settings = settings
         self._cancels = cancels
         self._restarts = restarts
-        self._kinds = _kinds_of(settings, cancels=cancels)
+        kinds = _kinds_of(settings, cancels=cancels)
+        self._kinds = tuple(fault for fault in kinds if has_activities or fault.family != ACTIVITY)
         self._durations = tuple(DURATIONS[name] for name in settings.durations)
+        if has_activities and settings.has_level_durations and ALL not in self._durations:
+            # The engine's retries absorb a single fault, so the saga would never see a failure.
+            self._durations += (ALL,)
         self.matched: set[str] = set()
         self._options: dict[tuple[str, Phase], tuple[_Option, ...]] = {}
         self.excluded: dict[tuple[str, str], str] = {}

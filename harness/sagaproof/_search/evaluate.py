@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from sagaproof._checks.campaign_check import Fold
 from sagaproof._checks.protocol import RunName
+from sagaproof._drivers.protocol import engine_of
 from sagaproof._model.history import History
 from sagaproof._search.candidates import Candidates, cells_of
 from sagaproof._search.coverage import Coverage
@@ -51,7 +52,10 @@ class Evaluator:
         self.facts = FactAccumulator()
         self.coverage = Coverage()
         self.candidates = Candidates(
-            settings, restarts=subject.driver.restarts, cancels=subject.driver.asynchronous
+            settings,
+            restarts=subject.driver.restarts,
+            cancels=subject.driver.asynchronous,
+            has_activities=bool(engine_of(subject.driver)),
         )
         self._needs_histories = bool(self.judge.campaign_checks.export()[1])
         self._histories: list[History] = []

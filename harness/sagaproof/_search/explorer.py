@@ -15,6 +15,7 @@ from dataclasses import replace
 from itertools import islice
 from typing import Final, NamedTuple
 
+from sagaproof._drivers.protocol import engine_of
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Together
 from sagaproof._model.history import History
@@ -89,7 +90,8 @@ class Explorer:
         self._baselines: dict[str, History] = {}
         self._idle: list[tuple[Script, bool]] = []
         """The scripts whose fault-free run made no call, and whether it read a database."""
-        self._collector = Collector(Campaign(subject.name, settings, tuple(s.name for s in self._scripts)))
+        names = tuple(script.name for script in self._scripts)
+        self._collector = Collector(Campaign(subject.name, settings, names, engine=engine_of(subject.driver)))
         self._collector.begin(subject.checks)
         self._evaluator = Evaluator(subject, settings, self._collector.error)
         self._frontier = Frontier(settings, self._baselines, lambda: self._evaluator.facts.facts().undos)

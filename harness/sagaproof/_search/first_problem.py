@@ -7,6 +7,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from sagaproof._checks.protocol import RunName
+from sagaproof._drivers.protocol import engine_of
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.script import Script
@@ -103,7 +104,8 @@ class FirstProblem:
     def _alone(self, script: Script, plan: Plan) -> Campaign:
         """Run a plan as a campaign of its own."""
         worker = self._worker
-        collector = Collector(Campaign(worker.subject.name, worker.settings, (script.name,)))
+        engine = engine_of(worker.subject.driver)
+        collector = Collector(Campaign(worker.subject.name, worker.settings, (script.name,), engine=engine))
         collector.begin(worker.subject.checks)
         collector.set_baseline(worker.baselines[script.name])
         evaluator, store = Evaluator(worker.subject, worker.settings, collector.error), ResultStore(script)

@@ -40,10 +40,12 @@ class Scenario:
         sometimes: Additional states that at least one run should reach.
         settings: The default search settings.
         expected: A JSON file of the exact findings that the scenario must have.
-        needs: A sagaproof extra that has the same name as the package it installs. If that is missing,
+        needs: The package of a sagaproof extra, by the name under which it is imported. If that is missing,
             `sagaproof run` skips the scenario unless it is named.
         redeliver: With `body`, a function that handles the same request again, after the end or a crash.
         dialects: The vendor APIs that systems speak, as in `@explore`.
+        saga: As in `@explore`: what `body` calls or starts, such as a Temporal workflow. `module:name` is
+            imported only when the scenario runs.
     """
 
     name: str
@@ -64,6 +66,7 @@ class Scenario:
     needs: str = ""
     redeliver: Callable[[WorldHandle], Any] | None = None
     dialects: Mapping[str, DialectSpec] = field(default_factory=dict)
+    saga: object = None
 
     @property
     def missing(self) -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import lru_cache
 from ipaddress import ip_address
 from typing import Any, Final, NamedTuple, TypeAlias
@@ -16,6 +16,8 @@ from sagaproof._wire.verbs import words_of
 from sagaproof.errors import UsageError
 
 __all__ = [
+    "ACTIVITIES",
+    "ACTIVITY_KEY",
     "Address",
     "Errors",
     "ObservedService",
@@ -29,6 +31,12 @@ __all__ = [
 
 Errors: TypeAlias = Callable[[int], Exception] | Mapping[str, Callable[..., Exception]]
 """The `errors=` of `observed`: a function of the status, or an exception for each kind of failure."""
+
+ACTIVITIES: Final = "activities"
+"""The target of the service whose routes are the names of Temporal activities."""
+
+ACTIVITY_KEY: Final = "activity-id"
+"""Its default idempotency key, which is the same for all attempts of one scheduled activity."""
 
 _FAILURE_KINDS: Final = ("status", "timeout", "connection")
 _HTTP_ROUTE: Final = re.compile(r"([A-Z]+) +(/[^\s?#]*)")
@@ -158,7 +166,8 @@ class ObservedService:
     def is_http(self) -> bool:
         """Whether the service is reached by HTTP requests."""
         if self.fixture is None:
-            return isinstance(self.target, str) and not (self.is_aws or self.is_mail or self.is_mock)
+            is_named = self.is_aws or self.is_mail or self.is_mock or self.is_activities
+            return isinstance(self.target, str) and not is_named
         return any(route.method for route in self.routes)
 
     @property
@@ -182,6 +191,13 @@ class ObservedService:
     def is_mock(self) -> bool:
         """Whether the service is the mocks that go by one name."""
         return isinstance(self.target, str) and self.target.startswith(MOCK)
+
+    @property
+    def is_activities(self) -> bool:
+        """Whether the service is the activities of a workflow. With HTTP routes, `activities` is a host."""
+        if not isinstance(self.target, str) or self.target != ACTIVITIES:
+            return False
+        return any(not route.method for route in self.routes)
 
     @property
     def is_object(self) -> bool:
@@ -264,9 +280,9 @@ def observed(
     """Declare a service that your test already mocks or serves. Pass it to `@explore(systems=[...])`.
 
     `target` is a base URL, `"$NAME"` for a base URL in an environment variable, `"aws"` for boto3,
-    `"smtp"` for mail, `"mock:NAME"` for the mocks that `pytest --saga-scan` lists under that name, or an
-    object, class or module whose functions are the service. With `fixture`, the URL or the object is the
-    value of that fixture in each run.
+    `"smtp"` for mail, `"mock:NAME"` for the mocks that `pytest --saga-scan` lists under that name,
+    `"activities"` for the activities of a Temporal workflow, or an object, class or module whose functions
+    are the service. With `fixture`, the URL or the object is the value of that fixture in each run.
 
     `writes` are made with `write`. `reads` are calls that change nothing although they look like writes,
     such as `"POST /search"`. `key` names the header or field in which the real service accepts an
@@ -290,6 +306,8 @@ def observed(
     spec = ObservedService(
         name, target, fixture, tuple(writes), tuple(map(Route.parse, reads)), key, canned, app, errors
     )
+    if spec.is_activities and key is None:
+        spec = replace(spec, key=ACTIVITY_KEY)  # Temporal requires that, and a mock cannot show it
     _check(spec)
     return spec
 

@@ -13,7 +13,7 @@ from sagaproof._model.field_paths import read_path
 from sagaproof._model.history import mask
 from sagaproof._model.operation import Operation
 from sagaproof._wire.aws_batches import ACCEPTED_HEADER
-from sagaproof._wire.declarations import Address, ObservedService, Route, Write
+from sagaproof._wire.declarations import ACTIVITY_KEY, Address, ObservedService, Route, Write
 from sagaproof._wire.dialect import json_response
 from sagaproof._wire.endpoints import (
     READ,
@@ -25,7 +25,7 @@ from sagaproof._wire.endpoints import (
     read_operation,
     reference_of,
 )
-from sagaproof._wire.messages import Failure, Request, Response, Target, header
+from sagaproof._wire.messages import MOCK, Failure, Request, Response, Target, header
 from sagaproof._wire.normalize import Normalizer, leaves, plain
 from sagaproof._world.delivery import Delivery, Handled
 from sagaproof._world.operation import Declared
@@ -122,6 +122,8 @@ class ObservedSystem(System):
     def address(self) -> Address | None:
         """Return where the service is in this run; None for an object, or while its variable is unset."""
         spec = self.spec
+        if spec.is_activities:
+            return Address(f"{MOCK}{spec.target}", None, "")
         if spec.is_mock:
             return Address(str(spec.target), None, "")
         if not spec.is_http:
@@ -221,7 +223,12 @@ class ObservedSystem(System):
         value = header(request.headers, endpoint.key) or read_path(fields, endpoint.key)
         if not value:
             return None
-        if endpoint.key != endpoint.aws.token:
+        if self.spec.is_activities and endpoint.key == ACTIVITY_KEY:
+            self.assumptions.setdefault(
+                "the declared activities are assumed to be idempotent, as Temporal requires; pass key=False "
+                "to write() for one that is not"
+            )
+        elif endpoint.key != endpoint.aws.token:
             self._note(f"{self.name} is assumed to honour the idempotency key in {endpoint.key}, as declared")
         key = self.normalizer.identifier(operation.full, "key", value)
         # Many services scope keys by endpoint, so one key may serve several operations.
@@ -255,7 +262,14 @@ class ObservedSystem(System):
             shared = given.keys() & values.keys()
             if all(given[name] == values[name] for name in shared) and bool(shared or not values):
                 return None if row[REF] is None else str(row[REF])
-        return None
+        if not rows or not self.spec.is_activities:
+            return None
+        # An activity may look its object up by anything that it is given, so the closest match counts.
+        sent = list(values.values())
+        closest = max(
+            reversed(rows), key=lambda row: sum(value in sent for _, value in leaves(row["arguments"]))
+        )
+        return None if closest[REF] is None else str(closest[REF])
 
     # Forwarding -----------------------------------------------------------------------------------------
 

@@ -22,7 +22,9 @@ __all__ = ["Api", "api_of", "parameter_name", "variant"]
 _WORD_START: Final = re.compile(r"(?<=[a-z])(?=[A-Z])")
 
 _ALWAYS: Final = frozenset(
-    name for name, fault in FAULTS.items() if fault.family in {"cancel", "clock", "crash", "pause"}
+    name
+    for name, fault in FAULTS.items()
+    if fault.family in {"activity", "cancel", "clock", "crash", "pause"}
 )
 """The faults of the saga's own process, which do not depend on the vendor."""
 

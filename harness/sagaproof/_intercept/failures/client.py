@@ -21,8 +21,9 @@ __all__ = ["Client"]
 class Client:
     """The real client behind a mock or an observed object.
 
-    `library` is its row of the table; without one, `error` is a guess. `own_methods` are those that a
-    subclass adds to the library's class. They wrap it, so they raise where it would return an error response.
+    `library` is its row of the table; without one, `error` is a guess unless it `is_known`. `own_methods` are
+    those that a subclass adds to the library's class. They wrap it, so they raise where it would return an
+    error response.
     """
 
     name: str
@@ -30,6 +31,7 @@ class Client:
     library: Library | None = None
     own_methods: frozenset[str] = frozenset()
     errors: Errors | None = None
+    is_known: bool = False
 
     def with_errors(self, errors: Errors | None) -> Client:
         """Return this client with the exceptions that the user has declared, which take precedence."""
@@ -38,7 +40,7 @@ class Client:
     @property
     def assumed(self) -> str:
         """A sentence that says which exceptions are a guess; empty if none is."""
-        if self.library is not None:
+        if self.library is not None or self.is_known:
             return ""
         samples: dict[str, Outcome] = {
             "an error status": Response(503),

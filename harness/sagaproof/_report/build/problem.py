@@ -31,7 +31,9 @@ def occurrence_part(
     advice: tuple[str, ...] = ()
     if history is not None:
         is_machine = campaign.sample is not None
-        advice = advice_for(cause, history.operations, campaign.settings.level, is_machine=is_machine)
+        advice = advice_for(
+            cause, history.operations, campaign.settings.level, is_machine=is_machine, engine=campaign.engine
+        )
     return OccurrencePart(
         mistake=cause.mistake,
         step=cause.step,

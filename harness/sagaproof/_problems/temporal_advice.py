@@ -1,0 +1,89 @@
+"""The fixes that are different in a Temporal workflow, where the engine retries, resumes and cancels."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from sagaproof._checks.fate.record import Repeat
+from sagaproof._checks.fate.window import takes_key
+from sagaproof._checks.mistakes import Mistake
+from sagaproof._model.operation import EffectClass, Operation
+from sagaproof._problems.cause import Cause, Conduct
+
+_REGISTER_FIRST: Final = """
+    Register the compensation of {operations} before you execute its activity, and let the compensation
+    succeed if there is nothing to undo."""
+
+_CANCELLATION: Final = """
+    Cancelling a workflow raises ActivityError at the activity that it awaits, while that attempt goes on. To
+    learn its result, pass cancellation_type=WAIT_CANCELLATION_COMPLETED or await it under asyncio.shield."""
+
+_NON_RETRYABLE: Final = """
+    For a rejection, raise ApplicationError(..., non_retryable=True) in the activity, or list the error in
+    non_retryable_error_types of its RetryPolicy."""
+
+_GENERAL: Final[dict[str, str]] = {
+    Mistake.SILENT_COMPENSATION_FAILURE: """
+        Do not discard the ActivityError of {operations}, and do not report a clean rollback after it. Without
+        maximum_attempts, Temporal retries a compensation until the service is back. {report}""",
+    Mistake.ROLLBACK_STOPS: """
+        Catch the ActivityError of {operations}, and go on with the remaining compensations. {report}""",
+    Mistake.UNHANDLED_CANCELLATION: f"""
+        {_CANCELLATION} At a timer or a wait_condition it raises asyncio.CancelledError. Compensate after
+        both, under asyncio.shield, and then re-raise.""",
+    Mistake.WRITE_AFTER_FAILURE: """
+        An attempt goes on after it has timed out or its workflow has closed. Await all parallel activities
+        before you compensate, as with asyncio.gather(..., return_exceptions=True), and give {operations} a
+        shorter timeout than the start_to_close_timeout of its activity.""",
+    Mistake.NO_END: f"""
+        {_NON_RETRYABLE} In workflow code, raise ApplicationError, because any other exception only fails the
+        workflow task. Give each wait_condition a timeout, or alert a person before it.""",
+    Mistake.BLIND_RETRY: _NON_RETRYABLE,
+    Mistake.EARLY_RETRY: """
+        After a 429, raise ApplicationError(..., next_retry_delay=...) with the time in its Retry-After
+        header.""",
+    Mistake.WEAK_COMPENSATION_RETRY: """
+        Give the activity that calls {operations} at least the maximum_attempts of the forward activity.""",
+    Mistake.EXPIRED_KEY: """
+        Give the activity that calls {operations} a schedule_to_close_timeout that ends before the service
+        forgets the key. {report}""",
+}
+
+
+def temporal_advice(cause: Cause, operation: Operation | None) -> str:
+    """Return the fix for a cause, or an empty string if the general one applies."""
+    if operation is not None:
+        if cause.mistake in {Mistake.UNKNOWN_OUTCOME, Mistake.FORGOTTEN_AFTER_CRASH}:
+            return " ".join(_unknown_outcome(operation, cause.conduct))
+        is_repeated_below = cause.conduct.repeat in {Repeat.TRANSPORT, Repeat.NETWORK}
+        if cause.mistake in {Mistake.DUPLICATE_WRITE, Mistake.UNRECORDED_CALL} and not is_repeated_below:
+            return " ".join(_duplicate_write(operation, cause.conduct))
+    return _GENERAL.get(cause.mistake, "")
+
+
+def _unknown_outcome(operation: Operation, conduct: Conduct) -> Iterator[str]:
+    yield "An ActivityError does not prove that the activity had no effect."
+    if operation.cls is EffectClass.IRREVERSIBLE:
+        yield """Compensate after the irreversible {operations} only if the cause of that error is a
+            rejection; after a timeout or exhausted retries, keep the earlier steps."""
+    else:
+        yield _REGISTER_FIRST
+    if conduct.cancelled:
+        yield _CANCELLATION
+    yield "{report}"
+
+
+def _duplicate_write(operation: Operation, conduct: Conduct) -> Iterator[str]:
+    yield "Temporal runs a whole activity again after an error, a timeout or the crash of a worker."
+    if not takes_key(operation):
+        yield """No idempotency key is declared for {operations}. If the service accepts one, send it and
+            declare it with key=; if a repetition changes nothing, declare upsert=True in write(). Otherwise
+            give {operations} an activity of its own with RetryPolicy(maximum_attempts=1)."""
+        return
+    if conduct.sent_key:
+        yield "The idempotency key of {operations} changes when the request is repeated."
+    else:
+        yield "Send an idempotency key with {operations}."
+    yield """Derive it from the activity's arguments or from activity.info().workflow_id and the step, never
+        from the attempt or a random value."""
