@@ -82,6 +82,8 @@ _LEASES = "SELECT saga, epoch, attempts, parked, told, settled FROM lease ORDER 
 class WorldJournal:
     """Wraps a journal. Each write is a point, and a dead process cannot read or write."""
 
+    blocking = False  # a thread would make the order of the writes vary
+
     def __init__(self, journal: SqliteJournal, world: WorldHandle) -> None:
         journal.machine = WorldMachine(world)
         self._journal = journal

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import inspect
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from types import TracebackType
 from typing import Any, Self
@@ -9,13 +11,15 @@ from typing import Any, Self
 from sagaproof.saga._cases.case import Desk
 from sagaproof.saga._engine import calls as engine
 from sagaproof.saga._engine import ending
+from sagaproof.saga._engine.access import access_from_loop, checkpoint, then_checkpoint
 from sagaproof.saga._engine.admission import Call
 from sagaproof.saga._engine.approval import awaits_approval
 from sagaproof.saga._engine.coordinator import DESK_RETRY, Coordinator, build_config
 from sagaproof.saga._engine.core import Core
 from sagaproof.saga._engine.ending import Ending, ending_of, require_ending, should_give_up
 from sagaproof.saga._engine.pivot import PivotView
-from sagaproof.saga._engine.ports import LoopPort, shielded
+from sagaproof.saga._engine.ports import LoopPort, run_blocking, shielded
+from sagaproof.saga._engine.recovery_loop import EVERY_S, check_loop_arguments, sweep
 from sagaproof.saga._journal.leases import ATTEMPTS_MAX, LEASE_S, ParkedSaga
 from sagaproof.saga._tools.result import Result
 from sagaproof.saga.decision import Decision
@@ -94,7 +98,9 @@ class AsyncSaga:
 class AsyncRuntime:
     """The async counterpart of `Runtime`, with the same parameters.
 
-    Tools, hooks and the desk may be async. Sync ones run in a worker thread.
+    Tools, hooks and the desk may be async. Sync ones run in a worker thread, and so does the journal.
+    `start`, `saga`, `parked` and `close` are not coroutines, so they wait for the journal in the calling
+    thread. On an event loop, use `astart`, `asaga`, `aparked` and `aclose`.
     """
 
     def __init__(
@@ -127,6 +133,7 @@ class AsyncRuntime:
                 lease_s=lease_s,
                 attempts_max=attempts_max,
                 redact=redact,
+                access=access_from_loop(journal),
             )
         )
 
@@ -137,20 +144,56 @@ class AsyncRuntime:
 
     def start(self, saga: str, *, goal: str | None = None) -> AsyncSaga:
         """Start a new saga; see `Runtime.start`."""
-        return AsyncSaga(self._coordinator.start(saga, goal))
+        return AsyncSaga(run_blocking(self._coordinator.start(saga, goal)))
+
+    async def astart(self, saga: str, *, goal: str | None = None) -> AsyncSaga:
+        """Like `start`, without blocking the event loop."""
+        return AsyncSaga(await then_checkpoint(self._coordinator.start(saga, goal)))
 
     def saga(self, saga: str) -> AsyncSaga:
         """Return a saga without resuming it; see `Runtime.saga`."""
-        return AsyncSaga(self._coordinator.find(saga))
+        return AsyncSaga(run_blocking(self._coordinator.find(saga)))
+
+    async def asaga(self, saga: str) -> AsyncSaga:
+        """Like `saga`, without blocking the event loop."""
+        return AsyncSaga(await then_checkpoint(self._coordinator.find(saga)))
 
     async def resume(self, saga: str, *, goal: str | None = None) -> AsyncSaga:
         """Resume a saga, or start it if it does not exist; see `Runtime.resume`."""
-        return AsyncSaga(await self._coordinator.resume(saga, goal))
+        return AsyncSaga(await then_checkpoint(self._coordinator.resume(saga, goal)))
 
     async def recover(self) -> list[AsyncSaga]:
         """Recover open sagas; see `Runtime.recover`."""
-        cores = await self._coordinator.recover()
+        cores = await then_checkpoint(self._coordinator.recover())
         return [AsyncSaga(core) for core in cores if core.state.status is None]
+
+    async def recover_forever(
+        self,
+        on_running: Callable[[AsyncSaga], object],
+        *,
+        every_s: float = EVERY_S,
+        stop: asyncio.Event | None = None,
+    ) -> None:
+        """Recover abandoned sagas until stopped or cancelled; see `Runtime.recover_forever`.
+
+        `on_running` is called on the event loop, and its result is awaited if it is awaitable.
+        """
+        check_loop_arguments(self._coordinator, on_running, every_s)
+
+        async def offer(core: Core) -> None:
+            await checkpoint()
+            result = on_running(AsyncSaga(core))
+            if inspect.isawaitable(result):
+                await result
+
+        stop = stop or asyncio.Event()
+        stopping = asyncio.create_task(stop.wait())
+        try:
+            while not stop.is_set():
+                await then_checkpoint(sweep(self._coordinator, offer, stop.is_set))
+                await asyncio.wait([stopping], timeout=every_s)
+        finally:
+            stopping.cancel()
 
     async def decide(
         self,
@@ -166,16 +209,24 @@ class AsyncRuntime:
 
     def parked(self) -> list[ParkedSaga]:
         """Return the parked sagas; see `Runtime.parked`."""
-        return self._coordinator.parked()
+        return run_blocking(self._coordinator.parked())
+
+    async def aparked(self) -> list[ParkedSaga]:
+        """Like `parked`, without blocking the event loop."""
+        return await then_checkpoint(self._coordinator.parked())
 
     async def retry(self, saga: str) -> AsyncSaga:
         """Resume a parked saga; see `Runtime.retry`."""
-        return AsyncSaga(await self._coordinator.retry(saga))
+        return AsyncSaga(await then_checkpoint(self._coordinator.retry(saga)))
 
     def close(self) -> None:
         """Release the leases of idle sagas; see `Runtime.close`."""
-        self._coordinator.close()
+        run_blocking(self._coordinator.close())
+
+    async def aclose(self) -> None:
+        """Like `close`, without blocking the event loop."""
+        await then_checkpoint(self._coordinator.close())
 
     async def send_cases(self) -> int:
         """Send pending cases, and return how many remain unsent; see `Runtime.send_cases`."""
-        return await self._coordinator.send_cases()
+        return await then_checkpoint(self._coordinator.send_cases())

@@ -127,7 +127,7 @@ class Superseded(JournalError):
 
 
 class Leased(JournalError):
-    """Another runner, which appears to be alive, holds the saga.
+    """Another process, thread or task, which appears to be alive, holds the saga. Try again later.
 
     Attributes:
         saga: The id of the saga.
@@ -181,7 +181,8 @@ class WrittenOff(Parked):
 class Journal(Protocol):
     """An append-only list of records for each saga. Implementations must be thread-safe.
 
-    Implement `LeasedJournal` as well if several runners share the journal.
+    Implement `LeasedJournal` as well if several runners share the journal. `AsyncRuntime` calls a journal in
+    worker threads, unless it has the attribute `blocking = False`.
     """
 
     def append(self, saga: str, number: int, record: Record) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from types import TracebackType
 from typing import Any, Self
@@ -16,6 +17,7 @@ from sagaproof.saga._engine.core import Core
 from sagaproof.saga._engine.ending import Ending, ending_of, require_ending, should_give_up
 from sagaproof.saga._engine.pivot import PivotView
 from sagaproof.saga._engine.ports import SyncPort, is_async, run_sync
+from sagaproof.saga._engine.recovery_loop import EVERY_S, check_loop_arguments, sweep
 from sagaproof.saga._journal.leases import ATTEMPTS_MAX, LEASE_S, ParkedSaga
 from sagaproof.saga._tools.result import Result
 from sagaproof.saga.decision import Decision
@@ -188,23 +190,23 @@ class Runtime:
         Raises:
             SagaMisuse: If the id is in use, even by a saga that has ended.
         """
-        return Saga(self._coordinator.start(saga, goal))
+        return Saga(run_sync(self._coordinator.start(saga, goal)))
 
     def saga(self, saga: str) -> Saga:
         """Return a running or ended saga without resuming it. Raise `SagaMisuse` if there is none."""
-        return Saga(self._coordinator.find(saga))
+        return Saga(run_sync(self._coordinator.find(saga)))
 
     def resume(self, saga: str, *, goal: str | None = None) -> Saga:
         """Resume a saga from its journal, or start it if it does not exist. Use this in restartable jobs.
 
-        If the saga is ending or has ended, its calls are refused and `finish` returns the ending.
+        If the saga has ended, nothing is sent again, and `finish` and `give_up` return its ending.
 
         Args:
             saga: The id of the saga.
             goal: Used only if the saga is started.
 
         Raises:
-            Leased: If another runner holds the saga.
+            Leased: If another process, runtime, thread or task holds the saga. It is not disturbed.
             Parked: If the saga is parked; see `retry`.
         """
         return Saga(run_sync(self._coordinator.resume(saga, goal)))
@@ -224,6 +226,35 @@ class Runtime:
         """
         cores = run_sync(self._coordinator.recover())
         return [Saga(core) for core in cores if core.state.status is None]
+
+    def recover_forever(
+        self,
+        on_running: Callable[[Saga], object],
+        *,
+        every_s: float = EVERY_S,
+        stop: threading.Event | None = None,
+    ) -> None:
+        """Recover abandoned sagas now, and again after each pause. Run it in a thread of its own.
+
+        Errors are logged, and the saga is tried again in the next pass.
+
+        Args:
+            on_running: Continues or gives up a saga that was still running, unless it awaits a person's
+                answer. If the saga has not ended when this returns, it is offered again in the next pass.
+            every_s: The pause between two passes.
+            stop: Set it to return after the current saga.
+
+        Raises:
+            SagaMisuse: If an argument is invalid, or the journal has no leases.
+        """
+        check_loop_arguments(self._coordinator, on_running, every_s)
+        if is_async(on_running):
+            raise SagaMisuse(f"on_running={on_running!r} is async, and this runtime is not: use AsyncRuntime")
+        port = self._coordinator.config.port
+        stop = stop or threading.Event()
+        while not stop.is_set():
+            run_sync(sweep(self._coordinator, lambda core: port.call(on_running, Saga(core)), stop.is_set))
+            stop.wait(every_s)
 
     def decide(
         self,
@@ -256,7 +287,7 @@ class Runtime:
 
         Each is reported to the desk and stays parked until `retry` is called.
         """
-        return self._coordinator.parked()
+        return run_sync(self._coordinator.parked())
 
     def retry(self, saga: str) -> Saga:
         """Resume a parked saga, with a fresh count of attempts, after the cause has been fixed.
@@ -274,7 +305,7 @@ class Runtime:
 
         A process that exits does not need to call this. A saga that is used afterwards is claimed again.
         """
-        self._coordinator.close()
+        run_sync(self._coordinator.close())
 
     def send_cases(self) -> int:
         """Send the cases that the desk has not accepted yet, and return how many remain unsent."""

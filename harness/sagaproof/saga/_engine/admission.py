@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
+from sagaproof.saga._engine.access import checkpoint
 from sagaproof.saga._engine.approval import approval_fields, require_approval
 from sagaproof.saga._engine.attempts import Attempts
 from sagaproof.saga._engine.core import Core, describe_error, json_copy
@@ -31,6 +32,7 @@ class AdmittedCall:
     step: StepState | None = None
     is_resumed: bool = False
     read_key: str = ""
+    read_id: str = ""
 
 
 def recorded_result(step: StepState) -> Result:
@@ -40,7 +42,7 @@ def recorded_result(step: StepState) -> Result:
     return Result(outcome, step.answer, error)
 
 
-def match_call_id(
+async def match_call_id(
     core: Core, call_id: str, tool: Tool, args: dict[str, Any], kwargs: dict[str, Any]
 ) -> AdmittedCall | Result | None:
     """Handle a call id that was used before, as by a restarted agent. Return None for a new id.
@@ -48,10 +50,11 @@ def match_call_id(
     A finished call returns its recorded result. A call that was interrupted by a crash is resumed: it is sent
     again with its key if the service deduplicates by key, and looked up otherwise.
     """
-    with core.lock:
-        step = core.state.step(call_id)
-        if step is None:
-            return None
+    step = core.state.step(call_id)
+    if step is None:
+        return None
+    async with core.mutex:
+        await checkpoint()
         if step.tool != tool.name or not tool.schema.is_same_call(step.args, args):
             return refused(
                 f"call id {call_id!r} was used before, for {step.tool} with {step.args}. "
@@ -59,6 +62,8 @@ def match_call_id(
             )
         if step.call_id in core.in_flight:
             return Result(Outcome.UNKNOWN, error=f"{call_id} is in flight")
+        if step.outcome is Outcome.OK and step.undo_state is UndoState.UNDONE:
+            return refused(f"{tool.name} ({call_id}) was undone when the saga {core.state.id!r} was given up")
         if step.outcome is not None or core.is_over:
             core.unreported.discard(step.call_id)
             return recorded_result(step)
@@ -66,7 +71,7 @@ def match_call_id(
         return AdmittedCall(tool, kwargs, step, is_resumed=True)
 
 
-def match_arguments(
+async def match_arguments(
     core: Core, call_id: str, tool: Tool, args: dict[str, Any], kwargs: dict[str, Any]
 ) -> AdmittedCall | Result | None:
     """Handle a call that repeats an earlier one under a new id. Return None if it is a new call.
@@ -77,11 +82,15 @@ def match_arguments(
     """
     if not core.state.unsettled and not core.unreported:
         return None
-    with core.lock:
-        step = next((s for s in _unconfirmed_steps(core) if _is_same_call(core, s, tool, args)), None)
+    async with core.mutex:
+        if core.is_over:
+            return None  # it began to end while this call waited
+        earlier = (s for s in _unconfirmed_steps(core) if not _is_same_turn(core, s.call_id, call_id))
+        step = next((s for s in earlier if _is_same_call(core, s, tool, args)), None)
         if step is None:
             return None
-        core.write("note", {"call_id": call_id, "same_as": step.call_id})
+        await core.write("note", {"call_id": call_id, "same_as": step.call_id})
+        await checkpoint()
         if not step.is_unsettled:
             core.unreported.discard(step.call_id)
             return recorded_result(step)
@@ -98,6 +107,13 @@ def _unconfirmed_steps(core: Core) -> Iterator[StepState]:
         step = core.state.steps[call_id]
         if step.undo_state is UndoState.NONE and not step.handled and not step.is_replaced:
             yield step
+
+
+def _is_same_turn(core: Core, one: str, other: str) -> bool:
+    """Return whether one model response made both calls, so that neither is a retry of the other."""
+    origins = core.state.origins | core.origins
+    message = origins.get(one, {}).get("message")
+    return message is not None and message == origins.get(other, {}).get("message")
 
 
 def _is_same_call(core: Core, step: StepState, tool: Tool, args: dict[str, Any]) -> bool:
@@ -141,16 +157,18 @@ async def admit(core: Core, call: Call, *, alone: bool) -> AdmittedCall | Result
         return refused(
             f"{tool.name} was not called: the call id {call_id!r} cannot be written down: {problem}"
         )
-    before = match_call_id(core, call_id, tool, args, kwargs)
+    if call.call_id is None:
+        call_id = _unless_taken(core, call_id, tool, args)
+    before = await match_call_id(core, call_id, tool, args, kwargs)
     if before is not None:
         return before
     if tool.cls is EffectClass.READ:
         key = key_of_read(core.state.id, call_id, tool.name, args) if tool.takes_key else ""
-        return _refuse_if_over(core) or AdmittedCall(tool, kwargs, read_key=key)
+        return _refuse_if_over(core) or AdmittedCall(tool, kwargs, read_key=key, read_id=call_id)
     reason = (
         _refuse_if_over(core)
-        or match_arguments(core, call_id, tool, args, kwargs)
-        or _refuse_by_rules(core, tool, args, call_id)
+        or await match_arguments(core, call_id, tool, args, kwargs)
+        or await _refuse_by_rules(core, tool, args, call_id)
     )
     permit = call_id
     if reason is None and tool.cls is EffectClass.IRREVERSIBLE:
@@ -159,13 +177,25 @@ async def admit(core: Core, call: Call, *, alone: bool) -> AdmittedCall | Result
     return reason or await _prepare(core, AdmittedCall(tool, kwargs), args, permit)
 
 
+def _unless_taken(core: Core, call_id: str, tool: Tool, args: dict[str, Any]) -> str:
+    """Return a generated id, or a fresh one if a driver that resumed again continues instead of repeating."""
+    with core.lock:
+        step = core.state.step(call_id)
+        if step is None or core.call_count > core.earlier_call_count:
+            return call_id
+        if step.tool == tool.name and tool.schema.is_same_call(step.args, args):
+            return call_id
+        core.call_count = core.earlier_call_count
+        return core.next_call_id()
+
+
 async def _authorize_irreversible(
     core: Core, tool: Tool, args: dict[str, Any], call_id: str, *, alone: bool
 ) -> str | Result:
     """Return the id under which an irreversible call may be made now, or its refusal."""
     objection = await pivot_refusal(core, tool, args, alone=alone)
     if objection is not None:
-        return _record_refusal(core, tool, args, call_id, objection)
+        return await _record_refusal(core, tool, args, call_id, objection)
     return await require_approval(core, tool, args, call_id)
 
 
@@ -176,7 +206,7 @@ def _refuse_if_over(core: Core) -> Result | None:
     return refused(f"the saga {core.state.id!r} {how}: it takes no more calls")
 
 
-def _refuse_by_rules(core: Core, tool: Tool, args: dict[str, Any], call_id: str) -> Result | None:
+async def _refuse_by_rules(core: Core, tool: Tool, args: dict[str, Any], call_id: str) -> Result | None:
     if over := _refuse_if_over(core):
         return over
     if call_id.endswith(UNDO_SUFFIX):
@@ -190,15 +220,15 @@ def _refuse_by_rules(core: Core, tool: Tool, args: dict[str, Any], call_id: str)
         f"{tool.name} could not be undone any more: {passed.tool} ({passed.call_id}) is irreversible and "
         "has happened, or may have"
     )
-    return _record_refusal(core, tool, args, call_id, text)
+    return await _record_refusal(core, tool, args, call_id, text)
 
 
-def _record_refusal(core: Core, tool: Tool, args: dict[str, Any], call_id: str, reason: str) -> Result:
+async def _record_refusal(core: Core, tool: Tool, args: dict[str, Any], call_id: str, reason: str) -> Result:
     passed = core.state.pivot
     body: dict[str, Any] = {"call_id": call_id, "tool": tool.name, "args": args, "text": reason}
     body["pivot"] = None if passed is None else passed.call_id
     if all(note.body != body for note in core.state.notes):  # a resumed agent asks again
-        core.write("note", body)
+        await core.write("note", body)
     return refused(reason)
 
 
@@ -210,14 +240,15 @@ async def _prepare(
     before, unread = await read_before(core, tool, args)
     if unread is not None:
         return unread
-    with core.lock:
-        # Another thread may have written since the rules were checked.
-        again = match_call_id(core, call_id, tool, args, admitted.kwargs) or _refuse_by_rules(
+    async with core.mutex:
+        await checkpoint()
+        # Another thread or task may have written since the rules were checked.
+        again = await match_call_id(core, call_id, tool, args, admitted.kwargs) or await _refuse_by_rules(
             core, tool, args, call_id
         )
         if again is None and tool.cls is EffectClass.IRREVERSIBLE and (reason := unsettled_reason(core)):
-            again = _record_refusal(core, tool, args, call_id, reason)
-        return again or write_intent(
+            again = await _record_refusal(core, tool, args, call_id, reason)
+        return again or await write_intent(
             core, admitted, args, call_id, before=before, more=approval_fields(core, call_id)
         )
 
@@ -241,7 +272,7 @@ async def read_before(core: Core, tool: Tool, args: dict[str, Any]) -> tuple[Any
     return value, None
 
 
-def write_intent(
+async def write_intent(
     core: Core,
     admitted: AdmittedCall,
     args: dict[str, Any],
@@ -269,7 +300,7 @@ def write_intent(
     if core.unreported:
         body["unheard"] = sorted(core.unreported)
     try:
-        core.write("intent", body)
+        await core.write("intent", body)
     except NotJson as error:
         return refused(f"{tool.name} was not called: {error}")
     core.in_flight.add(call_id)

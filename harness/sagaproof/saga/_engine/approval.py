@@ -49,13 +49,13 @@ async def require_approval(core: Core, tool: Tool, args: dict[str, Any], call_id
     """
     if not await _needs_approval(core, tool, args):
         return call_id
-    with core.lock:
-        found = _find_or_ask(core, tool, args, call_id)
+    async with core.mutex:
+        found = await _find_or_ask(core, tool, args, call_id)
         if isinstance(found, Result):
             return found
         if found.is_granted(core.config.clock()):
             if found.call_id != call_id:
-                core.write("note", {"call_id": call_id, "same_as": found.call_id})
+                await core.write("note", {"call_id": call_id, "same_as": found.call_id})
             return found.call_id
         if found.answer is not None:
             return refused(f"{tool.name} was not sent: {found.answer.line}")
@@ -68,7 +68,7 @@ async def require_approval(core: Core, tool: Tool, args: dict[str, Any], call_id
 
 
 def approval_fields(core: Core, call_id: str) -> dict[str, Any]:
-    """Return the intent fields that consume the call's approval. The caller must hold the lock."""
+    """Return the intent fields that consume the call's approval. The caller must hold the mutex."""
     now = core.config.clock()
     for index, question in enumerate(core.state.questions):
         if question.call_id == call_id and question.is_granted(now):
@@ -96,9 +96,9 @@ async def _send_question(core: Core, index: int, question: Question) -> bool:
     receipt = await send_to_desk(core, question.package, key, f"the question {key}")
     if receipt is None:
         return False
-    with core.lock:
+    async with core.mutex:
         if not question.is_sent:
-            core.write("question-sent", {"question": index, **receipt})
+            await core.write("question-sent", {"question": index, **receipt})
     return True
 
 
@@ -115,9 +115,9 @@ async def _needs_approval(core: Core, tool: Tool, args: dict[str, Any]) -> bool:
         return True
 
 
-def _find_or_ask(core: Core, tool: Tool, args: dict[str, Any], call_id: str) -> Question | Result:
+async def _find_or_ask(core: Core, tool: Tool, args: dict[str, Any], call_id: str) -> Question | Result:
     """Return the approval request for exactly this call, creating it if necessary."""
-    _read_new_decisions(core)
+    await _read_new_decisions(core)
     now = core.config.clock()
     unused = [q for q in core.state.questions if not q.is_used and not q.is_over(now)]
     for question in unused:
@@ -130,16 +130,17 @@ def _find_or_ask(core: Core, tool: Tool, args: dict[str, Any], call_id: str) -> 
     package = approval_package(core, tool, args, call_id)
     body = {"call_id": call_id, "tool": tool.name, "args": json_copy(args), "number": number, "at": now}
     body |= desk_key_field(core.state.id, question_name(call_id, number))
-    core.write("question", {**body, "package": package, "lifetime_s": core.config.approval_lifetime_s})
+    await core.write("question", {**body, "package": package, "lifetime_s": core.config.approval_lifetime_s})
     return core.state.questions[-1]
 
 
-def _read_new_decisions(core: Core) -> None:
+async def _read_new_decisions(core: Core) -> None:
     """Apply decisions that another process has journalled, if they are the only new records."""
     state = core.state
     if not any(question.is_open for question in state.questions):
         return
-    news = core.config.journal.read(state.id)[state.number :]
+    records = await core.config.access.run(core.config.journal.read, state.id)
+    news = records[state.number :]
     if all(record.kind == "decision" for record in news):
         for record in news:
             state.apply(record)

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import random
 import threading
 from collections.abc import Awaitable, Callable, Hashable
 from typing import Any
 
 from sagaproof.saga._engine.ports import Port
+from sagaproof.saga._engine.telemetry import Attempt
 from sagaproof.saga._tools.classify import Verdict, retry_after
 from sagaproof.saga.tool import Retry
 
@@ -84,7 +84,7 @@ class Attempts:
         self.count = 0
         self.retry_after_s: float | None = None
 
-    async def run(self, port: Port, *, not_before: float = 0.0) -> Attempts:
+    async def run(self, port: Port, first: Attempt, *, not_before: float = 0.0) -> Attempts:
         """Make the attempts. `not_before` is the Retry-After deadline from an earlier run, if any."""
         wait = not_before and not_before - self._clock()
         if 0 < wait <= self._retry.wait_max_s:
@@ -92,8 +92,8 @@ class Attempts:
             if self.maybe_applied and not self._is_key_valid():
                 self.error = TimeoutError("not sent again: its key ran out while a rate limit was waited for")
                 return self
-        while await self._once() and self.count < self._retry.attempts:
-            await port.sleep(self._wait_s())
+        while await self._once(port, first) and self.count < self._retry.attempts:
+            await port.sleep(self._wait_s(port))
             if self.maybe_applied and not self._is_key_valid():
                 break
         return self
@@ -103,19 +103,24 @@ class Attempts:
         """The Retry-After deadline of the last error; 0 if there is none."""
         return 0.0 if self.retry_after_s is None or self.error is None else self._clock() + self.retry_after_s
 
-    async def _once(self) -> bool:
+    async def _once(self, port: Port, first: Attempt) -> bool:
         """Make one attempt, and return whether to retry."""
         self.count += 1
-        try:
-            self.answer = await self._attempt()
-        except Exception as error:  # noqa: BLE001 - any tool error is classified; a crash propagates
-            return self._failed(error)
+        attempt = Attempt(first.saga, first.operation, first.tool, first.call_id, self.count)
+        with port.observe(attempt):
+            try:
+                self.answer = await self._attempt()
+            except Exception as error:  # noqa: BLE001 - any tool error is classified; a crash propagates
+                self.error = error
+                self.verdict = self._classifier(error)
+                attempt.outcome = getattr(self.verdict, "name", "definite").lower()  # `errors=` is unchecked
+                attempt.error_type = type(error).__name__
+                return self._may_retry(error)
+            attempt.outcome = "ok"
         self.error = self.verdict = None
         return False
 
-    def _failed(self, error: Exception) -> bool:
-        self.error = error
-        self.verdict = self._classifier(error)
+    def _may_retry(self, error: Exception) -> bool:
         if self.verdict is Verdict.AMBIGUOUS:
             self.maybe_applied = True
         elif self.verdict is not Verdict.TRANSIENT:
@@ -125,7 +130,7 @@ class Attempts:
             return False
         return self._repeatable or self.verdict is Verdict.TRANSIENT
 
-    def _wait_s(self) -> float:
+    def _wait_s(self, port: Port) -> float:
         """Return the wait before the next attempt."""
         policy = self._retry
         try:
@@ -133,4 +138,4 @@ class Attempts:
         except OverflowError:
             grown = policy.wait_max_s
         wait = float(max(grown, self.retry_after_s or 0.0))
-        return wait + random.random() * policy.jitter_s if policy.jitter_s else wait  # noqa: S311
+        return wait + port.random() * policy.jitter_s if policy.jitter_s else wait

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from asyncio import CancelledError
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from functools import partial
+from typing import Any, Final, TypeVar
 
+from sagaproof.saga._engine.access import checkpoint, then_checkpoint
 from sagaproof.saga._engine.admission import AdmittedCall, Call, admit, recorded_result
 from sagaproof.saga._engine.attempts import Attempts
 from sagaproof.saga._engine.core import CALLING_SAGA, Core, describe_error, json_copy
+from sagaproof.saga._engine.driver import Driver
 from sagaproof.saga._engine.outcomes import (
     record_applied,
     record_open,
@@ -27,6 +30,10 @@ from sagaproof.saga.tool import EffectClass, Tool
 
 __all__ = ["call", "call_all", "execute"]
 
+T = TypeVar("T")
+
+_NOT_SENT: Final = "it was cancelled before it was sent"
+
 
 async def execute(core: Core, admitted: AdmittedCall) -> Result:
     """Send an admitted call. A crash, a cancellation and a framework's control flow propagate."""
@@ -36,6 +43,7 @@ async def execute(core: Core, admitted: AdmittedCall) -> Result:
     inside = CALLING_SAGA.set(core.state.id)
     try:
         answer = await _execute_write(core, admitted, step)
+        await checkpoint()  # a cancelled agent does not learn of the result
         core.unreported.discard(step.call_id)
     finally:
         CALLING_SAGA.reset(inside)
@@ -49,7 +57,7 @@ async def execute(core: Core, admitted: AdmittedCall) -> Result:
 
 
 async def _execute_read(core: Core, admitted: AdmittedCall) -> Result:
-    attempts = await core.run(_attempts_for(core, admitted), "call", admitted.tool.name)
+    attempts = await core.run(_attempts_for(core, admitted), "call", admitted.tool.name, admitted.read_id)
     if attempts.error is not None:
         return Result(Outcome.FAILED, error=describe_error(attempts.error))
     return Result(Outcome.OK, attempts.answer)
@@ -59,17 +67,18 @@ async def _execute_write(core: Core, admitted: AdmittedCall, step: StepState) ->
     """Send a write and journal its outcome, even if it is cancelled. Return what the tool returned."""
     attempts = _attempts_for(core, admitted, step)
     try:
+        await checkpoint()
         await _send_and_record(core, admitted, step, attempts)
     except CancelledError:
         if not attempts.count and not admitted.is_resumed:
-            record_outcome(core, step, Outcome.FAILED, error="it was cancelled before it was sent")
+            await record_outcome(core, step, Outcome.FAILED, error=_NOT_SENT)
         elif step.outcome is None:
             error = (
                 "it was cancelled before it was answered"
                 if attempts.error is None
                 else describe_error(attempts.error)
             )
-            record_outcome(core, step, Outcome.UNKNOWN, error=error)
+            await record_outcome(core, step, Outcome.UNKNOWN, error=error)
         raise
     return attempts.answer
 
@@ -80,9 +89,9 @@ async def _send_and_record(core: Core, admitted: AdmittedCall, step: StepState, 
         return await resolve(core, step, fence=True, error=why or "its answer was lost")
     was_paused = step.is_paused
     if was_paused:
-        record_open(core, step, None)  # a crash from here on must not look like a pause
+        await record_open(core, step, None)  # a crash from here on must not look like a pause
     try:
-        await core.run(attempts, "call", step.tool)
+        await core.run(attempts, "call", step.tool, step.call_id)
     except Exception as signal:
         if core.flow_of(signal) is not None:
             is_in_doubt = attempts.count > 1 if was_paused else attempts.maybe_applied
@@ -92,13 +101,13 @@ async def _send_and_record(core: Core, admitted: AdmittedCall, step: StepState, 
         return await record_applied(core, step, attempts.answer)
     error = describe_error(attempts.error)
     if isinstance(attempts.error, PartialEffect):
-        return record_partial(core, step, attempts.error.answer, error)
+        return await record_partial(core, step, attempts.error.answer, error)
     if was_paused and attempts.count == 1 and isinstance(attempts.error, NotApplied):
         # Unlike a service's refusal, this speaks for the whole call, including the part before the pause.
         return await record_rejection(core, admitted.tool, step, error)
     if attempts.maybe_applied:
         return await resolve(core, step, fence=True, error=error)
-    return record_outcome(core, step, Outcome.FAILED, error=error)
+    return await record_outcome(core, step, Outcome.FAILED, error=error)
 
 
 async def _record_control_flow(
@@ -112,9 +121,9 @@ async def _record_control_flow(
         is_ambiguous = core.classifier(tool)(handled) is Verdict.AMBIGUOUS
         is_in_doubt = is_in_doubt or is_ambiguous or isinstance(handled, PartialEffect)
     if flow is Flow.PAUSE:
-        record_open(core, step, f"it paused with {name} and was not resumed", paused=not is_in_doubt)
+        await record_open(core, step, f"it paused with {name} and was not resumed", paused=not is_in_doubt)
     elif flow is Flow.LEAVE:
-        record_open(core, step, f"it raised {name} instead of returning")
+        await record_open(core, step, f"it raised {name} instead of returning")
     elif is_in_doubt:
         await resolve(core, step, fence=True, error=describe_error(signal))
     else:
@@ -159,6 +168,26 @@ def _attempts_for(core: Core, admitted: AdmittedCall, step: StepState | None = N
 
 async def call(core: Core, requested: Call, *, alone: bool = True) -> Result:
     """Admit and execute one call. `alone` is false if its turn contains another write."""
+    return await _serve(core, [requested], partial(_call, core, requested, alone=alone))
+
+
+async def _serve(core: Core, requested: Sequence[Call], work: Callable[[], Coroutine[Any, Any, T]]) -> T:
+    """Run a request of the agent.
+
+    A driver that has resumed a saga twice may have passed it to two deliveries. The second then waits for a
+    call that the first is making, because it would give the saga up if it were told "unknown".
+    """
+    driver = core.driver = core.driver or Driver()  # there is none after `saga`, `decide` or `close`
+    driver.note_call()
+    if core.shared_requests is None or CALLING_SAGA.get() == core.state.id:
+        return await then_checkpoint(work())
+    async with core.shared_requests.reserved(
+        [one.call_id for one in requested if isinstance(one.call_id, str)]
+    ):
+        return await then_checkpoint(work())
+
+
+async def _call(core: Core, requested: Call, *, alone: bool) -> Result:
     entry = await admit(core, requested, alone=alone)
     return _finalize_result(
         core, requested, entry, await execute(core, entry) if isinstance(entry, AdmittedCall) else entry
@@ -170,21 +199,41 @@ async def call_all(core: Core, requested: Sequence[Call]) -> list[Result]:
 
     All intents are journalled, in the given order, before any call is sent. They are undone in reverse order.
     """
+    return await _serve(core, requested, partial(_call_all, core, requested))
+
+
+async def _call_all(core: Core, requested: Sequence[Call]) -> list[Result]:
     alone = sum(_is_write(core, one) for one in requested) < 2
     admitted: list[AdmittedCall | Result] = []
     try:
         for one in requested:
             admitted.append(await admit(core, one, alone=alone))  # noqa: PERF401 - kept if one fails
-    except BaseException:
-        # None of them will be sent, so nothing may wait for them.
-        for entry in admitted:
-            if isinstance(entry, AdmittedCall) and entry.step is not None:
-                core.in_flight.remove(entry.step.call_id)
+        await checkpoint()
+    except BaseException as error:
+        await _withdraw(core, admitted, is_cancelled=isinstance(error, CancelledError))
         raise
     sendable = [entry for entry in admitted if isinstance(entry, AdmittedCall)]
-    results = iter(await core.config.port.gather([execute(core, entry) for entry in sendable]))
+    try:
+        results = iter(await core.config.port.gather([execute(core, entry) for entry in sendable]))
+    except CancelledError:
+        for entry in sendable:  # the agent does not learn of those that had finished
+            if entry.step is not None and entry.step.outcome is Outcome.OK:
+                core.unreported.add(entry.step.call_id)
+        raise
     results_in_order = [next(results) if isinstance(one, AdmittedCall) else one for one in admitted]
     return [_finalize_result(core, *one) for one in zip(requested, admitted, results_in_order, strict=True)]
+
+
+async def _withdraw(core: Core, admitted: Sequence[AdmittedCall | Result], *, is_cancelled: bool) -> None:
+    """Take back the writes of a turn that will not be sent, so that nothing waits for them."""
+    writes = [(one, one.step) for one in admitted if isinstance(one, AdmittedCall) and one.step is not None]
+    try:
+        for entry, step in writes:
+            if is_cancelled and not entry.is_resumed:
+                await record_outcome(core, step, Outcome.FAILED, error=_NOT_SENT)
+    finally:
+        for _, step in writes:
+            core.in_flight.remove(step.call_id)
 
 
 def _finalize_result(core: Core, requested: Call, entry: AdmittedCall | Result, result: Result) -> Result:

@@ -34,7 +34,7 @@ async def undo(core: Core, step: StepState) -> None:
     """Undo a step, or journal why it could not be undone. Safe to repeat after a crash at any point."""
     tool = core.tool(step)
     if tool is None or tool.undo is None:
-        return _record_undo_failure(
+        return await _record_undo_failure(
             core, step, f"no tool {step.tool!r} with an undo is registered", 0, unclear=False
         )
     was_sent = step.undo_state is UndoState.UNDOING
@@ -43,7 +43,7 @@ async def undo(core: Core, step: StepState) -> None:
     if not was_sent:
         if not await _needs_undo(core, tool, step):
             return None
-        core.write("undoing", {"call_id": step.call_id, "at": core.config.clock()})
+        await core.write("undoing", {"call_id": step.call_id, "at": core.config.clock()})
     return await _attempt_undo(core, tool, step, was_sent=was_sent)
 
 
@@ -57,7 +57,7 @@ async def _needs_undo(core: Core, tool: Tool, step: StepState) -> bool:
     """Return whether to send the undo: the effect exists, or an undo by key would fence it."""
     cannot_look = tool.still_stands is None or step.is_unsettled
     if tool.undo_by_key and not core.is_key_valid(tool, step.at) and cannot_look:
-        _record_undo_failure(
+        await _record_undo_failure(
             core, step, "the service may have forgotten its key, by which it would be undone", 0
         )
         return False
@@ -70,7 +70,7 @@ async def _needs_undo(core: Core, tool: Tool, step: StepState) -> bool:
     await resolve(core, step, fence=True)
     if step.is_unsettled:
         why = step.error or "nothing was heard of it"
-        _record_undo_failure(core, step, f"whether it was applied cannot be found out ({why})", 0)
+        await _record_undo_failure(core, step, f"whether it was applied cannot be found out ({why})", 0)
     return step.outcome is Outcome.OK
 
 
@@ -110,7 +110,7 @@ async def _attempt_undo(core: Core, tool: Tool, step: StepState, *, was_sent: bo
         is_key_valid=lambda: _may_be_sent_again(core, tool, step),
     )
     attempts.maybe_applied = was_sent
-    await core.run(attempts, "undo", step.call_id)
+    await core.run(attempts, "undo", step.tool, step.call_id, limit=("undo", step.call_id))
     await _record_attempts(core, tool, step, attempts)
 
 
@@ -142,10 +142,10 @@ async def _effect_remains(core: Core, tool: Tool, step: StepState) -> bool | str
 async def _record_attempts(core: Core, tool: Tool, step: StepState, attempts: Attempts) -> None:
     error = attempts.error
     if error is None:
-        return _record_undone(core, step, attempts.answer, attempts.count)
+        return await _record_undone(core, step, attempts.answer, attempts.count)
     has_looked = isinstance(error, _EffectRemains | _NotVerified) or step.is_unsettled
     if not has_looked and await _effect_remains(core, tool, step) is False:
-        return _record_undone(
+        return await _record_undone(
             core,
             step,
             f"no longer there, although the undo ended with {describe_error(error)}",
@@ -154,25 +154,25 @@ async def _record_attempts(core: Core, tool: Tool, step: StepState, attempts: At
     unclear = isinstance(error, _NotVerified | _Contradiction) or (
         attempts.maybe_applied and not isinstance(error, _EffectRemains)
     )
-    return _record_undo_failure(core, step, describe_error(error), attempts.count, unclear=unclear)
+    return await _record_undo_failure(core, step, describe_error(error), attempts.count, unclear=unclear)
 
 
 async def _verify_after_crash(core: Core, tool: Tool, step: StepState) -> None:
     """Check an undo that a crash interrupted and that is not safe to send twice."""
     if not step.is_unsettled and await _effect_remains(core, tool, step) is False:
-        return _record_undone(core, step, "no longer there after a restart", 0)
+        return await _record_undone(core, step, "no longer there after a restart", 0)
     why = "the process ended while it was undone; sent again it might be undone twice"
-    return _record_undo_failure(core, step, why, 0)
+    return await _record_undo_failure(core, step, why, 0)
 
 
-def _record_undone(core: Core, step: StepState, how: str, attempts: int) -> None:
-    core.write("undone", {"call_id": step.call_id, "how": how, "attempts": attempts})
+async def _record_undone(core: Core, step: StepState, how: str, attempts: int) -> None:
+    await core.write("undone", {"call_id": step.call_id, "how": how, "attempts": attempts})
 
 
-def _record_undo_failure(
+async def _record_undo_failure(
     core: Core, step: StepState, error: str, attempts: int, *, unclear: bool = True
 ) -> None:
-    core.write(
+    await core.write(
         "undo-failed",
         {"call_id": step.call_id, "error": error, "attempts": attempts, "unknown": unclear},
     )
@@ -199,10 +199,10 @@ async def unwind(core: Core) -> None:
     if _has_failed_undo(state):
         return await escalate(core)
     if state.pivot is not None:
-        return close_saga(core, "escalated", "undone, but for the pivot")
+        return await close_saga(core, "escalated", "undone, but for the pivot")
     if any(step.handled for step in state.steps.values()):
-        return close_saga(core, "escalated", "undone, in part by hand")
-    return close_saga(core, "compensated")
+        return await close_saga(core, "escalated", "undone, in part by hand")
+    return await close_saga(core, "compensated")
 
 
 def _is_undo_pending(step: StepState) -> bool:

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import gc
 import logging
 import threading
-from collections.abc import Callable, Iterable
+from asyncio import CancelledError
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
 from typing import Any, Final
 from weakref import WeakSet, WeakValueDictionary
 
 from sagaproof.saga._cases.case import Desk, LogDesk
+from sagaproof.saga._engine.access import Access, checkpoint
 from sagaproof.saga._engine.approval import send_questions
 from sagaproof.saga._engine.core import Config, Core, MonotonicEpochClock
 from sagaproof.saga._engine.decisions import apply_pending_decision, record_decision
@@ -54,6 +58,7 @@ def build_config(
     lease_s: float = LEASE_S,
     attempts_max: int = ATTEMPTS_MAX,
     redact: Iterable[str] = (),
+    access: Access | None = None,
 ) -> Config:
     """Validate the arguments of a runtime. Raise `ToolMistake` or `SagaMisuse` for an invalid one."""
     named: dict[str, Tool] = {}
@@ -81,6 +86,7 @@ def build_config(
         lease_s,
         attempts_max,
         _redacted_names(redact),
+        access or Access(),
     )
 
 
@@ -97,62 +103,92 @@ class Coordinator:
     def __init__(self, config: Config) -> None:
         self.config = config
         self._live: WeakValueDictionary[str, Core] = WeakValueDictionary()
+        self._taking: set[str] = set()
         self._lock = threading.RLock()
+        self._run = config.access.run
 
-    def start(self, saga: str, goal: str | None) -> Core:
+    async def start(self, saga: str, goal: str | None) -> Core:
         """Start a saga. Raise `SagaMisuse` if the id is in use, even by one that has ended."""
         _require_valid_id(saga)
-        core = Core(self.config, SagaState(saga))
-        try:
-            # The names are journalled for `sagaproof saga`, which has no runtime.
-            names = {"redact": list(self.config.redact)} if self.config.redact else {}
-            core.begin({"goal": goal, "at": self.config.clock(), **names})
-        except Superseded:
+        core = await self._begin(saga, goal)
+        if core is None:
             raise SagaMisuse(
-                f"there is a saga {saga!r} already. Take it up with recover(), or give this one another id"
+                f"there is a saga {saga!r} already. Take it up with resume(), or give this one another id"
             ) from None
-        self._live[saga] = core
         return core
 
-    def find(self, saga: str) -> Core:
+    async def _begin(self, saga: str, goal: str | None) -> Core | None:
+        """Start and claim a saga in one write. Return None if it exists."""
+        core = Core(self.config, SagaState(saga))
+        # The names are journalled for `sagaproof saga`, which has no runtime.
+        names = {"redact": list(self.config.redact)} if self.config.redact else {}
+        try:
+            await core.begin({"goal": goal, "at": self.config.clock(), **names})
+        except Superseded:
+            return None
+        await _hand_out(core)
+        with self._lock:
+            self._live[saga] = core
+        return core
+
+    async def find(self, saga: str) -> Core:
         """Return a running or ended saga. Raise `SagaMisuse` if there is none."""
         _require_valid_id(saga)
         try:
-            return self._find(saga)
+            return await self._find(saga)
         except (UnreadableJournal, SagaMisuse):
-            state = written_off_state(self.config, saga)
+            state = await self._run(written_off_state, self.config, saga)
             if state is None:
                 raise
             return Core(self.config, state)
 
-    def _find(self, saga: str) -> Core:
+    async def _find(self, saga: str) -> Core:
+        records = await self._run(self.config.journal.read, saga)
+        if not records:
+            raise SagaMisuse(f"there is no saga {saga!r} in the journal")
+        return self._core_for(SagaState.of(saga, records))
+
+    def _core_for(self, state: SagaState) -> Core:
+        """Return the saga that is in use here, unless the state from the journal is newer."""
         with self._lock:
-            live = self._live.get(saga)
-            if live is not None:
-                with live.lock:  # during a write, the journal is ahead of the state
-                    if live.state.number >= len(self.config.journal.read(saga)):
-                        return live
-            records = self.config.journal.read(saga)
-            if not records:
-                raise SagaMisuse(f"there is no saga {saga!r} in the journal")
-            core = self._live[saga] = Core(self.config, SagaState.of(saga, records))
+            live = self._live.get(state.id)
+            # During a write, the journal is ahead of the state.
+            if live is not None and (live.is_writing or live.state.number >= state.number):
+                return live
+            core = self._live[state.id] = Core(self.config, state)
             return core
 
     async def resume(self, saga: str, goal: str | None) -> Core:
-        """Resume a saga, or start it. May raise `Leased` or `Parked`."""
+        """Claim a saga, or start it. May raise `Leased` or `Parked`.
+
+        The read only chooses which write to try. Each of the two is atomic and has one winner.
+        """
         _require_valid_id(saga)
-        state, broken = read_partial_state(self.config.journal, saga)
-        if broken is not None and not state.number and not self._is_claimed(saga):
-            return self.start(saga, goal)
-        return await self._take_one(saga)
+        state, broken = await self._run(read_partial_state, self.config.journal, saga)
+        await checkpoint()
+        if broken is None and state.is_closed:
+            # Nothing is left to claim, so any number of late deliveries can have the ending at once.
+            finished = Core(self.config, state)
+            if (live := self._live.get(saga)) is not None:
+                finished.original_error = live.original_error
+            return finished
+        with self._reserved(saga):
+            if not state.number:
+                if (core := await self._begin(saga, goal)) is not None:
+                    return core
+                if self.config.leases is None:
+                    await self._find_or_report(saga)  # its first record may be unreadable instead
+                    raise Leased(saga, "one that has just started it", self.config.lease_s)
+            return await self._take_one(saga)
 
     async def retry(self, saga: str) -> Core:
         """Resume a saga even if it is parked. Raise `Parked` if it is parked again."""
         _require_valid_id(saga)
-        state, broken = read_partial_state(self.config.journal, saga)
-        if broken is not None and not state.number and not self._is_claimed(saga):
+        state, broken = await self._run(read_partial_state, self.config.journal, saga)
+        if broken is not None and not state.number and not await self._run(self._is_claimed, saga):
             raise SagaMisuse(f"there is no saga {saga!r} in the journal")
-        return await self._take_one(saga, parked=True)
+        with self._reserved(saga):
+            return await self._take_one(saga, parked=True)
 
     async def recover(self) -> list[Core]:
         """Recover all open sagas, and return those that are still running.
@@ -160,13 +196,13 @@ class Coordinator:
         Errors are collected and raised as one group at the end, so that one saga does not block the others.
         Sagas that are parked, or in use here or elsewhere, are skipped.
         """
-        self.config.rejected_by_desk.clear()
         found: list[Core] = []
         errors: list[Exception] = []
         count = 0
-        in_use = WeakSet(self._live.values())
+        in_use = WeakSet(self._in_use())
         recovery = self._recovery()
-        for saga in await self._open_sagas():
+        for saga in await self.open_sagas():
+            await checkpoint()
             try:
                 core = await self._take_abandoned(saga, recovery)
             except (Leased, Parked) as error:
@@ -179,25 +215,36 @@ class Coordinator:
                 if core is not None and core.state.status is None:
                     found.append(core)
         if recovery is not None:
-            recovery.flush()
+            await recovery.flush()
             if unreadable := next((e for e in errors if isinstance(e, UnreadableJournal)), None):
                 await report_unreadable_journal(self.config, unreadable)
         if errors:
             # The caller will not receive these sagas, so release them for the next recovery.
-            _release_all(core for core in found if core not in in_use)
+            await _release_all(core for core in found if core not in in_use)
             raise ExceptionGroup(f"{len(errors)} sagas could not be recovered, {count} were", errors)
         return found
 
-    def parked(self) -> list[ParkedSaga]:
-        """Return the parked sagas."""
-        return [] if self.config.leases is None else self.config.leases.parked()
+    async def take_abandoned(self, saga: str) -> Core | None:
+        """Recover one saga for the recovery loop. Return None if this runtime is busy with it."""
+        recovery = self._recovery()
+        assert recovery is not None
+        recovery.has_collected = True  # a full collection in each pass would stall the process
+        core = await self._take_abandoned(saga, recovery)
+        await recovery.flush()
+        return core
 
-    def close(self) -> None:
+    async def parked(self) -> list[ParkedSaga]:
+        """Return the parked sagas."""
+        return [] if self.config.leases is None else await self._run(self.config.leases.parked)
+
+    async def close(self) -> None:
         """Release the leases of idle sagas, so that other runners need not wait."""
-        for core in list(self._live.values()):
-            with core.lock:
-                if not core.is_busy:
-                    core.lease.release()
+        for core in self._in_use():
+            await core.release()
+
+    def _in_use(self) -> list[Core]:
+        cores = (reference() for reference in self._live.valuerefs())  # a copy: other threads add to it
+        return [core for core in cores if core is not None]
 
     async def decide(
         self, saga: str, decision: Decision, by: str, name: str | None, case: int | None
@@ -210,12 +257,14 @@ class Coordinator:
             raise SagaMisuse(f"by={by!r}: say who decides, for whoever looks later")
         for _ in range(_DECISION_ATTEMPTS):
             try:
-                if (problem := self._damage(saga)) is not None:
-                    write_off(self.config, saga, problem, decision, by=by, name=name, case=case)
+                if (problem := await self._run(self._damage, saga)) is not None:
+                    await self._run(
+                        write_off, self.config, saga, problem, decision, by=by, name=name, case=case
+                    )
                     self._live.pop(saga, None)
-                    return self.find(saga)
-                core = self.find(saga)
-                record_decision(core, decision, by, name, case)
+                    return await self.find(saga)
+                core = await self.find(saga)
+                await record_decision(core, decision, by, name, case)
             except Superseded:  # another process wrote in between: read again
                 self._live.pop(saga, None)
                 continue
@@ -223,7 +272,7 @@ class Coordinator:
                 await apply_pending_decision(core)
             except (Leased, Superseded) as error:  # the other runner or recover() will apply it
                 _LOG.warning("decided, and left to the runner that is at work: %s", error)
-                return self.find(saga)
+                return await self.find(saga)
             return core
         raise DecisionRefused(
             "contradictory", f"another runner is at work on the saga {saga!r}. Decide again"
@@ -234,9 +283,8 @@ class Coordinator:
 
         The cases of a saga that another runner holds are left to that runner and count as unsent.
         """
-        self.config.rejected_by_desk.clear()
-        sagas = await self._open_sagas()
-        left = {parked.saga: parked for parked in self.parked()}
+        sagas = await self.open_sagas()
+        left = {parked.saga: parked for parked in await self.parked()}
         waiting = sum(not parked.told for parked in left.values())
         for saga in sagas:
             if saga not in left:
@@ -245,7 +293,7 @@ class Coordinator:
 
     async def _send_pending(self, saga: str) -> int:
         try:
-            core = self.find(saga)
+            core = await self.find(saga)
             if core.is_busy:
                 return 0
             waiting = 0
@@ -262,35 +310,79 @@ class Coordinator:
         leases = self.config.leases
         return None if leases is None else Recovery(self.config, leases)
 
+    @contextmanager
+    def _reserved(self, saga: str) -> Iterator[None]:
+        """Be the only caller in this runtime that starts or takes a saga, or raise `Leased`."""
+        with self._lock:
+            if saga in self._taking:
+                raise self._held_here(saga)
+            self._taking.add(saga)
+        try:
+            yield
+        finally:
+            self._taking.discard(saga)
+
+    def _held_here(self, saga: str) -> Leased:
+        return Leased(saga, "another thread or task of this process", self.config.lease_s)
+
     async def _take_one(self, saga: str, *, parked: bool = False) -> Core:
         recovery = self._recovery()
-        core = await self._take(saga, recovery, parked=parked)
+        if not self._has_other_driver(saga):
+            core = await self._take(saga, recovery, parked=parked)
+        elif recovery is not None:  # as for another process, the lease decides
+            core = await recovery.take(saga, None, self._live, parked=parked)
+        else:
+            gc.collect()  # the driver's saga may be unreachable but not yet collected
+            if self._has_other_driver(saga):
+                raise self._held_here(saga)
+            core = await self._take(saga, None)
         if recovery is not None:
-            recovery.flush()
+            await recovery.flush()
+        await _hand_out(core)
         return core
+
+    def _has_other_driver(self, saga: str) -> bool:
+        """Return whether another thread or task has the saga. Raise `Leased` if it is at work right now."""
+        live = self._live.get(saga)
+        if live is None:
+            return False
+        if live.is_busy:
+            del live  # the traceback must not keep the lease alive
+            raise self._held_here(saga)
+        driver = live.driver
+        if driver is None or live.is_over or driver.may_resume_again():
+            return False
+        if not driver.has_left():
+            return True
+        # Probably only a traceback refers to it. If anyone does use it again, the journal stops them.
+        if (lease := live.lease.current) is not None:
+            lease.abandon()
+        self._live.pop(saga, None)
+        return False
 
     async def _take_abandoned(self, saga: str, recovery: Recovery | None) -> Core | None:
         """Recover a saga on behalf of `recover`. Return None if this runtime is busy with it.
 
         Between two calls, a saga still belongs to the code that drives it, for as long as its lease lasts.
         """
-        with self._lock:
+        with self._reserved(saga):
             live = self._live.get(saga)
             if live is not None and live.is_busy:
                 return None
             is_driven = live is not None and not live.is_over
-        del live  # this reference must not keep an abandoned saga's lease alive
-        if is_driven and recovery is not None:
-            return await recovery.take(saga, None, self._live)
-        return await self._take(saga, recovery)
+            del live  # this reference must not keep an abandoned saga's lease alive
+            if is_driven and recovery is not None:
+                core = await recovery.take(saga, None, self._live)
+            else:
+                core = await self._take(saga, recovery)
+            if core.driver is None:
+                await _hand_out(core)
+            return core
 
     async def _take(self, saga: str, recovery: Recovery | None, *, parked: bool = False) -> Core:
-        with self._lock:  # only one thread may recover it
-            live = self._live.get(saga)
-            if live is not None and live.is_busy:
-                return live
-            if live is not None:
-                live.is_recovering = True
+        live = self._live.get(saga)
+        if live is not None:
+            live.is_recovering = True
         try:
             if recovery is not None:
                 return await recovery.take(saga, live, self._live, parked=parked)
@@ -303,17 +395,18 @@ class Coordinator:
 
     async def _find_or_report(self, saga: str) -> Core:
         try:
-            return self.find(saga)
+            return await self.find(saga)
         except UnreadableJournal as error:  # a journal without leases cannot park it
-            state, _ = read_partial_state(self.config.journal, saga)
+            state, _ = await self._run(read_partial_state, self.config.journal, saga)
             await report_parked(self.config, state, str(error), key_of(saga, "parked"))
             raise
 
-    async def _open_sagas(self) -> list[str]:
+    async def open_sagas(self) -> list[str]:
         """Report parked sagas to the desk, then return the ids of the open sagas."""
+        self.config.rejected_by_desk.clear()
         try:
             await self._report_parked()
-            return self.config.journal.open_sagas()
+            return await self._run(self.config.journal.open_sagas)
         except UnreadableJournal as error:
             await report_unreadable_journal(self.config, error)
             raise
@@ -332,11 +425,11 @@ class Coordinator:
         return saga in self.config.journal.open_sagas() or written_off_state(self.config, saga) is not None
 
     async def _report_parked(self) -> None:
-        for parked in self.parked():
+        for parked in await self.parked():
             if not parked.told and self.config.leases is not None:
-                state, _ = read_partial_state(self.config.journal, parked.saga)
+                state, _ = await self._run(read_partial_state, self.config.journal, parked.saga)
                 if await report_parked(self.config, state, parked.reason, parked.key):
-                    self.config.leases.told(parked)
+                    await self._run(self.config.leases.told, parked)
 
 
 def _require_valid_id(saga: str) -> None:
@@ -345,11 +438,22 @@ def _require_valid_id(saga: str) -> None:
         raise SagaMisuse(f"the id {saga!r} of a saga cannot be written down: {problem}")
 
 
-def _release_all(cores: Iterable[Core]) -> None:
+async def _hand_out(core: Core) -> None:
+    """Give a claimed saga to the caller, unless that was cancelled while it waited for the journal."""
+    try:
+        await checkpoint()
+    except CancelledError:
+        if core.driver is None:
+            await _release_all([core])
+        raise
+    core.hand_out()
+
+
+async def _release_all(cores: Iterable[Core]) -> None:
     for core in cores:
         lease = core.lease.current
         try:
-            core.lease.release()
+            await core.release()
         except JournalError:
             if lease is not None:
                 lease.abandon()  # the stored lease will expire

@@ -14,10 +14,14 @@ from typing import Any, Final
 
 from sagaproof.saga._cases.case import Desk
 from sagaproof.saga._cases.redactor import Redactor
+from sagaproof.saga._engine.access import Access, Mutex
 from sagaproof.saga._engine.attempts import Attempts, RateLimits
+from sagaproof.saga._engine.driver import Driver
 from sagaproof.saga._engine.in_flight import InFlightCalls, Signal
+from sagaproof.saga._engine.key_age import KeyAges
 from sagaproof.saga._engine.lease_holder import LeaseHolder
 from sagaproof.saga._engine.ports import Port
+from sagaproof.saga._engine.telemetry import Attempt
 from sagaproof.saga._journal.leases import ATTEMPTS_MAX, LEASE_S, LeasedJournal
 from sagaproof.saga._journal.state import SagaState, StepState
 from sagaproof.saga._pydantic import to_jsonable_python
@@ -75,6 +79,7 @@ class Config:
     lease_s: float = LEASE_S
     attempts_max: int = ATTEMPTS_MAX
     redact: tuple[str, ...] = ()
+    access: Access = field(default_factory=Access)
     rate_limits: RateLimits = field(default_factory=RateLimits)
     rejected_by_desk: set[str] = field(default_factory=set)
 
@@ -87,6 +92,8 @@ class Core:
     it was not waiting, or an earlier process may have died before reporting it. `failed_reads` describes
     each read request whose latest call failed; reads are not journalled. `origins` holds, by call id, where
     in its conversation an adapter received a call; that is journalled with the call.
+
+    `lock` guards memory, and is never held across a suspension. `mutex` is held while the journal is used.
     """
 
     config: Config
@@ -94,12 +101,18 @@ class Core:
     lock: threading.RLock = field(default_factory=threading.RLock)
     unreported: set[str] = field(default_factory=set)
     call_count: int = 0
+    earlier_call_count: int = 0
+    driver: Driver | None = None
+    shared_requests: InFlightCalls | None = None
     original_error: BaseException | None = None
     last_failure: str | None = None
     failed_reads: dict[str, str] = field(default_factory=dict)
     origins: dict[str, dict[str, Any]] = field(default_factory=dict)
     is_ending: bool = False
     is_recovering: bool = False
+    is_writing: bool = False
+    mutex: Mutex = field(init=False)
+    key_ages: KeyAges = field(init=False)
     changed: Signal = field(init=False)
     in_flight: InFlightCalls = field(init=False)
     lease: LeaseHolder = field(init=False)
@@ -109,40 +122,69 @@ class Core:
         self.unreported |= self.state.unreported.keys()
         self.changed = Signal(self.lock, self.config.port)
         self.in_flight = InFlightCalls(self.lock, self.changed)
-        self.lease = LeaseHolder(self.config.leases, self.config.lease_s, self.state, self.lock)
+        self.lease = LeaseHolder(self.config.leases, self.config.lease_s, self.state)
+        self.mutex = self.config.access.mutex(self.lock)
+        self.key_ages = KeyAges(self.config.clock, self.state, self.config.journal)
         self.redactor = Redactor(self.state, self.config.redact)
 
-    def write(self, kind: Kind, body: dict[str, Any]) -> None:
+    async def write(self, kind: Kind, body: dict[str, Any]) -> None:
         """Append a record and apply it to the state. If the journal fails, the state is unchanged."""
-        with self.lock:
+        async with self.mutex:
             body = body | {
                 name: self.redactor.text(body[name]) for name in _ERROR_FIELDS if _may_quote(body.get(name))
             }
             if (kind == "intent" or "same_as" in body) and body["call_id"] in self.origins:
                 body["origin"] = self.origins[body["call_id"]]
             record, number = Record(kind, body), self.state.number + 1
+            self.is_writing = True
             try:
                 if self.config.leases is None:
-                    self.config.journal.append(self.state.id, number, record)
+                    await self.config.access.run(self.config.journal.append, self.state.id, number, record)
                 else:
-                    self.lease.append(number, record)
+                    await self.config.access.run(self.lease.append, number, record)
+                self.state.apply(record)
             except BaseException as error:
                 self.lease.abandon_after(error)
                 raise
-            self.state.apply(record)
+            finally:
+                self.is_writing = False
 
-    def begin(self, body: dict[str, Any]) -> None:
+    async def begin(self, body: dict[str, Any]) -> None:
         """Append the first record and claim the saga. Raise `Superseded` if the saga exists."""
-        record, leases = Record("started", body), self.config.leases
-        if leases is None:
-            self.config.journal.append(self.state.id, 1, record)
+        record, config = Record("started", body), self.config
+        if config.leases is None:
+            await config.access.run(config.journal.append, self.state.id, 1, record)
         else:
-            self.lease.adopt(leases.begin(self.state.id, record, self.config.lease_s))
+            self.lease.adopt(
+                await config.access.run(config.leases.begin, self.state.id, record, config.lease_s)
+            )
         self.state.apply(record)
+
+    async def release(self) -> None:
+        """Let any other runner take the saga, unless this process is working on it."""
+        if self.is_busy:
+            return
+        async with self.mutex:
+            if self._is_at_work():
+                return
+            self.driver = None
+            if self.lease.current is not None:
+                await self.config.access.run(self.lease.release)
+
+    def hand_out(self) -> None:
+        """Make the caller the driver. Calls without ids are numbered from 1 again, as after a restart."""
+        with self.lock:
+            if self.driver is not None and self.shared_requests is None:
+                self.shared_requests = InFlightCalls(self.lock, self.changed)
+            self.driver = Driver()
+            self.earlier_call_count = max(self.earlier_call_count, self.call_count)
+            self.call_count = 0
 
     async def send(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Confirm the lease, then call a function that has effects or whose response will be journalled."""
-        self.lease.confirm()
+        if self.config.leases is not None:
+            async with self.mutex:
+                await self.config.access.run(self.lease.confirm)
         try:
             return await self.config.port.call(function, *args, **kwargs)
         except BaseException as error:
@@ -150,10 +192,22 @@ class Core:
                 self.lease.abandon_after(error)
             raise
 
-    async def run(self, attempts: Attempts, *what: str) -> Attempts:
-        """Run the attempts, honouring any Retry-After from this saga's last run of the operation `what`."""
-        config, asked = self.config, (self.state.id, what)
-        await attempts.run(config.port, not_before=config.rate_limits.until(asked))
+    async def run(
+        self,
+        attempts: Attempts,
+        operation: str,
+        tool: str = "",
+        call_id: str = "",
+        *,
+        limit: tuple[str, ...] = (),
+    ) -> Attempts:
+        """Run the attempts, honouring any Retry-After from this saga's last run with the same `limit`.
+
+        By default, that is the last run of this operation of this tool.
+        """
+        config, asked = self.config, (self.state.id, limit or (operation, tool))
+        first = Attempt(self.state.id, operation, tool, call_id)
+        await attempts.run(config.port, first, not_before=config.rate_limits.until(asked))
         if until := attempts.retry_at:
             config.rate_limits.note(asked, until, config.clock())
         return attempts
@@ -161,6 +215,9 @@ class Core:
     @property
     def is_busy(self) -> bool:
         """Whether this process is working on the saga right now."""
+        return self.is_writing or self.mutex.would_suspend or self._is_at_work()
+
+    def _is_at_work(self) -> bool:
         return bool(self.in_flight) or self.is_ending or self.is_recovering
 
     @property
@@ -212,6 +269,8 @@ class Core:
 
     def log_error(self, message: str, *, trace: bool = False) -> None:
         """Log a redacted error. `trace` appends the traceback of the exception being handled."""
+        if self.config.port.is_replaying:
+            return
         _LOG.error("%s", self.redactor.text(f"{message}\n{traceback.format_exc()}" if trace else message))
 
     def next_call_id(self) -> str:
@@ -223,7 +282,7 @@ class Core:
     def is_key_valid(self, tool: Tool, since: float) -> bool:
         """Return whether the service still remembers a key sent at `since`; if not, ABSENT proves nothing."""
         lifetime = tool.key_lifetime_s
-        return lifetime is None or self.config.clock() - since < lifetime
+        return lifetime is None or self.key_ages.of(since) < lifetime
 
 
 def _may_quote(value: object) -> bool:

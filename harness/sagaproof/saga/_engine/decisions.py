@@ -27,27 +27,34 @@ from sagaproof.saga._tools.schema import BadArguments
 from sagaproof.saga.decision import Decision, DecisionRefused
 from sagaproof.saga.tool import EffectClass
 
-__all__ = ["apply_pending_decision", "record_decision", "run_ending"]
+__all__ = ["apply_pending_decision", "check_decision", "record_decision", "run_ending"]
 
 
-def record_decision(core: Core, decision: Decision, by: str, name: str | None, case: int | None) -> None:
+async def record_decision(
+    core: Core, decision: Decision, by: str, name: str | None, case: int | None
+) -> None:
     """Journal a decision unless it is a repeat. Raise `DecisionRefused`, writing nothing, if invalid."""
-    with core.lock:
-        known = next((d for d in core.state.decisions if d.id == name), None) if name else None
-        if known is not None:
-            if not decision.says(known):
-                raise DecisionRefused("double", f"the id {name!r} is that of another answer: {known.line}")
-            return
-        about = (
-            _validate_approval_decision(core, decision)
-            if decision.is_answer
-            else _validate_case_decision(core, decision, case)
-        )
+    async with core.mutex:
+        about = check_decision(core, decision, name, case)
         if about is not None:
             number = len(core.state.decisions) + 1
             body = {"id": name or f"decision-{number}", "number": number, "choice": decision.choice, "by": by}
             body |= {"why": decision.why, "at": core.config.clock(), "anyway": decision.anyway}
-            core.write("decision", {**body, "steps": dict(decision.steps), **about})
+            await core.write("decision", {**body, "steps": dict(decision.steps), **about})
+
+
+def check_decision(
+    core: Core, decision: Decision, name: str | None, case: int | None
+) -> dict[str, Any] | None:
+    """Return the record fields that say what is decided; None for a repeat. May raise `DecisionRefused`."""
+    known = next((d for d in core.state.decisions if d.id == name), None) if name else None
+    if known is not None:
+        if not decision.says(known):
+            raise DecisionRefused("double", f"the id {name!r} is that of another answer: {known.line}")
+        return None
+    if decision.is_answer:
+        return _validate_approval_decision(core, decision)
+    return _validate_case_decision(core, decision, case)
 
 
 def _validate_case_decision(core: Core, decision: Decision, case: int | None) -> dict[str, Any] | None:
@@ -154,8 +161,8 @@ async def complete_forward(core: Core) -> None:
     if found := completion_problems(state):
         return await escalate(core, "; ".join(found))
     if state.handled:
-        return close_saga(core, "escalated", "done, in part by hand")
-    return close_saga(core, "completed")
+        return await close_saga(core, "escalated", "done, in part by hand")
+    return await close_saga(core, "completed")
 
 
 async def _complete_step(core: Core, step: StepState, number: int) -> None:
@@ -189,7 +196,7 @@ async def _reissue(core: Core, name: str, args: dict[str, Any], call_id: str, nu
     if unread is not None:
         return
     more = {"again": call_id, "decision": number}
-    admitted = write_intent(core, AdmittedCall(tool, kwargs), args, new_id, before=before, more=more)
+    admitted = await write_intent(core, AdmittedCall(tool, kwargs), args, new_id, before=before, more=more)
     if isinstance(admitted, AdmittedCall):
         await execute(core, admitted)
 
@@ -198,7 +205,7 @@ async def run_ending(core: Core, work: Callable[[], Awaitable[object]]) -> None:
     """Run `work` as the owner of the ending, apply decisions made meanwhile, and release the ending."""
     try:
         await work()
-        while not _release_ending(core):
+        while not await _release_ending(core):
             await _apply_decision(core)
     except BaseException:
         core.is_ending = False
@@ -209,15 +216,15 @@ async def run_ending(core: Core, work: Callable[[], Awaitable[object]]) -> None:
 
 async def apply_pending_decision(core: Core) -> None:
     """Apply the pending decision, unless another caller owns the ending and will apply it."""
-    with core.lock:
+    async with core.mutex:
         if core.state.decision is None or core.is_ending:
             return
         core.is_ending = True
     await run_ending(core, core.in_flight.drain)
 
 
-def _release_ending(core: Core) -> bool:
-    with core.lock:
+async def _release_ending(core: Core) -> bool:
+    async with core.mutex:
         if core.state.decision is not None:
             return False
         core.is_ending = False
@@ -234,4 +241,4 @@ async def _apply_decision(core: Core) -> None:
     elif decision.steps and has_outstanding_work(core):
         await escalate(core)
     else:
-        close_saga(core, "escalated", "accepted" if decision.choice == "accept" else "handled")
+        await close_saga(core, "escalated", "accepted" if decision.choice == "accept" else "handled")

@@ -137,7 +137,7 @@ async def _give_up(core: Core, cause: BaseException | str | None) -> None:
     if not state.is_unwinding and state.case is None:
         core.original_error = cause if isinstance(cause, BaseException) else None
         text = describe_error(cause) if isinstance(cause, BaseException) else cause or last_error(core)
-        core.write("unwinding", {"cause": text or "the agent gave up"})
+        await core.write("unwinding", {"cause": text or "the agent gave up"})
     await core.in_flight.drain()
     await _continue_ending(core)
 
@@ -161,7 +161,7 @@ async def _finish(core: Core) -> None:
     found = completion_problems(core.state)
     if found:
         return await escalate(core, "; ".join(found))
-    return close_saga(core, "completed")
+    return await close_saga(core, "completed")
 
 
 def last_error(core: Core) -> str | None:
@@ -191,7 +191,7 @@ async def _acquire_ending(core: Core) -> bool:
             "End it where the call returns"
         )
     while True:
-        with core.lock:
+        async with core.mutex:
             if core.state.status is not None:
                 return False
             if not core.is_ending:

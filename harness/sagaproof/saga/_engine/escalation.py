@@ -10,6 +10,7 @@ from sagaproof.saga._cases.case import Case, build_case
 from sagaproof.saga._engine.attempts import Attempts
 from sagaproof.saga._engine.core import Config, Core, describe_error
 from sagaproof.saga._engine.summary import case_of
+from sagaproof.saga._engine.telemetry import Attempt
 from sagaproof.saga._journal.keys import desk_key_field, join_key
 from sagaproof.saga._journal.state import SagaState
 from sagaproof.saga._tools.classify import Verdict, classify
@@ -30,12 +31,13 @@ async def escalate(core: Core, cause: str | None = None) -> None:
 
     A decision that could not be carried out opens a new case.
     """
-    if core.state.case is None or core.state.decision is not None:
-        cause = cause or core.state.cause
-        key = desk_key_field(core.state.id, _case_name(core.state.case_number + 1))
-        core.write("case", {"package": case_of(core, cause).to_json(), "cause": cause, **key})
-    if core.state.status is None:
-        core.write("ended", {"status": "escalated"})
+    async with core.mutex:
+        if core.state.case is None or core.state.decision is not None:
+            cause = cause or core.state.cause
+            key = desk_key_field(core.state.id, _case_name(core.state.case_number + 1))
+            await core.write("case", {"package": case_of(core, cause).to_json(), "cause": cause, **key})
+        if core.state.status is None:
+            await core.write("ended", {"status": "escalated"})
     await send_case(core)
 
 
@@ -49,13 +51,13 @@ async def send_case(core: Core) -> bool:
         receipt = await send_to_desk(core, state.case, key, f"the case of saga {state.id!r}")
         if receipt is None:
             return False
-        with core.lock:
+        async with core.mutex:
             if number == state.case_number:
-                core.write("case-sent", receipt)
-    with core.lock:
+                await core.write("case-sent", receipt)
+    async with core.mutex:
         # A person may have answered while the case was sent.
         if not state.is_closed and state.decision is None:
-            core.write("closed", {})
+            await core.write("closed", {})
     return True
 
 
@@ -87,11 +89,14 @@ def classify_desk_error(error: Exception) -> Verdict:
     return Verdict.TRANSIENT if isinstance(error, NotApplied) else classify(error)
 
 
-def close_saga(core: Core, status: str, settled: str = "") -> None:
+async def close_saga(core: Core, status: str, settled: str = "") -> None:
     """End and close a saga that has no open case. `settled` says how a person's decision settled it."""
     ended = {"status": status}
-    core.write("ended", ended if core.state.decision is None else {**ended, "settled": settled or status})
-    core.write("closed", {})
+    async with core.mutex:
+        await core.write(
+            "ended", ended if core.state.decision is None else {**ended, "settled": settled or status}
+        )
+        await core.write("closed", {})
 
 
 async def report_parked(config: Config, state: SagaState, reason: str, key: str) -> bool:
@@ -121,7 +126,7 @@ async def _send_unjournalled(core: Core, case: Case, key: str) -> bool:
     config = core.config
     attempt = partial(config.port.call, config.desk.open, case, key)
     attempts = Attempts(attempt, config.desk_retry, classify_desk_error, config.clock)
-    await attempts.run(config.port)
+    await attempts.run(config.port, Attempt(core.state.id, "desk"))
     if attempts.error is not None:
         core.log_error(f"the case {key} could not be sent: {describe_error(attempts.error)}")
     return attempts.error is None

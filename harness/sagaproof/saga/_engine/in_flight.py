@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterator
+from collections.abc import AsyncIterator, Iterator, Sequence
+from contextlib import asynccontextmanager
 
 from sagaproof.saga._engine.ports import Latch, Port
 
@@ -71,3 +72,19 @@ class InFlightCalls:
                     return
                 latch = self._changed.subscribe()
             await latch.wait()
+
+    @asynccontextmanager
+    async def reserved(self, call_ids: Sequence[str]) -> AsyncIterator[None]:
+        """Wait until none of these calls is in flight, and mark them all for the duration of the block."""
+        while True:
+            with self._lock:
+                if self._ids.isdisjoint(call_ids):
+                    self._ids.update(call_ids)
+                    break
+                latch = self._changed.subscribe()
+            await latch.wait()
+        try:
+            yield
+        finally:
+            for call_id in call_ids:
+                self.remove(call_id)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import threading
 from asyncio import CancelledError
 from collections.abc import Callable
 from typing import Final
@@ -22,18 +21,15 @@ class LeaseHolder:
     """This runner's claim on one saga. With a journal that has no leases, `current` is always None.
 
     It must not refer to its `Core`: a lease ends when its last reference goes, and a reference cycle would
-    delay that until the next garbage collection.
+    delay that until the next garbage collection. Hold the saga's mutex for the methods that use the journal.
     """
 
-    __slots__ = ("_error", "_journal", "_lock", "_seconds", "_state", "current")
+    __slots__ = ("_error", "_journal", "_seconds", "_state", "current")
 
-    def __init__(
-        self, journal: LeasedJournal | None, seconds: float, state: SagaState, lock: threading.RLock
-    ) -> None:
+    def __init__(self, journal: LeasedJournal | None, seconds: float, state: SagaState) -> None:
         self._journal = journal
         self._seconds = seconds
         self._state = state
-        self._lock = lock
         self._error: JournalError | None = None  # the error with which `confirm` stopped this runner
         self.current: Lease | None = None
 
@@ -57,16 +53,15 @@ class LeaseHolder:
         """Check that no other runner has taken over. Call it before sending anything."""
         if self._journal is None:
             return
-        with self._lock:
-            try:
-                if self.current is None:
-                    self._claim(self._journal)
-                else:
-                    self._journal.confirm(self.current)
-            except JournalError as error:
-                self._error = error
-                self.abandon_after(error)
-                raise
+        try:
+            if self.current is None:
+                self._claim(self._journal)
+            else:
+                self._journal.confirm(self.current)
+        except JournalError as error:
+            self._error = error
+            self.abandon_after(error)
+            raise
 
     def release(self) -> None:
         """Release the lease, if there is one. A later write claims the saga again."""

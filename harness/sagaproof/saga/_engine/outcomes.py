@@ -41,14 +41,16 @@ async def resolve(
         if found is ABSENT and fence and not step.partial and core.is_key_valid(tool, step.at):
             found = await _fence(core, tool, step)
         if isinstance(found, Found) and step.is_paused and not core.state.is_unwinding:
-            return record_partial(core, step, found.answer, "it wrote, then paused, and was not resumed")
+            return await record_partial(
+                core, step, found.answer, "it wrote, then paused, and was not resumed"
+            )
         if isinstance(found, Found):
             return await record_applied(core, step, found.answer, looked=True)
         if found is None:
             why = f"{error or step.error or 'its answer was lost'}; fenced off, so it never arrives"
-            return record_outcome(core, step, Outcome.FAILED, error=why, untold=untold)
+            return await record_outcome(core, step, Outcome.FAILED, error=why, untold=untold)
     if error is not None:
-        record_outcome(core, step, Outcome.UNKNOWN, error=error)
+        await record_outcome(core, step, Outcome.UNKNOWN, error=error)
     return None
 
 
@@ -96,9 +98,9 @@ async def call_hook(core: Core, tool: Tool, hook: Hook, step: StepState) -> Atte
     attempt = bound(core.send, hook, core.step_view(step))
     # During compensation, hooks get as many attempts as the undo.
     retry = tool.undo_retry if core.state.is_unwinding else tool.retry
-    return await core.run(
-        Attempts(attempt, retry, core.classifier(tool), core.config.clock), "hook", step.call_id
-    )
+    attempts = Attempts(attempt, retry, core.classifier(tool), core.config.clock)
+    operation = next(name for name in ("lookup", "fence", "still_stands") if getattr(tool, name) is hook)
+    return await core.run(attempts, operation, step.tool, step.call_id, limit=("hook", step.call_id))
 
 
 async def record_applied(core: Core, step: StepState, answer: Any, *, looked: bool = False) -> None:
@@ -106,41 +108,43 @@ async def record_applied(core: Core, step: StepState, answer: Any, *, looked: bo
     tool = core.tool(step)
     value, ref, error = serialize_answer(answer, None if tool is None else tool.ref)
     if tool is None or tool.ref is None:
-        return record_outcome(core, step, Outcome.OK, answer=value, error=error)
+        return await record_outcome(core, step, Outcome.OK, answer=value, error=error)
     if ref is None and not looked and tool.lookup is not None:
         seen = await call_hook(core, tool, tool.lookup, step)
         if seen.error is None and isinstance(seen.answer, Found):
             ref = serialize_answer(seen.answer.answer, tool.ref).ref
     if ref is not None or tool.undo_by_key or not tool.cls.is_undone:
-        return record_outcome(core, step, Outcome.OK, answer=value, ref=ref, error=error)
+        return await record_outcome(core, step, Outcome.OK, answer=value, ref=ref, error=error)
     missing = f"the answer has no {tool.ref!r}, by which it would be undone"
-    return record_outcome(
+    return await record_outcome(
         core, step, Outcome.UNKNOWN, answer=value, error=f"{missing}; {error}" if error else missing
     )
 
 
-def record_partial(core: Core, step: StepState, answer: object, error: str) -> None:
+async def record_partial(core: Core, step: StepState, answer: object, error: str) -> None:
     """Journal a partial effect. The agent sees it as unknown; compensation treats it as applied."""
     tool = core.tool(step)
     value, ref, _ = serialize_answer(answer, None if tool is None else tool.ref)
-    record_outcome(core, step, Outcome.UNKNOWN, answer=value, ref=ref, error=error, partial=True)
+    await record_outcome(core, step, Outcome.UNKNOWN, answer=value, ref=ref, error=error, partial=True)
 
 
-def record_open(core: Core, step: StepState, error: str | None, *, paused: bool = False) -> None:
+async def record_open(core: Core, step: StepState, error: str | None, *, paused: bool = False) -> None:
     """Journal that a tool has not returned. Unless its call is resumed, it is settled like an unknown one."""
     body = {"call_id": step.call_id, "outcome": Outcome.UNKNOWN.value, "answer": None, "ref": None}
-    core.write("outcome", body | {"error": error, "open": True, "paused": paused})
+    await core.write("outcome", body | {"error": error, "open": True, "paused": paused})
 
 
 async def record_rejection(core: Core, tool: Tool, step: StepState, error: str) -> None:
     """Journal that a tool has declined its work, unless its lookup shows that it wrote before it did so."""
     found = await _lookup(core, tool, step)
     if isinstance(found, Found):
-        return record_partial(core, step, found.answer, error)
-    return record_outcome(core, step, Outcome.FAILED if found is ABSENT else Outcome.UNKNOWN, error=error)
+        return await record_partial(core, step, found.answer, error)
+    return await record_outcome(
+        core, step, Outcome.FAILED if found is ABSENT else Outcome.UNKNOWN, error=error
+    )
 
 
-def record_outcome(
+async def record_outcome(
     core: Core,
     step: StepState,
     outcome: Outcome,
@@ -161,7 +165,7 @@ def record_outcome(
     }
     body |= {name: True for name, is_so in (("partial", partial), ("untold", untold)) if is_so}
     try:
-        _write_outcome(core, body)
+        await _write_outcome(core, body)
     except JournalError:
         if outcome is not Outcome.OK:
             # Not journalled, but kept in memory so that a case can quote it.
@@ -171,9 +175,9 @@ def record_outcome(
         core.unreported.add(step.call_id)  # until the result is reported
 
 
-def _write_outcome(core: Core, body: dict[str, Any]) -> None:
+async def _write_outcome(core: Core, body: dict[str, Any]) -> None:
     try:
-        core.write("outcome", body)
+        await core.write("outcome", body)
     except NotJson as error:
         kept = f"its answer cannot be kept: {error}"
-        core.write("outcome", {**body, "answer": None, "error": body["error"] or kept})
+        await core.write("outcome", {**body, "answer": None, "error": body["error"] or kept})

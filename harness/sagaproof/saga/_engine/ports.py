@@ -9,15 +9,19 @@ from __future__ import annotations
 import asyncio
 import contextvars
 import inspect
+import random
 import threading
 import time
 from collections.abc import Callable, Coroutine, Iterable, Sequence
+from contextlib import AbstractContextManager
 from contextvars import ContextVar
 from typing import Any, Final, Protocol, TypeVar
 
+from sagaproof.saga._engine.access import MAY_BLOCK, checkpoint
+from sagaproof.saga._engine.telemetry import Attempt, observed
 from sagaproof.saga.errors import SagaMisuse
 
-__all__ = ["Latch", "LoopPort", "Port", "SyncPort", "is_async", "run_sync", "shielded"]
+__all__ = ["Latch", "LoopPort", "Port", "SyncPort", "is_async", "run_blocking", "run_sync", "shielded"]
 
 
 T = TypeVar("T")
@@ -48,6 +52,16 @@ class Port(Protocol):
     def latch(self) -> Latch:
         """Return a new, closed latch."""
 
+    def random(self) -> float:
+        """Return a number in [0, 1), for jitter."""
+
+    def observe(self, attempt: Attempt) -> AbstractContextManager[None]:
+        """Return a context that reports the attempt made inside it."""
+
+    @property
+    def is_replaying(self) -> bool:
+        """Whether the engine is repeating work that it has logged before."""
+
 
 def run_sync(work: Coroutine[Any, Any, T]) -> T:
     """Run an engine coroutine to completion. With a `SyncPort` it never suspends."""
@@ -60,6 +74,15 @@ def run_sync(work: Coroutine[Any, Any, T]) -> T:
     raise SagaMisuse("something was awaited in a sync saga. Use AsyncRuntime for async tools and hooks")
 
 
+def run_blocking(work: Coroutine[Any, Any, T]) -> T:
+    """Run a coroutine of an async runtime that waits for nothing but the journal, in this thread."""
+    token = MAY_BLOCK.set(True)
+    try:
+        return run_sync(work)
+    finally:
+        MAY_BLOCK.reset(token)
+
+
 def is_async(function: Callable[..., Any]) -> bool:
     """Return whether a function or callable object is a coroutine function."""
     return inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(
@@ -67,7 +90,21 @@ def is_async(function: Callable[..., Any]) -> bool:
     )
 
 
-class SyncPort:
+class _ProcessPort:
+    """What the ports of an ordinary process have in common."""
+
+    is_replaying = False
+
+    def random(self) -> float:
+        """Draw from the global generator."""
+        return random.random()  # noqa: S311 - jitter
+
+    def observe(self, attempt: Attempt) -> AbstractContextManager[None]:
+        """Log and trace the attempt."""
+        return observed(attempt)
+
+
+class SyncPort(_ProcessPort):
     """Blocks the calling thread, and uses one thread for each concurrent call."""
 
     async def call(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
@@ -143,11 +180,12 @@ class _CancelledWithin(Exception):
     """Something that a user's function awaited was cancelled, but the saga itself was not."""
 
 
-class LoopPort:
+class LoopPort(_ProcessPort):
     """Awaits async functions, and runs sync ones in a thread so that they do not block the loop."""
 
     async def call(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Call a function, and await its result if it is awaitable."""
+        await checkpoint()
         try:
             if is_async(function):
                 return await function(*args, **kwargs)

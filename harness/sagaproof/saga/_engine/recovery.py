@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import gc
 import logging
+from asyncio import CancelledError
 from collections.abc import MutableMapping
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Final, Protocol, runtime_checkable
@@ -16,7 +17,7 @@ from sagaproof.saga._engine.decisions import apply_pending_decision
 from sagaproof.saga._engine.ending import resume_ending
 from sagaproof.saga._engine.escalation import report_parked, send_case
 from sagaproof.saga._engine.outcomes import resolve
-from sagaproof.saga._journal.leases import Lease, LeasedJournal
+from sagaproof.saga._journal.leases import Lease, LeasedJournal, is_saga_held_here
 from sagaproof.saga._journal.state import Decided, SagaState
 from sagaproof.saga.decision import Decision, DecisionRefused
 from sagaproof.saga.journal import Journal, JournalError, Leased, Parked, UnreadableJournal
@@ -37,7 +38,7 @@ async def recover_saga(core: Core) -> None:
         if state.case is not None:
             await send_case(core)
         elif not state.is_closed:
-            core.write("closed", {})
+            await core.write("closed", {})
     elif state.case is not None or state.is_unwinding:
         await resume_ending(core)
     else:
@@ -87,9 +88,12 @@ class Recovery:
         Raises `Leased`, `Parked` or the error of the recovery. An error in the last allowed attempt parks the
         saga.
         """
-        lease = self._claim(saga, None if live is None else live.lease.current, parked=parked)
+        lease = None
         try:
-            core = await self._read(lease, live)
+            # The claim replaces the lease of `live`, which must not write until it has the new one.
+            async with nullcontext() if live is None else live.mutex:
+                lease = await self._claim(saga, None if live is None else live.lease.current, parked=parked)
+                core = await self._read(lease, live)
             core.is_recovering = True
             held[saga] = core
             try:
@@ -97,12 +101,13 @@ class Recovery:
             finally:
                 core.is_recovering = False
         except BaseException:
-            lease.abandon()  # the traceback may keep the lease referenced, but nobody drives the saga
+            if lease is not None:
+                lease.abandon()  # the traceback may keep the lease referenced, but nobody drives the saga
             raise
         return core
 
     async def _read(self, lease: Lease, live: Core | None) -> Core:
-        state, broken = read_partial_state(self.config.journal, lease.saga)
+        state, broken = await self.config.access.run(read_partial_state, self.config.journal, lease.saga)
         if broken is not None:
             raise await self._park(lease, state, str(broken))
         if lease.attempts > self.config.attempts_max:
@@ -112,33 +117,33 @@ class Recovery:
         core.lease.adopt(lease)
         return core
 
-    def flush(self) -> None:
+    async def flush(self) -> None:
         """Record the success of the last recovery."""
         done, self.succeeded = self.succeeded, []
         try:
-            self.leases.settle(done)
+            await self.config.access.run(self.leases.settle, done)
         except JournalError as error:  # the recovery itself succeeded and can be repeated
             _LOG.warning("that a saga was taken up well was not noted: %s", error)
 
-    def _claim(self, saga: str, own: Lease | None, *, parked: bool) -> Lease:
+    async def _claim(self, saga: str, own: Lease | None, *, parked: bool) -> Lease:
         ask = partial(self.leases.claim, saga, self.config.lease_s, attempt=True, parked=parked, own=own)
         try:
-            lease = ask(settled=self.succeeded)
+            lease = await self.config.access.run(ask, settled=self.succeeded)
         except Leased:
-            if self.has_collected:
+            if self.has_collected or not is_saga_held_here(saga):
                 raise
             self.has_collected = True
             gc.collect()  # the holder may be unreachable but not yet collected
-            lease = ask(settled=self.succeeded)
+            lease = await self.config.access.run(ask, settled=self.succeeded)
         self.succeeded = []
         return lease
 
     async def _recover(self, core: Core, lease: Lease) -> None:
         try:
             await recover_saga(core)
-        except JournalError:
+        except (JournalError, CancelledError):
             with suppress(JournalError):
-                self.leases.settle([lease])  # a journal failure does not count against the saga
+                await self.config.access.run(self.leases.settle, [lease])  # not the fault of the saga
             raise
         except Exception as error:
             if lease.attempts < self.config.attempts_max:
@@ -146,15 +151,16 @@ class Recovery:
             why = f"recovery failed {lease.attempts} times: {core.redactor.text(describe_error(error))}"
             raise await self._park(lease, core.state, why) from error
         if core.lease.current is not None and core.state.is_closed:
-            core.lease.release()
+            async with core.mutex:
+                await self.config.access.run(core.lease.release)
         elif core.lease.current is not None:
             self.succeeded.append(core.lease.current)
 
     async def _park(self, lease: Lease, state: SagaState, reason: str) -> Parked:
-        parked = self.leases.park(lease, reason)
+        parked = await self.config.access.run(self.leases.park, lease, reason)
         _LOG.error("the saga %r is parked: %s", lease.saga, reason)
         if await report_parked(self.config, state, reason, parked.key):
-            self.leases.told(parked)
+            await self.config.access.run(self.leases.told, parked)
         return Parked(lease.saga, reason)
 
 

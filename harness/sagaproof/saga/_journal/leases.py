@@ -26,6 +26,7 @@ __all__ = [
     "ThisMachine",
     "boot_id",
     "is_held_here",
+    "is_saga_held_here",
     "new_holder",
 ]
 
@@ -177,6 +178,12 @@ def new_holder(process: str) -> str:
 def is_held_here(holder: str) -> bool:
     """Return whether the lease of this holder is still referenced in this process."""
     return holder in _HELD
+
+
+def is_saga_held_here(saga: str) -> bool:
+    """Return whether any lease of a saga with this id is still referenced in this process."""
+    leases = (reference() for reference in _HELD.valuerefs())
+    return any(lease is not None and lease.saga == saga for lease in leases)
 
 
 class Machine(Protocol):

@@ -50,7 +50,8 @@ class Retention(WriteOffTable):
         Raises:
             SagaMisuse: If `older_than` is not a positive `timedelta`.
         """
-        if not isinstance(older_than, timedelta) or older_than <= timedelta(0):
+        given: object = older_than
+        if not isinstance(given, timedelta) or older_than <= timedelta(0):
             raise SagaMisuse(
                 f"older_than={older_than!r} is not a positive timedelta. Pass one, such as timedelta(days=90)"
             )

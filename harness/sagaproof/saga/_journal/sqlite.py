@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import math
 import os
 import re
 import sqlite3
 import threading
 import zlib
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from json import JSONDecoder
 from types import TracebackType
 from typing import Final, Self, cast
@@ -42,6 +43,7 @@ _RELEASE: Final = "DELETE FROM lease WHERE saga = ?"
 _CLAIMED: Final = "SELECT saga, settled IS NOT NULL FROM lease ORDER BY saga"
 _NUMBER: Final = "SELECT number FROM lease WHERE saga = ?"
 _READ: Final = "SELECT number, kind, body, checksum FROM record WHERE saga = ? ORDER BY number"
+_NEWEST: Final = "SELECT saga, number, kind, body, checksum FROM record ORDER BY id DESC LIMIT 32"
 
 _GONE: Final = re.compile("no such (table|column)|has no column")
 
@@ -69,6 +71,7 @@ class SqliteJournal(Retention):
     _file: OpenedFile | None = None  # None for in-memory and read-only journals
     _guard: WalGuard | None = None
     _host: HostLock | None = None
+    _latest_time = -math.inf  # among the newest records when the file was opened; see `KeyAges`
 
     def __init__(self, path: str | os.PathLike[str], *, machine: Machine | None = None) -> None:
         self.path = os.fspath(path)
@@ -84,9 +87,24 @@ class SqliteJournal(Retention):
             self._connection = open_file(self.path)
             self._file = OpenedFile(self.path)
             self._guard = open_wal_guard(self._connection, self.path)
+            self._latest_time = self._read_latest_time()
         except BaseException:
             self._host.release()
             raise
+
+    def _read_latest_time(self) -> float:
+        latest = -math.inf
+        with suppress(*_FAILURES):  # damage is reported to whoever needs the record
+            for saga, number, kind, body, checksum in self._connection.execute(_NEWEST).fetchall():
+                at = _decode(body).get("at") if checksum == _checksum(saga, number, kind, body) else None
+                if isinstance(at, int | float):
+                    latest = max(latest, at)
+        return latest
+
+    @property
+    def blocking(self) -> bool:
+        """Whether its methods may wait for a disk or another process; see `Journal`."""
+        return not self._in_memory
 
     def begin(self, saga: str, record: Record, seconds: float) -> Lease:
         """Append the first record of a saga and claim it; see `LeasedJournal.begin`."""
