@@ -38,6 +38,7 @@ def last_version(page, name):
         "guides/concurrency",
         "guides/agents",
         pytest.param("guides/engines", marks=integration),
+        pytest.param("guides/temporal", marks=integration),
         pytest.param("runtime/guide", marks=integration),
         "reference/audit",
         "reference/errors",
@@ -49,6 +50,9 @@ def test_transcripts_and_their_run_counts(page, walk, name):
         # Import it here: a nested pytest run would load a second copy of DBOS.
         pytest.importorskip("dbos", reason="needs dbos")
         pytest.importorskip("sagaproof._drivers.engines.dbos.process")
+    if name == "guides/temporal":
+        pytest.importorskip("sagaproof._drivers.engines.temporal.hosted")
+        pytest.importorskip("temporalio.testing")
     walk.take(page(f"docs/{name}.md"))
     assert walk.transcript
     require_kept(f"docs/{name}", "\n".join(walk.transcript))

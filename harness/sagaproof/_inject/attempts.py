@@ -58,6 +58,11 @@ class AttemptCalls:
         """Whether its fault is one that no amount of waiting ends."""
         return self.fault is not None and self.fault.family == "rejection"
 
+    @property
+    def repetitions(self) -> int:
+        """How often the call that has its fault was made, in this attempt or any other."""
+        return 0 if self._faulted is None else self._faulted.attempts
+
     def note_call(self, call: LogicalCall, fault: Fault | None) -> None:
         """Record the arrival of a call."""
         self.count += 1

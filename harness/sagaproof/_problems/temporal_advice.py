@@ -16,7 +16,7 @@ _REGISTER_FIRST: Final = """
     succeed if there is nothing to undo."""
 
 _CANCELLATION: Final = """
-    Cancelling a workflow raises ActivityError at the activity that it awaits, while that attempt goes on. To
+    Cancelling a workflow raises ActivityError at the activity that it awaits, while that attempt goes on; to
     learn its result, pass cancellation_type=WAIT_CANCELLATION_COMPLETED or await it under asyncio.shield."""
 
 _NON_RETRYABLE: Final = """

@@ -10,7 +10,7 @@ from functools import partial
 from typing import Any
 
 from sagaproof._drivers.frameworks.driver import ModelDriver
-from sagaproof._drivers.protocol import Driver, MessageLost
+from sagaproof._drivers.protocol import Driver, MessageLost, engine_of
 from sagaproof._drivers.reported_outcome import error_links, read_ending
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.claim import LOST_MESSAGE, Claim, Ending
@@ -106,7 +106,10 @@ async def _ending(driver: Driver, world: WorldHandle, steps: Awaitable[Any], cla
         return Ending("returned", Claim.COMPLETED, where=LOST_MESSAGE)
     except BaseException as error:  # noqa: BLE001  # any exception is a way for a saga to end
         # After the saga has returned, only an assertion in the test's claim= can raise.
-        return ending_of_error(error, is_assertion=has_returned or _is_assertion_of(driver, error))
+        ending = ending_of_error(error, is_assertion=has_returned or _is_assertion_of(driver, error))
+        if engine_of(driver) and ending.how == "raised":
+            return ending._replace(where="")  # the failure of a workflow arrives without its traceback
+        return ending
 
 
 def ending_of_error(error: BaseException, *, is_assertion: bool = False) -> Ending:

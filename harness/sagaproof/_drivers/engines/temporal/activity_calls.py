@@ -5,8 +5,10 @@ from __future__ import annotations
 
 import asyncio
 import contextvars
+import inspect
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
+from itertools import takewhile
 from typing import Any, Final
 
 from temporalio import activity, worker, workflow
@@ -21,7 +23,7 @@ from sagaproof._intercept.failures import Client
 from sagaproof._intercept.failures.failed_call import FailedCall
 from sagaproof._intercept.function_calls import FunctionCall
 from sagaproof._intercept.interceptors import Handler, handler_for
-from sagaproof._sandbox.call_sites import caller_site
+from sagaproof._sandbox.call_sites import caller_site, frames_of, is_of_user, site_of_task, tasks_of_user
 from sagaproof._sandbox.interrupts import ProcessDied, SagaStopped
 from sagaproof._wire.declarations import ACTIVITIES, ACTIVITY_KEY
 from sagaproof._wire.messages import Effect, Failure, Request, Response, Target
@@ -64,7 +66,13 @@ class ActivityCalls(worker.Interceptor):
         return _WorkflowInbound
 
     def _note_site(self, name: str) -> None:
-        self._sites[workflow.info().run_id, name] = caller_site()
+        stack = frames_of(inspect.currentframe())
+        in_task = takewhile(lambda frame: frame.f_globals.get("__name__") != "asyncio.events", stack)
+        if any(map(is_of_user, in_task)):
+            site = caller_site()
+        else:  # `gather` and `shield` start a task of their own, which the workflow's code awaits
+            site = max(map(site_of_task, tasks_of_user(asyncio.get_running_loop())), default="")
+        self._sites[workflow.info().run_id, name] = site
 
     async def _run_attempt(
         self, given: worker.ExecuteActivityInput, run: Callable[[], Awaitable[Any]]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import Executor, Future, ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
@@ -41,6 +42,14 @@ def activity_name(function: Callable[..., Any]) -> str | None:
     """Return the name of an activity, or None for a dynamic one."""
     name: str | None = require(require(activity, "_Definition"), "must_from_callable")(function).name
     return name
+
+
+def real_workers() -> list[Worker]:
+    """Return the workers that poll a real server, as from a session-scoped fixture."""
+    # They were created before anything could be patched, and the SDK keeps no list of them.
+    workers = [one for one in gc.get_objects() if issubclass(type(one), Worker)]
+    real = [one for one in workers if isinstance(vars(one).get("_bridge_worker"), bridge_worker.Worker)]
+    return sorted((one for one in real if one.is_running), key=lambda one: one.task_queue)
 
 
 @contextmanager

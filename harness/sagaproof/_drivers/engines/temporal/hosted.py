@@ -10,13 +10,14 @@ from __future__ import annotations
 import asyncio
 import inspect
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
+from contextlib import AsyncExitStack, suppress
 from copy import deepcopy
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
 from temporalio.client import Client, WorkflowFailureError
 from temporalio.service import RPCError
+from temporalio.worker import Worker
 
 from sagaproof._drivers.engines.temporal import compat
 from sagaproof._drivers.engines.temporal.activity_calls import ActivityCalls
@@ -101,10 +102,12 @@ class HostedWorkflow(HostedSaga):
         self.driver.engine = "temporal"
         self._usual_messages: list[_Message] = []
         self._usually_stops_worker = False
+        self._shared_workers: list[Worker] = []
         self._intercepted_activities: set[str] = set()
 
-    def prepare(self, adopt_thread: Callable[[], None]) -> None:
-        """The test is not run as it is, since its timers and retries would take real time."""
+    def prepare(self, _adopt_thread: Callable[[], None]) -> None:
+        """Find the workers that outlive the test. A plain run is omitted: its timers would take real time."""
+        self._shared_workers = compat.real_workers()
 
     # The test
 
@@ -138,7 +141,7 @@ class HostedWorkflow(HostedSaga):
         """Await the test body, and keep its fixtures and its event loop until the run is over."""
         __tracebackhide__ = True
         test = self._test
-        test.body = asyncio.ensure_future(body)
+        test.body = asyncio.ensure_future(self._with_shared_workers(body))
         try:
             await asyncio.wait([test.body])
         except asyncio.CancelledError:  # the watchdog or Ctrl-C has interrupted the loop
@@ -151,6 +154,14 @@ class HostedWorkflow(HostedSaga):
             await test.runner
             self._error = own_error or self._error  # it explains why the workflow did not finish
         test.body.result()
+
+    async def _with_shared_workers(self, body: Awaitable[Any]) -> None:
+        """Await the test body while a copy of each shared worker polls the stand-in."""
+        __tracebackhide__ = True
+        async with AsyncExitStack() as stack:
+            for worker in self._shared_workers:
+                await stack.enter_async_context(Worker(**worker.config()))
+            await body
 
     def _configure_worker(self, client: Client, options: dict[str, Any]) -> None:
         test = self._test

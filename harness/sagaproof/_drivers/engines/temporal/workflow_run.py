@@ -30,6 +30,8 @@ class WorkflowRun:
         self._server = server
         self._id = workflow_id
         self._gate = gate
+        earlier = server.find(workflow_id)
+        self._closed_before = None if earlier is None or earlier.is_open else earlier
         self._has_crashed = False
         loop = asyncio.get_running_loop()
         # Both happen during a call, which may be in a thread.
@@ -38,8 +40,9 @@ class WorkflowRun:
 
     @property
     def latest(self) -> Workflow | None:
-        """The latest run of the workflow."""
-        return self._server.find(self._id)
+        """The latest run of the workflow, once it has started."""
+        run = self._server.find(self._id)
+        return None if run is self._closed_before else run
 
     @property
     def has_closed(self) -> bool:
@@ -86,13 +89,9 @@ class WorkflowRun:
     async def _wait_for_progress(self) -> bool:
         """Wait for a new event in any history. A query wakes the workflow too, but changes nothing."""
         server = self._server
-
-        def events() -> int:
-            return sum(run.tasks.history_length for run in server.workflows.values())
-
-        before = events()
+        before = server.event_count
         return await self._wait(
-            lambda: self.has_closed or bool(server.timers) or events() > before, _IDLE_MAX_S
+            lambda: self.has_closed or bool(server.timers) or server.event_count > before, _IDLE_MAX_S
         )
 
     def _require_escalation(self) -> None:
@@ -101,7 +100,7 @@ class WorkflowRun:
         for queue in server.unpolled_queues():
             raise UsageError(
                 f"the workflow has a task on the queue {queue!r}, which no worker of the test polls",
-                advice="Start that worker in the test or in a function-scoped fixture, and await the result "
+                advice="Start that worker in the test or in one of its fixtures, and await the result "
                 "of the workflow before the worker stops.",
             )
         for run in server.workflows.values():

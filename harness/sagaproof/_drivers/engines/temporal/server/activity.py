@@ -31,6 +31,9 @@ CALL_SOURCE: Final = "sagaproof call "
 _FAULTED_MAX: Final = 10
 """After a lasting fault has failed this many attempts, more of them would show nothing new."""
 
+_REPETITIONS_MAX: Final = 45
+"""A workflow may retry in a loop of its own, which is just as durable. Its fault ends at this count."""
+
 _FAILED_MAX: Final = 100
 """An activity without a limit that has failed this often, with no fault to end, is taken to fail forever."""
 
@@ -261,10 +264,12 @@ class Activity:
         failure = Failure(message=message, cause=cause)
         if self._failed_call is not None:
             failure.cause.source = f"{CALL_SOURCE}{self._failed_call}"
+        if self.is_local and cause.HasField("application_failure_info"):
+            return failure.cause  # the SDK wraps only the timeout and the cancellation of a local activity
         info = failure.activity_failure_info
         info.activity_type.name = self.name
         info.activity_id = self._command.activity_id
-        info.retry_state = state
+        info.retry_state = RetryState.RETRY_STATE_CANCEL_REQUESTED if self.is_local else state
         return failure
 
     # The end
@@ -310,6 +315,8 @@ class Activity:
         calls = None if self._attempt is None else self._attempt.calls
         if calls is not None:
             self._failed_call = calls.failed_call
+            if calls.repetitions >= _REPETITIONS_MAX and not calls.is_rejected:
+                calls.end_fault()
         self._attempt = None
         self._timers.cancel(self)
         self._timers.cancel((self, "heartbeat"))

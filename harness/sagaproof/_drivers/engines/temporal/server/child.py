@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from temporalio.api.common.v1 import Memo, SearchAttributes
+from temporalio.api.enums.v1 import RetryState
 from temporalio.api.failure.v1 import Failure
 from temporalio.bridge.proto import child_workflow
 from temporalio.bridge.proto import workflow_activation as jobs
@@ -96,7 +97,8 @@ class Child:
         info.namespace = self._command.namespace
         info.workflow_execution.CopyFrom(run.execution)
         info.workflow_type.name = run.start.workflow_type
-        info.retry_state = run.retry_state
+        is_final = cause.HasField("canceled_failure_info") or cause.HasField("terminated_failure_info")
+        info.retry_state = RetryState.RETRY_STATE_NON_RETRYABLE_FAILURE if is_final else run.retry_state
         return failure
 
     def _resolve(self, **variant: Any) -> None:

@@ -97,6 +97,11 @@ class Server:
         """Whether nothing more happens unless a client or a new worker acts."""
         return not self.timers and not self.is_working
 
+    @property
+    def event_count(self) -> int:
+        """The length of all histories together. It grows whenever a workflow makes progress."""
+        return sum(run.tasks.history_length for run in self.workflows.values())
+
     def unpolled_queues(self) -> list[str]:
         """Return the task queues with tasks that no worker has taken."""
         waiting = [run.task_queue for run in self.workflows.values() if run.tasks.needs_worker]

@@ -21,7 +21,8 @@ from sagaproof._sandbox.active_run import run_of_thread
 from sagaproof.errors import UsageError
 
 _POLL_S: Final = 0.1
-"""The duration of a read that shows nothing new. A test that polls without a pause would stop the clock."""
+_QUICK_POLLS: Final = 20
+"""This many equal reads in a row take `_POLL_S` each. After that, each takes twice as long as the last."""
 
 _IDLE_MAX_S: Final = 5.0
 """Outside a run, the real time for which a request waits on a server that has nothing to do."""
@@ -34,7 +35,7 @@ class Service:
 
     def __init__(self, server: Server) -> None:
         self._server = server
-        self._last_reads: dict[bytes, object] = {}
+        self._last_reads: dict[bytes, tuple[object, int]] = {}
 
     async def call(self, rpc: str, request: Any, response: Any) -> None:
         """Fill in the response to a request. Raises `RPCError` as the real server would."""
@@ -49,10 +50,20 @@ class Service:
         await handle(request, response)
         await self._until(lambda: True)
         if rpc in _READS:
-            key = request.SerializeToString(deterministic=True)
-            is_unchanged = self._last_reads.get(key) == response
-            self._last_reads[key] = response
-            await asyncio.sleep(_POLL_S if is_unchanged else 0)
+            await self._slow_down_polling(request.SerializeToString(deterministic=True), response)
+
+    async def _slow_down_polling(self, request: bytes, response: object) -> None:
+        """Delay a read that shows nothing new. A test that polls without a pause would stop the clock."""
+        server = self._server
+        last_response, repeats = self._last_reads.get(request, (None, 0))
+        repeats = repeats + 1 if last_response == response else 0
+        self._last_reads[request] = (response, repeats)
+        if not repeats:
+            return
+        # The retries of an activity may take hours, which would need too many reads.
+        delay = _POLL_S * 2 ** min(max(0, repeats - _QUICK_POLLS), 16)
+        before = server.event_count
+        await server.until(lambda: server.is_stopped or server.event_count > before, delay)
 
     async def _until(self, is_ready: Callable[[], bool]) -> None:
         """Wait for a state. Raises `UsageError` if the server stops, or can never reach it."""

@@ -95,7 +95,7 @@ class Worker:
 
     async def validate(self) -> Any:
         """Return what the SDK knows of the namespace, which has no limits."""
-        return getattr(proto, "NamespaceInfo", type(None))()
+        return proto.NamespaceInfo() if hasattr(proto, "NamespaceInfo") else None
 
     async def poll_workflow_activation(self) -> WorkflowActivation:
         """Wait for an activation."""
