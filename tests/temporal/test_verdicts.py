@@ -304,3 +304,29 @@ def test_only_an_activity_can_time_out():
 
     assert "activity-timeout" not in {fault for _, fault in explored(test).cells}
     assert "not a call of a Temporal activity" in error_of(test, "bank.pay.1=activity-timeout")
+
+
+def test_strict_asks_for_no_recovery_function():
+    campaign = explored(exploring(Rental, level="strict", families=["crash"]))
+    assert not campaign.findings
+    assert not any("recovery-idempotent" in note for note in campaign.notes)
+
+
+@workflow.defn
+class AsksTwice:
+    @workflow.run
+    async def run(self) -> None:
+        try:
+            await execute("charge", attempts=1)
+        except ActivityError:
+            await execute("charge", attempts=1)
+
+
+def test_only_an_attempt_of_the_same_activity_is_a_blind_retry():
+    options = {
+        "activities": charging(),
+        "systems": [observed(Bank, reads=["pay", "note"])],
+        "level": "strict",
+    }
+    assert problems(explored(exploring(OneCharge, 2, **options), "bank.pay.1=422")) == {"blind-retry"}
+    assert not explored(exploring(AsksTwice, **options), "bank.pay.1=422").findings

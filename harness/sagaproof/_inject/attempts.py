@@ -22,12 +22,16 @@ class AttemptCalls:
     the saga learns only that, whatever responses the attempt itself gets.
 
     Attributes:
+        activity: As in `Called`.
         count: The number of its calls.
         fault: The last fault that was injected into one of them.
         site: The place to report if the activity itself is the call.
     """
 
-    def __init__(self, world: World, process: Process, end_fault: Callable[[LogicalCall], None]) -> None:
+    def __init__(
+        self, activity: str, world: World, process: Process, end_fault: Callable[[LogicalCall], None]
+    ) -> None:
+        self.activity = activity
         self.count = 0
         self.fault: Fault | None = None
         self.site = ""

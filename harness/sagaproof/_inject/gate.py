@@ -225,9 +225,9 @@ class Gate:
         with self._lock:
             self._count_arrival()
 
-    def begin_attempt(self) -> AttemptCalls:
+    def begin_attempt(self, activity: str) -> AttemptCalls:
         """Attribute the calls of the current task to a new attempt of an activity."""
-        attempt = AttemptCalls(self.world, self.actor.process, self._injector.end_lasting)
+        attempt = AttemptCalls(activity, self.world, self.actor.process, self._injector.end_lasting)
         current_attempt.set(attempt)
         self.actor.process.bind_context()
         return attempt
@@ -409,6 +409,7 @@ class Gate:
             self._retriers.identify(logical, delivery, restarts, _FRAMES_TO_CALLER),
             delivery.credentials,
             self.actor.calls.requested.tool_on_stack(),
+            "" if attempt is None else attempt.activity,
         )
         if fault is None and self._adds_fault(point, called):
             fault = self._injector.fault_at(point, operation, logical, clock.elapsed)

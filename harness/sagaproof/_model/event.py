@@ -64,6 +64,7 @@ class Called(NamedTuple):
     keeps their values, since a `key` in a query may also tell two calls apart.
 
     In an agent's turn with several tools, `tool` is the one whose function made the call, if that is known.
+    In a workflow, `activity` names the scheduled activity that made it, whatever the attempt.
     """
 
     at: float
@@ -81,6 +82,7 @@ class Called(NamedTuple):
     retried_by: RetriedBy = ""
     credentials: tuple[str, ...] = ()
     tool: str = ""
+    activity: str = ""
 
 
 class Applied(NamedTuple):

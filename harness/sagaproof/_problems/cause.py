@@ -32,7 +32,6 @@ class Conduct(NamedTuple):
         skipped: Whether the saga completed without the call.
         released_marker: Whether it released a marker while the outcome of the call was unknown.
         order: Who decides that the call comes before the failure.
-        cancelled: Whether the saga was cancelled.
     """
 
     repeat: Repeat | None = None
@@ -44,7 +43,6 @@ class Conduct(NamedTuple):
     skipped: bool = False
     released_marker: bool = False
     order: Order = Order.SAGA
-    cancelled: bool = False
 
 
 class Cause(NamedTuple):

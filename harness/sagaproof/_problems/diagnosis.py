@@ -270,7 +270,6 @@ class _Diagnosis:
             returned=history.ending.is_implied and history.claim is Claim.RAISED,
             crashed=history.restarted,
             order=self._order_at(forward),
-            cancelled=any(FAULTS[injection.fault].family == "cancel" for injection in history.plan),
         )
         unless, has_amount = tuple(map(str, unless)), _has_amount(forward.first.args)
         return Cause(str(mistake), operation.full, call.first.site, step, unless, conduct, has_amount)

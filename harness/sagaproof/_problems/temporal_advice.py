@@ -55,22 +55,21 @@ def temporal_advice(cause: Cause, operation: Operation | None) -> str:
     """Return the fix for a cause, or an empty string if the general one applies."""
     if operation is not None:
         if cause.mistake in {Mistake.UNKNOWN_OUTCOME, Mistake.FORGOTTEN_AFTER_CRASH}:
-            return " ".join(_unknown_outcome(operation, cause.conduct))
+            return " ".join(_unknown_outcome(operation))
         is_repeated_below = cause.conduct.repeat in {Repeat.TRANSPORT, Repeat.NETWORK}
         if cause.mistake in {Mistake.DUPLICATE_WRITE, Mistake.UNRECORDED_CALL} and not is_repeated_below:
             return " ".join(_duplicate_write(operation, cause.conduct))
     return _GENERAL.get(cause.mistake, "")
 
 
-def _unknown_outcome(operation: Operation, conduct: Conduct) -> Iterator[str]:
-    yield "An ActivityError does not prove that the activity had no effect."
+def _unknown_outcome(operation: Operation) -> Iterator[str]:
+    yield """An ActivityError does not prove that the activity had no effect: it is also raised after a
+        timeout, and when the workflow is cancelled during an attempt."""
     if operation.cls is EffectClass.IRREVERSIBLE:
         yield """Compensate after the irreversible {operations} only if the cause of that error is a
-            rejection; after a timeout or exhausted retries, keep the earlier steps."""
+            rejection; otherwise keep the earlier steps."""
     else:
         yield _REGISTER_FIRST
-    if conduct.cancelled:
-        yield _CANCELLATION
     yield "{report}"
 
 

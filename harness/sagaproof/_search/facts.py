@@ -89,6 +89,8 @@ def _is_left_to_delivery(history: History) -> bool:
     """Return whether a crash was followed by a redelivery, or by the loss of the message."""
     if not history.restarted:
         return False
+    if any(call.first.activity for call in history.calls):
+        return True  # the engine delivers its tasks again, and the saga has no recovery of its own
     return history.ending.where == LOST_MESSAGE or any(one.ending is None for one in history.of(Redelivered))
 
 

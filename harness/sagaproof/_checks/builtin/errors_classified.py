@@ -113,9 +113,9 @@ def _again_refused(history: History, call: Call) -> Verdict | None:
 
 
 def _is_new_intent(history: History, before: Arrival, after: Arrival) -> bool:
-    """Whether a restart, a new key, an agent step, an event or a write lies between two attempts."""
+    """Whether a restart, a new key, a new step, an event or a write lies between two attempts."""
     one, other = before.called, after.called
-    if one.point.restart != other.point.restart or one.key != other.key:
+    if (one.point.restart, one.key, one.activity) != (other.point.restart, other.key, other.activity):
         return True
     if after.position < before.told_position:
         return True  # concurrent: sent before the rejection arrived

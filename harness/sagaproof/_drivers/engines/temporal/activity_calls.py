@@ -88,7 +88,7 @@ class ActivityCalls(worker.Interceptor):
             self._answer_unregistered(name, is_declared=handler is not None)
         if self.gate is None:
             return await run()
-        calls = attempt.calls = self.gate.begin_attempt()
+        calls = attempt.calls = self.gate.begin_attempt(f"{name}-{attempt.activity.number}")
         try:
             if handler is None:
                 result = await run()
@@ -133,7 +133,7 @@ async def _as_call(
     calls: AttemptCalls,
 ) -> Any:
     """Run an attempt as one call to the observed service of the activities."""
-    info, task, context = activity.info(), asyncio.current_task(), contextvars.copy_context()
+    task, context = asyncio.current_task(), contextvars.copy_context()
 
     async def run_late() -> Any:
         for variable, value in context.items():  # so that `activity.info()` works
@@ -148,10 +148,13 @@ async def _as_call(
         args = tuple(activity.payload_converter().from_payload(raw.payload) for raw in args[0])
         signature_of = None  # type: ignore[assignment]
     call = FunctionCall(forward, args, {}, None, None, is_async=True, signature_of=signature_of)
-    key = f"{info.activity_type}-{str(info.workflow_run_id)[:4]}-{info.activity_id}"
     # The gate need not wait for a missing response, because the server does.
     request = Request(
-        target, call.send, headers=[(ACTIVITY_KEY, key)], timeout_s=LATENCY_S, params=call.named_arguments()
+        target,
+        call.send,
+        headers=[(ACTIVITY_KEY, calls.activity)],
+        timeout_s=LATENCY_S,
+        params=call.named_arguments(),
     )
     outcome, number = await handler.handle_async(request)
     if isinstance(outcome, Response) and outcome.returned is not None:

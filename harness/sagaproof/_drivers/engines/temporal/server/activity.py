@@ -77,6 +77,8 @@ class Activity:
     def __init__(self, workflow: Workflow, command: Any, *, is_local: bool) -> None:
         self.name: str = command.activity_type
         self.task_queue: str = workflow.task_queue if is_local else command.task_queue
+        self.number = next(workflow.server.activity_numbers[self.name])
+        """Counts the activities of this name, in all workflows."""
         self.is_local = is_local
         self.workflow = workflow
         self._server = workflow.server
@@ -84,7 +86,7 @@ class Activity:
         self._command = command
         self._policy = retries.with_defaults(command.retry_policy)
         self._scheduled_at = self._timers.timestamp()
-        self._number = 1
+        self._attempt_number = 1
         self._faulted = 0
         self._attempt: Attempt | None = None
         self._last_failure: Failure | None = None
@@ -123,7 +125,7 @@ class Activity:
             scheduled_time=self._scheduled_at,
             current_attempt_scheduled_time=now,
             started_time=now,
-            attempt=self._number,
+            attempt=self._attempt_number,
             schedule_to_close_timeout=command.schedule_to_close_timeout,
             start_to_close_timeout=command.start_to_close_timeout
             if limit
@@ -136,7 +138,7 @@ class Activity:
     def describe(self, info: PendingActivityInfo) -> None:
         """Fill in what a client sees of it."""
         info.activity_id, info.activity_type.name = self._command.activity_id, self.name
-        info.attempt, info.maximum_attempts = self._number, self._policy.maximum_attempts
+        info.attempt, info.maximum_attempts = self._attempt_number, self._policy.maximum_attempts
         state = "SCHEDULED" if self._attempt is None else "STARTED"
         info.state = PendingActivityState.Value(f"PENDING_ACTIVITY_STATE_{state}")
         info.heartbeat_details.payloads.extend(self._heartbeat)
@@ -208,20 +210,22 @@ class Activity:
 
     def _fail(self, failure: Failure) -> None:
         calls = self._end_attempt()
-        state = retries.retry_state(self._policy, self._number, failure, self._deadline - self._timers.now())
+        state = retries.retry_state(
+            self._policy, self._attempt_number, failure, self._deadline - self._timers.now()
+        )
         if self._is_cancel_requested:
             state = RetryState.RETRY_STATE_CANCEL_REQUESTED
         if state != RetryState.RETRY_STATE_IN_PROGRESS:
             self._give_up(failure, state)
             return
-        delay = retries.backoff(self._policy, self._number, failure)
+        delay = retries.backoff(self._policy, self._attempt_number, failure)
         self._last_failure = failure
-        self._number += 1
+        self._attempt_number += 1
         self._faulted = self._faulted + 1 if calls is not None and calls.fault is not None else 0
         has_limit = self._policy.maximum_attempts or self._deadline < math.inf
         if calls is not None and self._faulted >= _FAULTED_MAX:
             self._skip_attempts(calls, failure, delay)
-        elif self._number > _FAILED_MAX and not has_limit:
+        elif self._attempt_number > _FAILED_MAX and not has_limit:
             self._retry_forever(failure)
         else:
             self._timers.add(self, delay, self._enqueue)
@@ -231,7 +235,7 @@ class Activity:
         self._faulted = 0
         time_left = self._deadline - self._timers.now()
         if self._policy.maximum_attempts:
-            self._number = self._policy.maximum_attempts
+            self._attempt_number = self._policy.maximum_attempts
             self._timers.add(self, delay, self._enqueue)
         elif time_left <= _DEADLINE_MAX_S:
             give_up = partial(self._give_up, failure, RetryState.RETRY_STATE_TIMEOUT)

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import itertools
-from collections.abc import Callable
+from collections import defaultdict
+from collections.abc import Callable, Iterator
 from typing import Any, Final
 
 from temporalio.bridge.proto.workflow_activation import InitializeWorkflow
@@ -45,6 +46,7 @@ class Server:
         self.queued: list[Activity] = []
         self.attempts: dict[bytes, Attempt] = {}
         self.numbers = itertools.count(1)
+        self.activity_numbers: dict[str, Iterator[int]] = defaultdict(lambda: itertools.count(1))
         self.stuck = ""
         self.error: UsageError | None = None
         self.is_stopped = False
