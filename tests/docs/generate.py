@@ -185,6 +185,7 @@ def _stands_for(fault: Fault) -> str:
 
 
 _ENABLED_BY: Final = {
+    "activity": "in a Temporal workflow",
     "agent": "with a wrapper of `sagaproof.agents`",
     "commit": "with `database()`",
     "early event": 'with `database()` or `families=["+early event"]`',

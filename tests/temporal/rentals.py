@@ -54,7 +54,7 @@ class Rental:
             is_rejected = isinstance(error.cause, ApplicationError) and error.cause.non_retryable
             if is_rejected or mistake == "trusts the error":
                 return await self.compensate(compensations, mistake)
-            await execute("alert", "r-17 may have been mailed")
+            await execute("alert", "r-17: mail is uncertain, so reserve and charge stay", attempts=0)
             return "escalated"
         return "completed"
 
@@ -67,7 +67,7 @@ class Rental:
                 if mistake == "stops the rollback":
                     raise
                 if mistake != "drops the error":
-                    await execute("alert", f"could not {compensation} r-17")
+                    await execute("alert", f"could not {compensation} r-17", attempts=0)
                     outcome = "escalated"
         return outcome
 

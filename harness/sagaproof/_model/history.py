@@ -478,12 +478,16 @@ class History:
         words = self.told_words
         if mentions(words, effect.ref) or mentions(words, effect.key):
             return True
-        has_name = effect.ref is not None or effect.key is not None
+        has_name = effect.ref is not None or self.sent_key(effect) is not None
         learnt = has_name and self.known_since(self.calls[effect.call]) >= 0
         if learnt:
             return False
         names_operation = mentions(words, effect.operation) or mentions(words, effect.full)
         return names_operation or self.is_tool_escalated(self.calls[effect.call])
+
+    def sent_key(self, effect: Effect) -> str | None:
+        """Return the key of an effect, unless it only stands for an activity and the saga cannot know it."""
+        return None if effect.key == self.calls[effect.call].first.activity else effect.key
 
     def is_tool_escalated(self, call: Call) -> bool:
         """Return whether an escalation names the agent's tool that made a call, or one that may have."""

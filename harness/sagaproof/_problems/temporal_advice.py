@@ -39,6 +39,12 @@ _GENERAL: Final[dict[str, str]] = {
     Mistake.NO_END: f"""
         {_NON_RETRYABLE} In workflow code, raise ApplicationError, because any other exception only fails the
         workflow task. Give each wait_condition a timeout, or alert a person before it.""",
+    Mistake.LOST_ESCALATION: """
+        Give the activity that calls {operations} no maximum_attempts, and await it before the workflow
+        closes.""",
+    Mistake.ORIGINAL_ERROR_LOST: """
+        Name the original error in any escalation. If you raise, use `raise ApplicationError(...) from
+        original`, because Temporal ignores a new cause of an ActivityError.""",
     Mistake.BLIND_RETRY: _NON_RETRYABLE,
     Mistake.EARLY_RETRY: """
         After a 429, raise ApplicationError(..., next_retry_delay=...) with the time in its Retry-After

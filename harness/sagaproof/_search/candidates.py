@@ -74,6 +74,7 @@ class Candidates:
     ) -> None:
         self._settings = settings
         self._cancels = cancels
+        self._has_activities = has_activities
         self._restarts = restarts
         kinds = _kinds_of(settings, cancels=cancels)
         self._kinds = tuple(fault for fault in kinds if has_activities or fault.family != ACTIVITY)
@@ -258,6 +259,8 @@ class Candidates:
         if fault.family == "cancel" and self._settings.profile.is_lenient and phase is not Phase.FORWARD:
             return False  # by the definition of the level, so it is no exclusion
         reason = "" if self._restarts else _blocks_escalation(phase, fault, times)
+        if self._has_activities:  # its retries outlast an outage, but nothing sends a rejected alert again
+            reason = _blocks_escalation(phase, fault, times=1)
         if phase is Phase.ESCALATE and self._settings.profile.is_lenient:
             reason = "alerts get faults only at level strict"
         if fault.name == "again" and not operation.keyed and self._settings.profile.is_lenient:

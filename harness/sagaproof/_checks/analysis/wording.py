@@ -85,9 +85,10 @@ def accepted_text(history: History, effect: Effect) -> str:
     logged = words_of([(record.text, record.args) for record in history.logs])
     if name := next((name for name in (effect.ref, effect.key) if mentions(logged, name)), None):
         return f"the log mentions {name!r}, which is enough only if it could not be compensated"
-    if (effect.ref or effect.key) and history.known_since(history.calls[effect.call]) >= 0:
+    key = history.sent_key(effect)
+    if (effect.ref or key) and history.known_since(history.calls[effect.call]) >= 0:
         return any_of_text(effect.ref, effect.key)
-    return any_of_text(effect.key, effect.ref, effect.operation)
+    return any_of_text(key, effect.ref, effect.operation)
 
 
 def any_of_text(*names: str | None) -> str:

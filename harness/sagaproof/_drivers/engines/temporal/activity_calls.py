@@ -29,7 +29,7 @@ from sagaproof._wire.declarations import ACTIVITIES, ACTIVITY_KEY
 from sagaproof._wire.messages import Effect, Failure, Request, Response, Target
 from sagaproof.errors import UsageError
 
-_RETRYABLE_STATUSES: Final = frozenset({401, 408, 409, 429})
+_RETRYABLE_STATUSES: Final = frozenset({408, 409, 429})
 
 
 class ActivityCalls(worker.Interceptor):
