@@ -182,7 +182,7 @@ class Journal(Protocol):
     """An append-only list of records for each saga. Implementations must be thread-safe.
 
     Implement `LeasedJournal` as well if several runners share the journal. `AsyncRuntime` calls a journal in
-    worker threads, unless it has the attribute `blocking = False`.
+    a worker thread, unless it has the attribute `blocking = False`.
     """
 
     def append(self, saga: str, number: int, record: Record) -> None:

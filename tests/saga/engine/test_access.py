@@ -6,6 +6,7 @@ import threading
 
 import pytest
 
+from sagaproof import explore
 from sagaproof.saga import AsyncRuntime, Call, Decision, Parked, Record, SqliteJournal
 
 
@@ -138,3 +139,23 @@ def test_the_sync_methods_work_without_a_loop_and_a_saga_outlives_its_loop(world
             runtime.close()
         assert runtime.parked() == []
         assert len(asyncio.run(runtime.saga("order").finish()).steps) == 4
+
+
+def test_under_the_harness_a_file_journal_gets_no_thread():
+    threads = set()
+
+    class Recording(SqliteJournal):
+        def append(self, *args):
+            threads.add(threading.current_thread().name)
+            super().append(*args)
+
+    @explore(faults=0, systems=["crm"])
+    async def body(world):
+        with Recording(world.path / "sagas.db") as journal:
+            saga = await AsyncRuntime([], journal=journal).resume("order")
+            world.tool(lambda: None, effect="convergent", name="tag")()
+            return await saga.finish()
+
+    body()
+    assert threads
+    assert not any(name.startswith("saga-journal") for name in threads)

@@ -81,7 +81,8 @@ def access_from_loop(journal: object) -> Access:
 class _ThreadedAccess(Access):
     def __init__(self) -> None:
         # Not the loop's executor: a locked journal would fill it, and stall DNS and the sync tools.
-        self._threads = ThreadPoolExecutor(thread_name_prefix="saga-journal")
+        # One thread is enough, since SQLite has one writer at a time.
+        self._threads = ThreadPoolExecutor(1, thread_name_prefix="saga-journal")
 
     async def run(self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         is_exiting = not threading.main_thread().is_alive()  # executors then refuse work
