@@ -307,7 +307,7 @@ def test_only_an_activity_can_time_out():
 
 
 def test_strict_asks_for_no_recovery_function():
-    campaign = explored(exploring(Rental, level="strict", families=["crash"]))
+    campaign = explored(exploring(Rental, level="strict", families=["crash"], faults=1))
     assert not campaign.findings
     assert not any("recovery-idempotent" in note for note in campaign.notes)
 

@@ -87,7 +87,7 @@ def accepted_text(history: History, effect: Effect) -> str:
         return f"the log mentions {name!r}, which is enough only if it could not be compensated"
     key = history.sent_key(effect)
     if (effect.ref or key) and history.known_since(history.calls[effect.call]) >= 0:
-        return any_of_text(effect.ref, effect.key)
+        return any_of_text(effect.ref, key)
     return any_of_text(key, effect.ref, effect.operation)
 
 

@@ -6,7 +6,8 @@ from __future__ import annotations
 import asyncio
 import contextvars
 import inspect
-from collections.abc import Awaitable, Callable, Sequence
+import typing
+from collections.abc import Awaitable, Callable
 from functools import partial
 from itertools import takewhile
 from typing import Any, Final
@@ -49,7 +50,7 @@ class ActivityCalls(worker.Interceptor):
         """Change the keyword arguments of a new worker."""
         options["interceptors"] = [*options.get("interceptors", ()), self]
         activities = list(options.get("activities") or ())
-        if activities and None not in map(activity_name, activities) and not options.get("plugins"):
+        if activities and None not in map(activity_name, activities):
             options["activities"] = [*activities, _unregistered]
 
     def intercept_activity(
@@ -121,7 +122,7 @@ class ActivityCalls(worker.Interceptor):
 
 
 @activity.defn(dynamic=True)
-async def _unregistered(_args: Sequence[RawValue]) -> None:
+async def _unregistered(_args: typing.Sequence[RawValue]) -> None:  # older SDKs accept no other Sequence
     """Receives the activities that a worker does not have."""
 
 
