@@ -1,0 +1,8 @@
+"""Run sagas on Temporal, across many hosts. Needs `pip install 'sagaproof[temporal]'`."""
+
+from __future__ import annotations
+
+from sagaproof.saga._temporal.client import decide
+from sagaproof.saga._temporal.runtime import TemporalRuntime
+
+__all__ = ["TemporalRuntime", "decide"]

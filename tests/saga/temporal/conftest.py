@@ -1,0 +1,17 @@
+from pathlib import Path
+
+import pytest
+from tests.saga.temporal.driver import FAST_TIMERS
+from tests.temporal_server import development_server
+
+
+@pytest.fixture(scope="module")
+def address():
+    with development_server(*FAST_TIMERS) as address:
+        yield address
+
+
+@pytest.fixture(autouse=True)
+def importable_workflows(monkeypatch):
+    """Temporal's sandbox imports a workflow's module again, by name."""
+    monkeypatch.syspath_prepend(Path(__file__).parents[3])

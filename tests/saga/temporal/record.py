@@ -1,0 +1,70 @@
+"""Record a new folder of histories: `./dev exec python -m tests.saga.temporal.record NAME`."""
+
+import asyncio
+import json
+import sys
+from pathlib import Path
+
+from tests.saga.temporal.driver import FAST_TIMERS, driving
+from tests.saga.temporal.shop import Http
+from tests.temporal_server import development_server
+
+from sagaproof.saga import Decision, Found, NothingToUndo, PartialEffect
+
+HISTORIES = Path(__file__).with_name("histories")
+NO, DOWN = Http(422), Http(503)
+
+
+async def completed(order):
+    """Concurrent calls, a retry, a lookup and an approval."""
+    await order.start(
+        "quote hold+charge mail", runtime="careful", charge=[DOWN, DOWN], lookup=[Found({"id": "ch_1"})]
+    )
+    await order.decide(Decision.approve())
+    assert await order.status() == "completed"
+
+
+async def compensated(order):
+    """A fence, a retried undo and its verification."""
+    await order.start("hold charge", charge=[DOWN, NO], release=[DOWN, NothingToUndo()])
+    assert await order.status() == "compensated"
+
+
+async def waiting(order):
+    """Still open: a partial effect, a failed undo, a case that is sent again, and a decision that failed."""
+    await order.start("charge", charge=[PartialEffect({"id": "ch_1"})], refund=[NO, NO], desk=[NO, "T-1"])
+    assert (await order.decide(Decision.retry()))["state"] == "escalated"
+
+
+async def cancelled(order):
+    """Cancelled while a call waits for approval."""
+    await order.start("charge mail", runtime="careful")
+    await order.case()
+    await order.handle.cancel()
+    await asyncio.gather(order.handle.result(), return_exceptions=True)
+    assert (await order.state())["state"] == "compensated"
+
+
+def without_traces(fields):
+    return {name: value for name, value in fields.items() if name != "stackTrace"}
+
+
+async def record(address, story):
+    async with driving(address) as order:
+        await story(order)
+        history = await order.handle.fetch_history()
+    events = json.loads(history.to_json(), object_hook=without_traces)["events"]
+    lines = ",\n".join(json.dumps(event, separators=(",", ":")) for event in events)
+    return f'{{"events":[\n{lines}\n]}}\n'
+
+
+def main(name):
+    folder = HISTORIES / name
+    folder.mkdir(parents=True)  # fails if it exists: recorded histories are never replaced
+    with development_server(*FAST_TIMERS) as address:
+        for story in (completed, compensated, waiting, cancelled):
+            (folder / f"{story.__name__}.json").write_text(asyncio.run(record(address, story)))
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

@@ -1,0 +1,75 @@
+"""Mistakes in setting up the runtime on Temporal are reported with their remedy."""
+
+import asyncio
+import importlib
+import sys
+
+import pytest
+from temporalio import workflow
+from temporalio.worker.workflow_sandbox import SandboxedWorkflowRunner
+
+from sagaproof.saga import Decision, SagaMisuse, _temporal
+from sagaproof.saga.temporal import TemporalRuntime, decide
+
+ONE_FILE = """
+from temporalio import workflow
+with workflow.unsafe.imports_passed_through():
+    from sagaproof.saga.temporal import TemporalRuntime
+
+runtime = TemporalRuntime([])
+
+@workflow.defn
+class Order:
+    @workflow.run
+    async def run(self): ...
+"""
+
+
+@pytest.mark.parametrize(
+    ("option", "value"),
+    [
+        ("timeout_s", 0),
+        ("timeout_s", "5"),
+        ("timeout_s", float("inf")),
+        ("decision_timeout_s", -1),
+        ("name", ""),
+    ],
+)
+def test_bad_option(option, value):
+    with pytest.raises(SagaMisuse, match=f"^{option}={value!r}: pass"):
+        TemporalRuntime([], **{option: value})
+
+
+def test_start_outside_a_workflow():
+    with pytest.raises(SagaMisuse, match="outside a workflow"):
+        TemporalRuntime([]).start()
+
+
+@pytest.mark.parametrize(
+    ("saga", "decision", "text"),
+    [("order-1", Decision.retry(), "not the workflow id"), ("order-1:run", "retry", "not a Decision")],
+)
+def test_bad_decision_is_not_sent(saga, decision, text):
+    with pytest.raises(SagaMisuse, match=text):
+        asyncio.run(decide(None, saga, decision, by="ana"))
+
+
+@pytest.mark.asyncio
+async def test_runtime_in_the_sandbox_stops_the_worker_from_starting(pytester):
+    pytester.makepyfile(one_file=ONE_FILE)
+    pytester.syspathinsert()
+    definition = workflow._Definition.must_from_class(importlib.import_module("one_file").Order)
+    with pytest.raises(SagaMisuse, match="imports_passed_through"):
+        SandboxedWorkflowRunner().prepare_workflow(definition)
+
+
+def test_missing_sdk(monkeypatch):
+    monkeypatch.setitem(sys.modules, "temporalio", None)
+    with pytest.raises(ModuleNotFoundError, match=r"pip install 'sagaproof\[temporal\]'"):
+        importlib.reload(_temporal)
+
+
+def test_old_sdk(monkeypatch):
+    monkeypatch.setattr(workflow.Info, "__dataclass_fields__", {})
+    with pytest.raises(ImportError, match="pip install 'temporalio>="):
+        importlib.reload(_temporal)
