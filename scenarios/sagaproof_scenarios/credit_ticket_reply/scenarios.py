@@ -48,6 +48,13 @@ def _on_runtime(world: World) -> Saga:
     return on_runtime.start(world)
 
 
+async def _on_temporal(world: World) -> str:
+    from sagaproof_scenarios.credit_ticket_reply.on_temporal import handle  # noqa: PLC0415 - needs an extra
+
+    set_up(world)
+    return await handle(TICKET, ORDER)
+
+
 _AGENT = Script(
     "credit, ticket, reply",
     (
@@ -124,6 +131,16 @@ SCENARIOS = (
         scripts=(_AGENT, _GIVES_UP_AFTER_A_RESTART, _DECIDES_OTHERWISE_AFTER_A_RESTART),
         expected=_HERE / "credit-runtime.expected.json",
         settings=Settings(faults=1),  # its pairs take the better part of an hour: `--faults 2 --runs 1000000`
+    ),
+    Scenario(
+        "credit-temporal",
+        "Credit, ticket, reply on the runtime in a Temporal workflow: correct, even if its worker dies.",
+        _SYSTEMS,
+        body=_on_temporal,
+        saga="sagaproof_scenarios.credit_ticket_reply.on_temporal:CreditTicketReply",
+        needs="temporalio",
+        expected=_HERE / "credit-temporal.expected.json",
+        settings=Settings(level="standard", faults=1),
     ),
     Scenario(
         "reply-runtime",
