@@ -154,7 +154,9 @@ def run_blocks(page, walk):
     return names, compared
 
 
-@pytest.mark.parametrize(("name", "outputs"), [("concepts", 1), ("runtime/reference", 5)])
+@pytest.mark.parametrize(
+    ("name", "outputs"), [("concepts", 1), ("runtime/operations", 1), ("runtime/reference", 5)]
+)
 def test_printed_output(page, walk, name, outputs):
     _, compared = run_blocks(page(f"docs/{name}.md"), walk)
     assert compared == outputs

@@ -6,17 +6,15 @@ from __future__ import annotations
 import asyncio
 import contextvars
 import inspect
-import typing
 from collections.abc import Awaitable, Callable
 from functools import partial
 from itertools import takewhile
 from typing import Any, Final
 
 from temporalio import activity, worker, workflow
-from temporalio.common import RawValue
 from temporalio.exceptions import ApplicationError
 
-from sagaproof._drivers.engines.temporal.compat import activity_name
+from sagaproof._drivers.engines.temporal.compat import activity_name, dynamic_activity
 from sagaproof._drivers.engines.temporal.server.server import Server
 from sagaproof._inject.attempts import AttemptCalls
 from sagaproof._inject.gate import LATENCY_S, Gate
@@ -121,8 +119,8 @@ class ActivityCalls(worker.Interceptor):
         raise error
 
 
-@activity.defn(dynamic=True)
-async def _unregistered(_args: typing.Sequence[RawValue]) -> None:  # older SDKs accept no other Sequence
+@dynamic_activity
+async def _unregistered(_args: object) -> None:
     """Receives the activities that a worker does not have."""
 
 

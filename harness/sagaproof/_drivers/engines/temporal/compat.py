@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import inspect
 from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import Executor, Future, ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
@@ -16,6 +17,7 @@ from temporalio.bridge import client as bridge_client
 from temporalio.bridge import testing as bridge_testing
 from temporalio.bridge import worker as bridge_worker
 from temporalio.client import Client
+from temporalio.common import RawValue
 from temporalio.converter import DefaultFailureConverter
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 
@@ -44,12 +46,21 @@ def activity_name(function: Callable[..., Any]) -> str | None:
     return name
 
 
+def dynamic_activity(function: Callable[..., Any]) -> Callable[..., Any]:
+    """Define a dynamic activity. Each version of the SDK accepts only its own `Sequence` as the type."""
+    [parameter] = inspect.signature(function).parameters
+    function.__annotations__[parameter] = require(activity, "Sequence")[RawValue]
+    return activity.defn(dynamic=True)(function)
+
+
 def real_workers() -> list[Worker]:
     """Return the workers that poll a real server, as from a session-scoped fixture."""
     # They were created before anything could be patched, and the SDK keeps no list of them.
     workers = [one for one in gc.get_objects() if issubclass(type(one), Worker)]
     real = [one for one in workers if isinstance(vars(one).get("_bridge_worker"), bridge_worker.Worker)]
-    return sorted((one for one in real if one.is_running), key=lambda one: one.task_queue)
+    # In older SDKs, a worker that was just entered is not running until its server has responded.
+    started = [one for one in real if one.is_running or vars(one).get("_async_context_run_task")]
+    return sorted((one for one in started if not one.is_shutdown), key=lambda one: one.task_queue)
 
 
 @contextmanager
