@@ -3,6 +3,7 @@
 import asyncio
 import itertools
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from datetime import timedelta
 
 import pytest
@@ -266,21 +267,28 @@ class TwoCars:
     @workflow.run
     async def run(self, released: list[str]) -> str:
         for car in ("van", "bus"):
-            await execute("reserve", car)
+            with suppress(ActivityError):
+                await execute("reserve", car)
         for car in released:
             await execute("release", {"vehicle": car, "reason": "declined"})
         return "compensated"
 
 
-def test_a_compensation_is_matched_by_its_values():
+@pytest.mark.parametrize("result", ["res-{}", "ok"])
+def test_a_compensation_is_matched_by_its_values(result):
     numbers = itertools.cycle([1, 2])
 
     @activity.defn
     async def reserve(_car: str) -> str:
-        return f"res-{next(numbers)}"
+        return result.format(next(numbers))
 
     history = explored(exploring(TwoCars, ["van", "bus"], activities=[reserve]), "").replayed
     assert [call.undoes.call for call in history.undo_calls] == [0, 1]
+
+
+def test_the_compensation_of_a_failed_step_does_not_undo_another():
+    history = explored(exploring(TwoCars, ["bus", "van"]), "activities.reserve.2=422").replayed
+    assert [len(call.effects) for call in history.calls] == [1, 0, 0, 1]
 
 
 def test_a_declared_compensation_need_not_be_registered():
@@ -330,3 +338,15 @@ def test_only_an_attempt_of_the_same_activity_is_a_blind_retry():
     }
     assert problems(explored(exploring(OneCharge, 2, **options), "bank.pay.1=422")) == {"blind-retry"}
     assert not explored(exploring(AsksTwice, **options), "bank.pay.1=422").findings
+
+
+@pytest.mark.parametrize(
+    ("result", "found"), [("ok", set()), ("Reserved car 7", set()), ("res-7", {"incomplete-escalation"})]
+)
+def test_an_alert_has_to_name_a_result_only_if_it_is_an_id(result, found):
+    @activity.defn
+    async def reserve(_rental: str) -> str:
+        return result
+
+    test = exploring(Rental, activities=[reserve, *mocks("charge", "mail")], level="standard")
+    assert problems(explored(test, "activities.charge.1=outage")) == found

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
+from sagaproof._model.mentions import words_of
 from sagaproof._model.operation import EffectClass
 
 __all__ = ["Binding", "Change", "Effect", "Record", "agree"]
@@ -16,6 +17,11 @@ Record = Mapping[str, Any]
 def agree(first: Record, second: Record) -> bool:
     """Return whether two requests have the same value in each field that they share."""
     return all(first[field] == second[field] for field in first.keys() & second.keys())
+
+
+def likeness(step: Record, undo: Record) -> tuple[bool, int]:
+    """Rank a step as the target of an undo that names none: by their shared fields, then by shared values."""
+    return agree(step, undo), len(words_of(list(step.values())) & words_of(list(undo.values())))
 
 
 class Change(NamedTuple):

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
 from sagaproof._inject.reply import Reply
-from sagaproof._model.effect import agree
+from sagaproof._model.effect import Record, likeness
 from sagaproof._model.field_paths import read_path
 from sagaproof._model.history import mask
 from sagaproof._model.operation import Operation
@@ -36,6 +37,11 @@ from sagaproof.errors import UsageError
 __all__ = ["CANNED", "BackendFailed", "NotMocked", "ObservedSystem"]
 
 _NOT_APPLIED: Final = frozenset({307, 308})
+
+_GENERATED_ID: Final = re.compile(r"\S*\d\S*")
+
+_NOTHING_LEFT: Final = "<nothing>"
+"""The reference in an undo whose step has no effect to compensate."""
 
 _PARTS_DONE: Final = "compensated by"
 """The field of a row with the calls that have succeeded, while others of its compensation are missing."""
@@ -105,6 +111,8 @@ class ObservedSystem(System):
         self._undo_results: dict[tuple[str, object], str | None] = {}
         self._rows_of_write: dict[str, list[str]] = {}
         """For the key of each row, those of all rows of its call. A batch has several."""
+        self._requested: list[tuple[str, Record]] = []
+        """The name and the arguments of each activity that was called as a step, with or without effect."""
         self._response = Response(200)
 
     def reset(self) -> None:
@@ -116,6 +124,7 @@ class ObservedSystem(System):
         self._last_responses = {}
         self._undo_results = {}
         self._rows_of_write = {}
+        self._requested = []
 
     # Matching requests ----------------------------------------------------------------------------------
 
@@ -188,7 +197,9 @@ class ObservedSystem(System):
             endpoint = self._endpoints[f"undo_{operation.name}"]
             operation = endpoint.operation
         if endpoint.undoes:
-            args[str(operation.ref)] = self._compensated(endpoint, fields)
+            args[str(operation.ref)] = self._compensated(endpoint, fields, args)
+        elif self.spec.is_activities:
+            self._requested.append((operation.name, args))
         return Delivery(
             operation.name, args, key, request=_Forwarded(request, fields), credentials=credentials
         )
@@ -235,14 +246,14 @@ class ObservedSystem(System):
         entry = self.keys.get(key, self.clock.now())
         return key if entry is None or entry.operation == operation.name else f"{key} for {operation.name}"
 
-    def _compensated(self, endpoint: Endpoint, fields: Mapping[str, Any]) -> str | None:
+    def _compensated(self, endpoint: Endpoint, fields: Mapping[str, Any], args: Record) -> str | None:
         """Return the reference of the object that an undo names."""
         links = [link for write in endpoint.undoes if (link := link_of(write, endpoint.route))]
         if not links:
-            return self._inferred(endpoint, fields)
+            return self._inferred(endpoint, fields, args)
         if not any(link in fields or read_path(fields, link) is not None for link in links):
             if any(len(write.undos) > 1 for write in endpoint.undoes):
-                return self._inferred(endpoint, fields)  # `by` is meant for another of its calls
+                return self._inferred(endpoint, fields, args)  # `by` is meant for another of its calls
             raise self._error(
                 f"by={links[0]!r} is not a field of {endpoint.route}",
                 f"Name the field that holds the reference; the call has {_listed(fields)}.",
@@ -250,25 +261,30 @@ class ObservedSystem(System):
         value = next((found for link in links if (found := read_path(fields, link)) is not None), None)
         return None if value is None else self.normalizer.known_as(value)
 
-    def _inferred(self, endpoint: Endpoint, fields: Mapping[str, Any]) -> str | None:
+    def _inferred(self, endpoint: Endpoint, fields: Mapping[str, Any], args: Record) -> str | None:
         """Find the object of an undo without `by`: by a reference, else by shared arguments."""
         values = dict(leaves(plain(fields)))
         for value in values.values():
             if self._can_compensate(endpoint, self.normalizer.known_as(value)):
                 return self.normalizer.known_as(value)
         rows = [row for row in self.effects.rows.values() if row["operation"] in endpoint.operation.undoes]
+        if self.spec.is_activities:
+            return self._closest(endpoint, rows, args)
         for row in reversed(rows):
             given = dict(leaves(row["arguments"]))
             shared = given.keys() & values.keys()
             if all(given[name] == values[name] for name in shared) and bool(shared or not values):
                 return None if row[REF] is None else str(row[REF])
-        if not rows or not self.spec.is_activities:
+        return None
+
+    def _closest(self, endpoint: Endpoint, rows: list[Record], args: Record) -> str | None:
+        """Find the object of a compensating activity, which may look it up by anything that it is given."""
+        if not rows:
             return None
-        # An activity may look its object up by anything that it is given, so the closest match counts.
-        sent = list(values.values())
-        closest = max(
-            reversed(rows), key=lambda row: sum(value in sent for _, value in leaves(row["arguments"]))
-        )
+        closest = max(reversed(rows), key=lambda row: likeness(row["arguments"], args))
+        requested = (step for name, step in self._requested if name in endpoint.operation.undoes)
+        if any(likeness(step, args) > likeness(closest["arguments"], args) for step in requested):
+            return _NOTHING_LEFT  # it is meant for a step that failed, or that is compensated already
         return None if closest[REF] is None else str(closest[REF])
 
     # Forwarding -----------------------------------------------------------------------------------------
@@ -384,6 +400,8 @@ class ObservedSystem(System):
         """Apply an undo to the row that it names; return whether it named an object of this run."""
         operation = endpoint.operation
         ref = delivery.args[str(operation.ref)]
+        if ref == _NOTHING_LEFT:
+            return False
         keys = [
             key
             for key, row in self.effects.rows.items()
@@ -391,7 +409,7 @@ class ObservedSystem(System):
             if operation.name not in row.get(_PARTS_DONE, ())
         ]
         if ref is None:  # only the arguments tell such rows apart
-            keys = [key for key in keys if agree(self.effects[key]["arguments"], delivery.args)] or keys
+            keys.sort(key=lambda key: likeness(self.effects[key]["arguments"], delivery.args))
         if keys:
             row = self.effects[keys[-1]]
             done = [*row.get(_PARTS_DONE, ()), operation.name]
@@ -449,6 +467,9 @@ class ObservedSystem(System):
                 f"Set ref= to the id of the new object; the response has {_listed(response.decoded())}, "
                 f"and the request has {_listed(fields)}.",
             )
+        is_guess = write.ref is None and not first_link(write)
+        if self.spec.is_activities and is_guess and not _GENERATED_ID.fullmatch(str(found)):
+            return None  # mocks of activities return words and sentences, such as "ok" or "Booked car 7"
         return found
 
     def _error(self, what: str, advice: str) -> UsageError:

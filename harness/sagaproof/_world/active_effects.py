@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from sagaproof._model.effect import Binding, Change, Effect, Record, agree
+from sagaproof._model.effect import Binding, Change, Effect, Record, likeness
 from sagaproof._model.operation import ANY_FIELD, Operation
 
 __all__ = ["ActiveEffects"]
@@ -74,7 +74,8 @@ class ActiveEffects:
             candidates += self._by_ref.get((operation.system, target, ref), ())
         if ref is None:  # only the arguments tell such effects apart
             active = [effect for effect in candidates if effect.id not in self._undone]
-            candidates = [effect for effect in active if agree(effect.args, args)] or candidates
+            if active:
+                return max(active, key=lambda effect: (likeness(effect.args, args), effect.id))
         return self._latest(sorted(candidates, key=_id), operation.name)
 
     def _by_value(self, operation: Operation, args: Record) -> Effect | None:
