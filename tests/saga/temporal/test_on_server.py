@@ -13,9 +13,10 @@ from temporalio.api.common.v1 import WorkflowExecution
 from temporalio.api.workflowservice.v1 import ResetWorkflowExecutionRequest
 from temporalio.client import WorkflowFailureError, WorkflowUpdateFailedError
 from temporalio.exceptions import CancelledError
+from temporalio.worker import Worker
 from tests.saga.temporal.driver import driving, until
-from tests.saga.temporal.shop import RUNTIMES, Http
-from tests.saga.temporal.workflows import Subscription
+from tests.saga.temporal.shop import ACTIVITIES, RUNTIMES, Http
+from tests.saga.temporal.workflows import Order, Subscription
 
 from sagaproof.saga import Decision, DecisionRefused, Found, NothingToUndo, PartialEffect
 from sagaproof.saga.temporal import decide
@@ -89,6 +90,15 @@ async def test_each_attempt_is_logged_once_despite_replays(address, caplog):
         ("call", "mail", "Http"),
         ("undo", "charge", ""),
     ]
+
+
+async def test_worker_that_shuts_down_in_a_call_is_replaced(address):
+    async with driving(address, max_cached_workflows=10) as order:
+        await order.start("charge mail", charge=[asyncio.Event().wait])
+        await until(lambda: order.service.received("charge"))
+    async with Worker(order.client, task_queue=order.id, workflows=[Order], activities=ACTIVITIES):
+        assert await asyncio.wait_for(order.status(), 120) == "completed"
+    assert order.service.names == "charge charge mail"
 
 
 async def test_sync_calls_of_a_turn_do_not_queue_for_a_thread(address):

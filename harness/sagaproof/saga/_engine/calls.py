@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from asyncio import CancelledError
 from collections.abc import Callable, Coroutine, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import Any, Final, TypeVar
 
@@ -46,7 +47,8 @@ async def execute(core: Core, admitted: AdmittedCall) -> Result:
         await checkpoint()  # a cancelled agent does not learn of the result
         core.unreported.discard(step.call_id)
     finally:
-        CALLING_SAGA.reset(inside)
+        with suppress(ValueError):  # the garbage collector closes an abandoned call in another context
+            CALLING_SAGA.reset(inside)
         core.in_flight.remove(step.call_id)  # only wakes waiters; nothing is journalled
     result = recorded_result(step)
     if result.ok and is_parent_command(answer):
