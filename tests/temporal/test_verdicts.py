@@ -287,7 +287,9 @@ def test_a_compensation_is_matched_by_its_values(result):
 
 
 def test_the_compensation_of_a_failed_step_does_not_undo_another():
-    history = explored(exploring(TwoCars, ["bus", "van"]), "activities.reserve.2=422").replayed
+    history = explored(
+        exploring(TwoCars, ["bus", "van"], activities=mocks("reserve")), "activities.reserve.2=422"
+    ).replayed
     assert [len(call.effects) for call in history.calls] == [1, 0, 0, 1]
 
 

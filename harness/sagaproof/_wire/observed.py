@@ -345,7 +345,8 @@ class ObservedSystem(System):
         endpoint = self._endpoints.get(known.operation.name)
         if endpoint is None or not known.operation.writes or self._response.status in _NOT_APPLIED:
             return None
-        if endpoint.undoes and self._compensate(endpoint, delivery):
+        has_target = endpoint.undoes and delivery.args[str(known.operation.ref)] != _NOTHING_LEFT
+        if has_target and self._compensate(endpoint, delivery):
             return None
         return None if endpoint.write is None else self._record(endpoint, endpoint.write, delivery)
 
@@ -400,8 +401,6 @@ class ObservedSystem(System):
         """Apply an undo to the row that it names; return whether it named an object of this run."""
         operation = endpoint.operation
         ref = delivery.args[str(operation.ref)]
-        if ref == _NOTHING_LEFT:
-            return False
         keys = [
             key
             for key, row in self.effects.rows.items()
