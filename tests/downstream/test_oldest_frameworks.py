@@ -18,6 +18,8 @@ TESTS = (
     "tests/frameworks/test_any_release.py",
     "tests/saga/frameworks/test_contract.py",
     "tests/saga/frameworks/test_specifics.py",
+    "tests/saga/frameworks/test_control_flow.py",
+    "tests/saga/frameworks/test_recurring_ids.py",
 )
 HELPERS = ("tests/frameworks/releases.py", "tests/saga/frameworks/conftest.py")
 
@@ -44,8 +46,10 @@ RELEASES = {
         lacks=("the cancellation of running tools",),
         limits=("opentelemetry-api<1.38", "griffe<2"),
     ),
-    "openai-agents": Release("openai", 52),
-    "mcp": Release("mcp and not fastmcp", 60, limits=("pydantic<2.12",)),
+    "openai-agents": Release("openai", 52, lacks=("turn_input",)),
+    "mcp": Release(
+        "mcp and not fastmcp", 60, lacks=("mcp.UrlElicitationRequiredError",), limits=("pydantic<2.12",)
+    ),
     "fastmcp": Release("fastmcp", 7, lacks=("FastMCP.mount(server)",), limits=("pydantic<2.12", "mcp<1.7")),
 }
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 from collections.abc import AsyncIterator, Collection, Iterable, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager
 from dataclasses import replace
@@ -17,12 +18,13 @@ from sagaproof.saga._engine.ports import Latch, run_sync, shielded
 from sagaproof.saga._journal.state import UndoState
 from sagaproof.saga._tools.result import Outcome, Result, refused
 from sagaproof.saga._tools.schema import BadArguments
+from sagaproof.saga._turns import Turn, saga_call_id
 from sagaproof.saga.aio import AsyncSaga
 from sagaproof.saga.errors import SagaMisuse, ToolMistake
 from sagaproof.saga.runtime import Saga
 from sagaproof.saga.tool import EffectClass, Tool
 
-__all__ = ["FINISH", "GIVE_UP", "OLDEST", "Adapter", "offered_tools", "requires"]
+__all__ = ["FINISH", "GIVE_UP", "OLDEST", "Adapter", "offered_tools", "parse_arguments", "requires"]
 
 OLDEST: Final = {
     "langgraph": {"langchain-core": "0.3.51", "langgraph": "0.3.29"},
@@ -52,12 +54,12 @@ def requires(extra: str, user: str = "this adapter") -> Iterator[None]:
         yield
     except ImportError as error:
         installed = {name: _installed_version(name) for name in OLDEST[extra]}
+        wanted = " ".join(f"'{name}>={version}'" for name, version in OLDEST[extra].items())
         if missing := [name for name, version in installed.items() if version is None]:
             raise ModuleNotFoundError(
-                f"{user} needs {missing[0]}, which is not installed. Run: pip install 'sagaproof[{extra}]'"
+                f"{user} needs {missing[0]}, which is not installed. Run: pip install {wanted}"
             ) from error
         found = " and ".join(f"{name} {version}" for name, version in installed.items())
-        wanted = " ".join(f"'{name}>={version}'" for name, version in OLDEST[extra].items())
         raise ImportError(f"{user} cannot use {found}: {error}. Run: pip install {wanted}") from error
 
 
@@ -96,11 +98,20 @@ def offered_tools(tools: Iterable[Tool], endings: Iterable[Tool]) -> dict[str, T
     return offered
 
 
+def parse_arguments(arguments: str) -> object:
+    """Return the arguments of a call; None if they are not JSON."""
+    try:
+        return json.loads(arguments or "{}")
+    except (ValueError, RecursionError):
+        return None
+
+
 class Adapter:
     """Executes a model's tool calls on one saga, one at a time or concurrently.
 
     Frameworks execute the calls of a turn separately, in any order. To refuse an irreversible call next to
-    another write, as `Saga.call_all` does, each call is given the tool names of its whole `turn`.
+    another write, as `Saga.call_all` does, each call is given its `turn`. That also tells a replay from
+    a new call with the same id. Without it, an id names one call in the whole saga.
 
     With `deduplicate`, a compensable or irreversible call that equals a successful one gets its result.
     """
@@ -120,25 +131,39 @@ class Adapter:
         self._overlaps: dict[object, tuple[str, str, dict[str, str]]] = {}
         self._last_in_line: Latch | None = None
 
-    def call(self, name: str, args: object, call_id: str | None, turn: Collection[str] | None) -> Result:
+    def call(self, name: str, args: object, call_id: str | None, turn: Turn | None) -> Result:
         """Execute a call in this thread. Raise `SagaMisuse` if the saga is async."""
         if isinstance(self.saga, AsyncSaga):
             raise SagaMisuse(
                 f"tool {name!r} of the async saga {self.saga.id!r} was called synchronously. "
                 "Run the agent with await, or use Runtime instead of AsyncRuntime"
             )
-        return run_sync(self._execute(name, args, call_id or _new_call_id(), turn or ()))
+        call_id = self._call_id(name, args, call_id, turn)
+        listed = None if turn is None else turn.tools
+        return self._execute_sync(name, args, call_id, listed or ())
 
-    async def acall(
-        self, name: str, args: object, call_id: str | None, turn: Collection[str] | None = None
-    ) -> Result:
-        """Execute a call without blocking the loop. Without `turn`, calls that overlap count as one turn."""
-        call_id = call_id or _new_call_id()
-        if turn is not None or not self._is_write(name):
-            return await self._execute_async(name, args, call_id, turn or ())
+    async def acall(self, name: str, args: object, call_id: str | None, turn: Turn | None = None) -> Result:
+        """Execute a call without blocking the loop. Unless `turn` lists its tools, overlaps define it."""
+        if isinstance(self.saga, Saga):  # its threads hold its lock while they write to the journal
+            call_id = await asyncio.to_thread(self._call_id, name, args, call_id, turn)
+        else:
+            call_id = self._call_id(name, args, call_id, turn)
+        listed = None if turn is None else turn.tools
+        if listed is not None or not self._is_write(name):
+            return await self._execute_async(name, args, call_id, listed or ())
         with self._overlapping(name, call_id) as names:
             await asyncio.sleep(_TURN_WINDOW_S)
             return await self._execute_async(name, args, call_id, list(names.values()))
+
+    def _call_id(self, name: str, args: object, call_id: str | None, turn: Turn | None) -> str:
+        if not call_id:
+            return _new_call_id()
+        if turn is None or not isinstance(args, Mapping):
+            return call_id
+        return saga_call_id(self._core, self.tools[name], args, call_id, turn)
+
+    def _execute_sync(self, name: str, args: object, call_id: str, turn: Collection[str]) -> Result:
+        return run_sync(self._execute(name, args, call_id, turn))
 
     @contextmanager
     def _overlapping(self, name: str, call_id: str) -> Iterator[dict[str, str]]:
@@ -154,7 +179,7 @@ class Adapter:
 
     async def _execute_async(self, name: str, args: object, call_id: str, turn: Collection[str]) -> Result:
         if isinstance(self.saga, Saga):
-            return await asyncio.to_thread(self.call, name, args, call_id, turn)
+            return await asyncio.to_thread(self._execute_sync, name, args, call_id, turn)
         work = self._execute(name, args, call_id, turn)
         return await (shielded(work) if self.tools[name] in {GIVE_UP, FINISH} else work)
 

@@ -8,7 +8,9 @@ from typing import Annotated, Any, Final
 
 from sagaproof.saga._adapter import Adapter, requires
 from sagaproof.saga._pydantic import BaseModel
+from sagaproof.saga._tools.control_flow import is_parent_command
 from sagaproof.saga._tools.result import Result
+from sagaproof.saga._turns import Request, Turn, add_result
 from sagaproof.saga.aio import AsyncSaga
 from sagaproof.saga.errors import SagaMisuse
 from sagaproof.saga.journal import JournalError
@@ -16,7 +18,8 @@ from sagaproof.saga.runtime import Saga
 from sagaproof.saga.tool import Tool
 
 with requires("langgraph"):
-    from langchain_core.messages import AIMessage, ToolMessage
+    from langchain_core.messages import AIMessage, HumanMessage, ToolMessage
+    from langchain_core.runnables import ensure_config
     from langchain_core.tools import BaseTool, StructuredTool
     from langgraph.errors import GraphBubbleUp
     from langgraph.prebuilt import InjectedState
@@ -74,12 +77,12 @@ class _SagaTool(StructuredTool):
 
 
 def _convert(adapter: Adapter, tool: Tool) -> BaseTool:
-    def call(args: object, call_id: str | None, sagaproof_state: _State) -> ToolMessage | str:
+    def call(args: object, call_id: str | None, sagaproof_state: _State) -> object:
         with _stop_on_own_error():
             result = adapter.call(tool.name, args, call_id, _turn(sagaproof_state, call_id))
         return _message(tool, call_id, result)
 
-    async def acall(args: object, call_id: str | None, sagaproof_state: _State) -> ToolMessage | str:
+    async def acall(args: object, call_id: str | None, sagaproof_state: _State) -> object:
         with _stop_on_own_error():
             result = await adapter.acall(tool.name, args, call_id, _turn(sagaproof_state, call_id))
         return _message(tool, call_id, result)
@@ -103,13 +106,33 @@ def _stop_on_own_error() -> Iterator[None]:
         raise _FatalMisuse(str(error)) from error
 
 
-def _turn(state: object, call_id: str | None) -> list[str] | None:
-    """Return the tool names in the message that requested a call; None outside a `ToolNode`."""
-    for messages in _lists_in(state):
-        for message in reversed(messages):
-            if isinstance(message, AIMessage) and any(call["id"] == call_id for call in message.tool_calls):
-                return [call["name"] for call in message.tool_calls]
-    return None
+def _turn(state: object, call_id: str | None) -> Turn | None:
+    """Return the turn that requested a call; None outside a `ToolNode`."""
+    found = [turn for messages in _lists_in(state) if (turn := _latest_turn(messages, call_id)) is not None]
+    # Another list, such as an archive, may hold an answered call with the same id.
+    return min(found, key=lambda turn: turn.request.result is not None, default=None)
+
+
+def _latest_turn(messages: list[Any], call_id: str | None) -> Turn | None:
+    step = ensure_config().get("metadata", {}).get("langgraph_step", 0)
+    turn = None
+    earlier: list[Request] = []
+    prompts: list[object] = []
+    for message in messages:
+        if isinstance(message, HumanMessage):
+            prompts.append(message.content)
+        elif isinstance(message, ToolMessage):
+            add_result(earlier, message.tool_call_id, message.content)
+        elif isinstance(message, AIMessage):
+            calls = [
+                Request(call["id"], call["name"], call["args"], message.id) for call in message.tool_calls
+            ]
+            if own := next((call for call in calls if call.id == call_id), None):
+                names = [call.tool for call in calls]
+                # Without an id, a message in a later step may be the same one, sent to the node again.
+                turn = Turn(own, names, tuple(earlier), tuple(prompts), step if message.id else 0)
+            earlier += calls
+    return turn
 
 
 def _lists_in(state: object) -> list[list[Any]]:
@@ -118,7 +141,9 @@ def _lists_in(state: object) -> list[list[Any]]:
     return [value for value in (state, *fields.values()) if isinstance(value, list)]
 
 
-def _message(tool: Tool, call_id: str | None, result: Result) -> ToolMessage | str:
+def _message(tool: Tool, call_id: str | None, result: Result) -> object:
+    if is_parent_command(result.value):
+        return result.value
     if call_id is None:
         return result.text
     status = "success" if result.ok else "error"

@@ -6,6 +6,7 @@ import asyncio
 import logging
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager, nullcontext
+from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 from weakref import WeakValueDictionary
@@ -21,6 +22,7 @@ from sagaproof.saga._mcp_sdk import (
     request_meta,
     types,
 )
+from sagaproof.saga._turns import Request, Turn
 from sagaproof.saga.aio import AsyncRuntime
 from sagaproof.saga.errors import SagaMisuse
 from sagaproof.saga.journal import JournalError
@@ -31,6 +33,7 @@ __all__ = ["server"]
 
 _SAGA_ID: Final = "sagaproof/saga"
 _CALL_ID: Final = "sagaproof/call_id"
+_TURN: Final = "sagaproof/turn"
 
 _LOG: Final = logging.getLogger("sagaproof.saga")
 
@@ -46,8 +49,8 @@ def server(
 
     The server recovers open sagas when it starts. The first request for a saga starts or resumes it, and it
     runs until the client calls `finish` or `give_up`. A request may carry a call id in
-    `_meta["sagaproof/call_id"]`, which makes it safe to send again. A `JournalError` becomes a protocol
-    error, not a tool result.
+    `_meta["sagaproof/call_id"]`, which makes it safe to send again. If ids recur, it names its turn in
+    `_meta["sagaproof/turn"]`. A `JournalError` becomes a protocol error, not a tool result.
 
     Args:
         runtime: Runs the sagas.
@@ -102,9 +105,10 @@ class _SagaServer(ServerWithOwnTools):
         meta = request_meta(context)
         saga = self._saga_id(context, meta)
         call_id = None if meta.get(_CALL_ID) is None else _valid_id(meta[_CALL_ID], f"_meta[{_CALL_ID!r}]")
+        turn = _turn(Request(call_id, name, arguments), meta.get(_TURN))
         try:
             adapter = await self._adapter(saga)
-            result = await adapter.acall(name, arguments, call_id)
+            result = await adapter.acall(name, arguments, call_id, turn)
         except JournalError as error:
             self._running.pop(saga, None)  # the next request resumes it from the journal
             _LOG.exception("the saga %r cannot continue", saga)
@@ -143,6 +147,14 @@ class _SagaServer(ServerWithOwnTools):
             except ExceptionGroup:  # the other sagas can still be served
                 _LOG.exception("some sagas could not be recovered")
             yield state
+
+
+def _turn(request: Request, name: object) -> Turn | None:
+    """Return the turn that a request names. The server sees no conversation, so the name stands for it."""
+    if name is None:
+        return None
+    message = str(name) if isinstance(name, int) else _valid_id(name, f"_meta[{_TURN!r}]")
+    return Turn(replace(request, message=message), prompts=[message])
 
 
 def _describe(tool: Tool) -> types.Tool:

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-import json
+from collections.abc import Mapping
 from typing import Any
 
-from sagaproof.saga._adapter import Adapter, requires
+from sagaproof.saga._adapter import Adapter, parse_arguments, requires
+from sagaproof.saga._turns import Request, Turn, add_result
 from sagaproof.saga.aio import AsyncSaga
 from sagaproof.saga.journal import JournalError
 from sagaproof.saga.runtime import Saga
@@ -38,8 +39,9 @@ class _FatalJournalError(JournalError, AgentsException):
 
 def _convert(adapter: Adapter, tool: Tool) -> FunctionTool:
     async def call(context: ToolContext[Any], arguments: str) -> str:
+        request = Request(context.tool_call_id, tool.name, parse_arguments(arguments))
         try:
-            return (await adapter.acall(tool.name, _parse(arguments), context.tool_call_id)).text
+            return (await adapter.acall(tool.name, request.args, request.id, _turn(context, request))).text
         except JournalError as error:
             raise _FatalJournalError(str(error)) from error
 
@@ -49,9 +51,21 @@ def _convert(adapter: Adapter, tool: Tool) -> FunctionTool:
         return FunctionTool(tool.name, tool.description, tool.json_schema(), call, strict_json_schema=False)
 
 
-def _parse(arguments: str) -> object:
-    """Return the arguments of a call; None if they are not JSON."""
-    try:
-        return json.loads(arguments or "{}")
-    except (ValueError, RecursionError):
-        return None
+def _turn(context: ToolContext[Any], request: Request) -> Turn:
+    """Describe a turn by the input of its run, which old releases do not show, and its model request."""
+    earlier: list[Request] = []
+    prompts: list[object] = []
+    for item in getattr(context, "turn_input", ()):
+        if not isinstance(item, Mapping):
+            continue
+        if item.get("role") == "user":
+            prompts.append(item.get("content"))
+        elif item.get("type") == "function_call":
+            earlier.append(Request(item["call_id"], item["name"], parse_arguments(item["arguments"])))
+        elif item.get("type") == "function_call_output":
+            # A session keeps only the latest result for each id.
+            add_result(earlier, item["call_id"], item["output"], tuple(prompts))
+    answered = [one for one in earlier if one.result is not None]
+    # The count includes retries and nested agents, so it is used only if the SDK lets an id recur in a run.
+    step = 0 if hasattr(context, "_tool_invocations") else context.usage.requests
+    return Turn(request, earlier=answered, prompts=prompts, step=step)

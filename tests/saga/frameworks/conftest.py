@@ -89,19 +89,25 @@ async def on_langgraph(runtime, turns):
     return {message.tool_call_id: message.content for message in state["messages"] if message.type == "tool"}
 
 
-async def on_pydantic_ai(runtime, turns):
-    from pydantic_ai import Agent  # noqa: PLC0415
+def function_model(turns):
     from pydantic_ai.messages import ModelResponse, TextPart, ToolCallPart  # noqa: PLC0415
     from pydantic_ai.models.function import FunctionModel  # noqa: PLC0415
 
-    from sagaproof.saga.pydantic_ai import tools  # noqa: PLC0415
-
     parts = [[ToolCallPart(name, args, id_) for id_, name, args in turn] for turn in turns]
     responses = iter([*parts, [TextPart("Done.")]])
-    model = FunctionModel(lambda _messages, _info: ModelResponse(next(responses)))
-    result = await Agent(model, tools=tools(await resume(runtime))).run("Go.")
+    return FunctionModel(lambda _messages, _info: ModelResponse(next(responses)))
+
+
+async def on_pydantic_ai(runtime, turns):
+    from pydantic_ai import Agent  # noqa: PLC0415
+
+    from sagaproof.saga.pydantic_ai import tools  # noqa: PLC0415
+
+    result = await Agent(function_model(turns), tools=tools(await resume(runtime))).run("Go.")
     parts = [part for message in result.all_messages() for part in message.parts]
-    return {part.tool_call_id: part.content for part in parts if part.part_kind == "tool-return"}
+    return {
+        part.tool_call_id: part.content for part in parts if part.part_kind in {"tool-return", "retry-prompt"}
+    }
 
 
 def openai_model(turns):
@@ -122,7 +128,7 @@ def openai_model(turns):
 
     class Scripted(Model):
         async def get_response(self, *_args, **_options):
-            return ModelResponse(outputs.pop(0), Usage(), None)
+            return ModelResponse(outputs.pop(0), Usage(requests=1), None)
 
         def stream_response(self, *_args, **_options):
             raise NotImplementedError
@@ -166,3 +172,13 @@ def agent(request):
 @pytest.fixture
 def scripted_chat_model():
     return chat_model
+
+
+@pytest.fixture
+def scripted_function_model():
+    return function_model
+
+
+@pytest.fixture
+def scripted_openai_model():
+    return openai_model

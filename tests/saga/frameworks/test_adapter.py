@@ -22,7 +22,7 @@ def test_the_oldest_versions_are_those_of_the_extra(extra):
 def test_a_missing_framework_names_the_pip_command(monkeypatch):
     monkeypatch.setitem(OLDEST, "mcp", {"no-such-package": "1.0"})
     with (
-        pytest.raises(ImportError, match=r"not installed. Run: pip install 'sagaproof\[mcp\]'"),
+        pytest.raises(ImportError, match=r"not installed. Run: pip install 'no-such-package>=1.0'"),
         requires("mcp"),
     ):
         __import__("no_such_package")
