@@ -3,6 +3,8 @@
 A script lists what the server does with each request in turn; the last entry holds for all further ones.
 """
 
+# ruff: noqa: PLC0415 - the SDKs take seconds to import
+
 from __future__ import annotations
 
 import asyncio
@@ -18,21 +20,33 @@ import urllib.request
 from contextlib import contextmanager, suppress
 from functools import cache, partial
 from http.server import BaseHTTPRequestHandler
+from importlib import metadata
+from pathlib import Path
+from unittest.mock import patch
 
 import aiohttp
+import aiosmtplib
 import botocore.config
 import botocore.session
 import httpx
 import httpx2
 import pytest
 import requests
+import resend
 import stripe
+import tenacity
 import urllib3
 
 from sagaproof.saga import AsyncRuntime, CallableDesk, Retry, Runtime, SqliteJournal, Tool, Verdict
 from sagaproof.saga._tools.classify import classify, classify_undo, retry_after
+from sagaproof.saga._tools.sdk_retries import NEWEST
 
-pytestmark = pytest.mark.usefixtures("close_journals")
+pytestmark = [
+    pytest.mark.usefixtures("close_journals"),
+    pytest.mark.filterwarnings(
+        "ignore:.*(BasicAuth|'auth').* is deprecated:DeprecationWarning"
+    ),  # from Twilio
+]
 
 DEFINITE, TRANSIENT, AMBIGUOUS = Verdict.DEFINITE, Verdict.TRANSIENT, Verdict.AMBIGUOUS
 NOW = 1_700_000_000.0
@@ -43,6 +57,7 @@ RETRY_AFTER = {"seconds": "7", "date": "Tue, 14 Nov 2023 22:13:27 GMT"}
 def isolated(monkeypatch):
     monkeypatch.setenv("no_proxy", "*")
     monkeypatch.setenv("AWS_EC2_METADATA_DISABLED", "true")
+    monkeypatch.setattr(resend, "default_http_client", resend.RequestsClient())
     monkeypatch.setattr(stripe, "enable_telemetry", False)
     monkeypatch.setattr("time.sleep", lambda _seconds: None)  # the back-off of the libraries
 
@@ -112,9 +127,23 @@ class Http(BaseHTTPRequestHandler):
         elif step == "truncated":
             self.wfile.write(b'HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\n{"id"')
         else:
-            error = {"type": "card_error", "message": "no", "code": detail}
-            body = json.dumps({"error": error, "__type": detail or "SomeError"}).encode()
+            error = {
+                "type": detail if detail.endswith("_error") else "card_error",
+                "message": "no",
+                "code": detail,
+            }
+            body = json.dumps(
+                {
+                    "error": error,
+                    "__type": detail or "SomeError",
+                    "errorCode": "VALIDATION",
+                    "errorMessage": "no",
+                }
+            ).encode()
             self.send_response(int(step))
+            self.send_header("Content-Type", "application/json")
+            if detail == "replayed":
+                self.send_header("Idempotent-Replayed", "true")
             self.send_header("Connection", "close")
             self.send_header("Content-Length", str(len(body)))
             if step.startswith("3"):
@@ -179,7 +208,7 @@ class RetryingTransport(httpx.HTTPTransport):
 def with_fallback(url, timeout):
     try:
         with_httpx(url, timeout)
-    except httpx.TransportError:
+    except httpx.HTTPError:
         with_httpx(url, timeout)
 
 
@@ -261,7 +290,132 @@ def with_smtplib(url, timeout):
         return smtp.sendmail("a@acme.test", ["b@acme.test", "c@acme.test"], "hello")
 
 
+async def with_aiosmtplib(url, timeout):  # noqa: ASYNC109
+    server = {"hostname": "127.0.0.1", "port": int(url.rpartition(":")[2]), "local_hostname": "client.test"}
+    await aiosmtplib.send(
+        "hello", sender="a@acme.test", recipients=["b@acme.test", "c@acme.test"], timeout=timeout, **server
+    )
+
+
+MAIL = {"from": "a@acme.test", "to": "b@acme.test", "subject": "hello", "text": "hello"}
+
+
+class RetryingResendClient(resend.RequestsClient):
+    def request(self, **request):
+        with suppress(RuntimeError):
+            return super().request(**request)
+        return super().request(**request)
+
+
+def with_resend(url, timeout, client=resend.RequestsClient):
+    resend.default_http_client = client(timeout)
+    with patch.multiple(resend, api_url=url, api_key="made-up"):
+        resend.Emails.send(MAIL)
+
+
+async def with_async_resend(url, _timeout):
+    with patch.multiple(resend, api_url=url, api_key="made-up"):
+        await resend.Emails.send_async(MAIL)
+
+
+def with_sendgrid(url, _timeout):
+    from sendgrid import SendGridAPIClient
+
+    SendGridAPIClient("made-up", host=url).send(MAIL)
+
+
+def with_hubspot(url, _timeout, retries=None):
+    from hubspot.crm import contacts
+
+    config = contacts.Configuration(host=url)
+    config.retries = retries
+    contacts.BasicApi(contacts.ApiClient(config)).create({"properties": {}})
+
+
+def with_kubernetes(url, _timeout):
+    from kubernetes import client
+
+    config = client.Configuration(host=url)
+    config.proxy = None
+    client.CoreV1Api(client.ApiClient(config)).delete_namespace("shop")
+
+
+def with_formance(url, _timeout, *, retries=False):
+    from formance_sdk_python import SDK, utils
+
+    policy = utils.RetryConfig(
+        "backoff", utils.BackoffStrategy(1, 1, 1, 30_000), retry_connection_errors=True
+    )
+    with (
+        httpx.Client(verify=False, follow_redirects=True) as client,
+        SDK(server_url=url, client=client) as sdk,
+    ):
+        request = {"ledger": "main", "v2_post_transaction": {"metadata": {}}}
+        sdk.ledger.v2.create_transaction(request=request, retries=policy if retries else None)
+
+
+def with_twilio(url, _timeout, retries=0):
+    from twilio.rest import Client
+
+    client = Client("ACmadeup", "made-up")
+    client.api.base_url = url
+    with client.http_client.session as session:
+        session.mount("http://", requests.adapters.HTTPAdapter(max_retries=retries))
+        client.messages.create(to="+15005550006", body="hello")
+
+
+async def with_async_twilio(url, _timeout, retries=None):
+    from twilio.http.async_http_client import AsyncTwilioHttpClient
+    from twilio.rest import Client
+
+    async with AsyncTwilioHttpClient(max_retries=retries) as http:
+        client = Client("ACmadeup", "made-up", http_client=http)
+        client.api.base_url = url
+        await client.messages.create_async(to="+15005550006", body="hello")
+
+
+def with_slack(url, _timeout, **options):
+    from slack_sdk import WebClient
+
+    client = WebClient("made-up", base_url=url, **options)
+    client.proxy = None
+    client.chat_postMessage(channel="shop", text="hello")
+
+
+def with_openai(url, _timeout, retries=0):
+    from openai import OpenAI
+
+    with OpenAI(api_key="made-up", base_url=url, max_retries=retries) as client:
+        client.post("/batches", cast_to=object)
+
+
+def with_tenacity(url, timeout):
+    on_errors = tenacity.retry_if_exception_type(httpx.TransportError)
+    tenacity.Retrying(retry=on_errors, stop=tenacity.stop_after_attempt(2), reraise=True)(
+        with_httpx, url, timeout
+    )
+
+
 CLIENTS = {
+    "aiosmtplib": with_aiosmtplib,
+    "resend": with_resend,
+    "resend-async": with_async_resend,
+    "resend-retries": partial(with_resend, client=RetryingResendClient),
+    "sendgrid": with_sendgrid,
+    "hubspot": with_hubspot,
+    "hubspot-retries": partial(with_hubspot, retries=retrying()),
+    "kubernetes": with_kubernetes,
+    "formance": with_formance,
+    "formance-retries": partial(with_formance, retries=True),
+    "twilio": with_twilio,
+    "twilio-retries": partial(with_twilio, retries=retrying()),
+    "twilio-async": with_async_twilio,
+    "twilio-async-retries": partial(with_async_twilio, retries=2),
+    "slack": partial(with_slack, retry_handlers=[]),
+    "slack-retries": with_slack,
+    "openai": with_openai,
+    "openai-retries": partial(with_openai, retries=1),
+    "tenacity": with_tenacity,
     "httpx": with_httpx,
     "httpx-async": with_async_httpx,
     "httpx2": partial(with_httpx, library=httpx2),
@@ -288,6 +442,8 @@ CLIENTS = {
 }
 REDIRECTING = "httpx httpx-async httpx2 httpx2-async requests urllib3 urllib aiohttp"
 HTTP = f"{REDIRECTING} stripe botocore"
+SDKS = "resend resend-async sendgrid hubspot kubernetes formance twilio twilio-async slack openai"
+RETRYING = "resend-retries hubspot-retries kubernetes twilio-retries slack-retries openai-retries tenacity"
 
 # Clients, scripts, verdict.
 TABLE = [
@@ -314,10 +470,31 @@ TABLE = [
     ("stripe-retries botocore-retries", "refused", AMBIGUOUS),  # they do not keep the earlier errors
     ("botocore-retries", "403", DEFINITE),
     ("botocore-retries", "reset refused|500 refused|reset 400|500 400:ThrottlingException", AMBIGUOUS),
+    ("stripe-retries", "reset 401|reset 403|500 401|401|400:idempotency_error", AMBIGUOUS),
+    ("stripe-retries", "400|reset 404|reset 403:replayed", DEFINITE),
+    ("stripe", "401", DEFINITE),
+    (RETRYING, "reset 401|reset 429|reset refused", AMBIGUOUS),
+    ("formance-retries twilio-async-retries httpx-fallback", "503 400", AMBIGUOUS),
+    ("twilio-async-retries", "503 refused", AMBIGUOUS),
+    ("hubspot-retries openai-retries tenacity", "400", DEFINITE),
+    ("hubspot-retries", "429 400", DEFINITE),
+    # Other SDKs.
+    (SDKS, "422", DEFINITE),
+    (SDKS, "refused|429", TRANSIENT),
+    (SDKS, "500|reset", AMBIGUOUS),
+    ("sendgrid hubspot formance openai", "303 403", AMBIGUOUS),
+    ("resend", "303 refused|409|truncated", AMBIGUOUS),
+    ("httpx hubspot", "423|477", TRANSIENT),
+    ("httpx stripe", "444|460|499", AMBIGUOUS),
     # SMTP. END is the reply to the message itself.
-    ("smtplib", "CONNECT=554|MAIL=550|RCPT=550|DATA=554|END=552", DEFINITE),
-    ("smtplib", "refused|CONNECT=421|CONNECT=drop|CONNECT=silent|EHLO=drop|MAIL=451|MAIL=drop", TRANSIENT),
-    ("smtplib", "RCPT=450|RCPT=550,450|RCPT=250,421|RCPT=250,drop|DATA=451|END=451", TRANSIENT),
+    ("smtplib aiosmtplib", "CONNECT=554|MAIL=550|RCPT=550|DATA=554|END=552", DEFINITE),
+    (
+        "smtplib aiosmtplib",
+        "refused|CONNECT=421|CONNECT=drop|CONNECT=silent|EHLO=drop|MAIL=451|MAIL=drop",
+        TRANSIENT,
+    ),
+    ("smtplib aiosmtplib", "RCPT=450|RCPT=550,450|RCPT=250,421|RCPT=250,drop|DATA=451|END=451", TRANSIENT),
+    ("aiosmtplib", "END=drop|END=what", AMBIGUOUS),
     ("smtplib", "END=drop|END=silent|END=what|QUIT=500|QUIT=421", AMBIGUOUS),
 ]
 ROWS = [
@@ -331,16 +508,17 @@ ROWS = [
 @contextmanager
 def serving(client, script):
     """Yield a function without arguments that makes the call, and the server."""
-    with Server(script, Smtp if client == "smtplib" else Http) as server:
+    with Server(script, Smtp if "smtplib" in client else Http) as server:
         yield partial(CLIENTS[client], server.url, 0.02 if "silent" in script else 30), server
 
 
 def error_of(client, script):
-    with serving(client, script) as (call, _):
+    with serving(client, script) as (call, server):
         try:
             if asyncio.iscoroutine(result := call()):
                 asyncio.run(result)
         except Exception as error:  # noqa: BLE001
+            assert server.seen or "refused" in script or "silent" in script or "smtp" in client, repr(error)  # noqa: PT017
             return error
     pytest.fail("the client raised nothing")
 
@@ -352,7 +530,9 @@ def test_verdict(client, script, verdict):
 
 
 @pytest.mark.parametrize("form", RETRY_AFTER)
-@pytest.mark.parametrize("client", [*HTTP.split(), "requests-retries"])
+@pytest.mark.parametrize(
+    "client", [*HTTP.split(), "requests-retries", "resend", "sendgrid", "hubspot", "formance"]
+)
 def test_retry_after(client, form):
     assert retry_after(error_of(client, f"429:{form}"), NOW) == 7
 
@@ -384,6 +564,53 @@ def test_error_whose_frames_were_cleared_is_not_taken_for_a_first_request(client
         traceback.clear_frames(cause.__traceback__)
         cause = cause.__context__
     assert classify(error) is AMBIGUOUS
+
+
+@pytest.mark.parametrize("client", ["stripe", "hubspot", "kubernetes", "formance", "twilio", "tenacity"])
+def test_sdk_whose_variables_are_missing_proves_nothing(client):
+    error = error_of(client, "401")
+    traceback.clear_frames(error.__traceback__)
+    assert classify(error) is AMBIGUOUS
+
+
+def test_history_of_another_shape_proves_nothing():
+    error = error_of("requests-retries", "404")
+    error.response.raw.retries = urllib3.Retry()
+    error.response.raw.retries.history = ("something new",)
+    assert classify(error) is classify_undo(error) is AMBIGUOUS
+
+
+@pytest.mark.parametrize(
+    ("library", "script", "verdict"),
+    [
+        (stripe, "401", AMBIGUOUS),
+        (stripe, "refused", AMBIGUOUS),
+        (stripe, "402", DEFINITE),
+        (resend, "422", AMBIGUOUS),
+        (httpx, "refused", AMBIGUOUS),
+        (httpx, "400", DEFINITE),
+    ],
+)
+def test_unknown_major_version_gives_only_public_proof(monkeypatch, library, script, verdict):
+    monkeypatch.setitem(vars(library), "__version__", "999.0.0")
+    assert classify(error_of(library.__name__, script)) is verdict
+
+
+@pytest.mark.parametrize(("distribution", "major"), NEWEST.values())
+def test_newest_recognized_version_is_the_tested_and_documented_one(distribution, major):
+    page = Path(__file__).parents[3] / "docs/reference/versions.md"
+    assert metadata.version(distribution).startswith(f"{major}.")
+    assert f"| {distribution} | {major} |" in page.read_text(encoding="utf-8")
+
+
+def test_stripe_without_a_key_sends_nothing():
+    with (
+        Server("200", Http) as server,
+        patch.multiple(stripe, api_key=None, api_base=server.url),
+        pytest.raises(stripe.AuthenticationError) as caught,
+    ):
+        stripe.Charge.create(amount=1)
+    assert (classify(caught.value), server.seen) == (DEFINITE, [])
 
 
 def run(call):

@@ -9,10 +9,8 @@ from enum import StrEnum
 from typing import Final
 
 from sagaproof.saga._tools.client_errors import (
-    Earlier,
     attribute,
     aws_code,
-    earlier_requests,
     header,
     is_a,
     is_invalid,
@@ -20,6 +18,7 @@ from sagaproof.saga._tools.client_errors import (
     smtp_codes,
     status_of,
 )
+from sagaproof.saga._tools.earlier_requests import Earlier, earlier_requests
 from sagaproof.saga.errors import NotApplied, NothingToUndo, PartialEffect
 
 __all__ = ["Classified", "Verdict", "classify", "classify_undo", "retry_after"]
@@ -45,11 +44,17 @@ class Classified(Exception):
     retry_after: float | None = None
 
 
-_AMBIGUOUS_STATUS: Final = frozenset({408, 409})
-"""A timeout in mid-request, and a conflict, which may be with an earlier attempt of the same call."""
+_AMBIGUOUS_STATUS: Final = frozenset({408, 409, 444, 460, 499})
+"""A timeout in mid-request, and a conflict, which may be with an earlier attempt of the same call.
 
-_TRANSIENT_STATUS: Final = frozenset({425, 429})
-"""Too Early and Too Many Requests: rejected before any work is done (RFC 8470, RFC 6585)."""
+With the others, a proxy or gateway says that the request was cancelled, perhaps after its work was done.
+"""
+
+_TRANSIENT_STATUS: Final = frozenset({423, 425, 429, 477})
+"""Locked, Too Early, Too Many Requests and HubSpot's Migration in Progress: rejected before any work."""
+
+_UNRECOGNIZED: Final = (AttributeError, LookupError, TypeError, ValueError)
+"""Raised when the internals of a client have another shape than expected. Nothing is proven then."""
 
 _GONE_STATUS: Final = frozenset({404, 410})
 
@@ -66,8 +71,11 @@ def classify(error: Exception) -> Verdict:
         return error.verdict
     if isinstance(error, NotApplied | PartialEffect):
         return Verdict.DEFINITE
-    verdict = _classify_last_request(error)
-    if verdict is not Verdict.AMBIGUOUS and earlier_requests(error, _is_refusal):
+    try:
+        verdict = _classify_last_request(error)
+    except _UNRECOGNIZED:
+        return Verdict.AMBIGUOUS
+    if verdict is not Verdict.AMBIGUOUS and _earlier(error):
         return Verdict.AMBIGUOUS
     return verdict
 
@@ -76,9 +84,16 @@ def classify_undo(error: Exception) -> Verdict:
     """Classify the error of an undo. "Not found" means nothing to undo, unless it followed a redirect."""
     if isinstance(error, NothingToUndo):
         return Verdict.NOTHING
-    if status_of(error) in _GONE_STATUS and Earlier.REDIRECT not in earlier_requests(error, _is_refusal):
+    if status_of(error) in _GONE_STATUS and Earlier.REDIRECT not in _earlier(error):
         return Verdict.NOTHING
     return classify(error)
+
+
+def _earlier(error: Exception) -> set[Earlier]:
+    try:
+        return earlier_requests(error, _is_refusal)
+    except _UNRECOGNIZED:
+        return set(Earlier)
 
 
 def _classify_last_request(error: Exception) -> Verdict:
@@ -89,7 +104,8 @@ def _classify_last_request(error: Exception) -> Verdict:
     if is_unsent(error):
         return Verdict.TRANSIENT
     verdict, code = _classify_status(status_of(error)), aws_code(error) or ""
-    if verdict is Verdict.DEFINITE and _AWS_AMBIGUOUS.search(code):
+    is_key_in_use = is_a(error, "stripe.IdempotencyError")  # a conflict, sent with status 400
+    if verdict is Verdict.DEFINITE and (_AWS_AMBIGUOUS.search(code) or is_key_in_use):
         return Verdict.AMBIGUOUS
     if verdict is Verdict.DEFINITE and (_AWS_THROTTLED.search(code) or is_a(error, "stripe.RateLimitError")):
         return Verdict.TRANSIENT
