@@ -155,3 +155,9 @@ def theirs(uv: str, wheel: Path, tmp_path: Path) -> Callable[[Path, str], Theirs
         return Theirs(folder, venv / "bin", uv)
 
     return make
+
+
+@pytest.fixture
+def empty_venv(uv: str, tmp_path: Path) -> Theirs:
+    must([uv, "venv", "--quiet", "--python", sys.executable, "venv"], tmp_path)
+    return Theirs(tmp_path, tmp_path / "venv/bin", uv)

@@ -1,5 +1,7 @@
 """Options, output streams and exit codes that the subcommands share."""
 
+# ruff: noqa: PLC0415 - `sagaproof saga` imports this module without the dependencies of the harness
+
 from __future__ import annotations
 
 import inspect
@@ -7,17 +9,17 @@ import os
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, redirect_stdout
-from typing import Annotated, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Annotated, Any, Final, TypeVar
 
 import typer
 
 from _sagaproof_options import CAMPAIGN_OPTIONS, options_for
-from sagaproof._api.progress import ProgressLine
 from sagaproof._printable import printable, printable_json
-from sagaproof._report.json_file import as_json
-from sagaproof._report.schema import Report
-from sagaproof._report.text.console import EscapingConsole
 from sagaproof.errors import SagaproofError
+
+if TYPE_CHECKING:
+    from sagaproof._api.progress import ProgressLine
+    from sagaproof._report.schema import Report
 
 __all__ = ["EXIT_CODES", "USAGE_ERROR", "CommandExit", "JsonFlag", "Output", "echo", "table_options"]
 
@@ -82,6 +84,8 @@ class Output:
     """
 
     def __init__(self, *, as_json: bool, show_all: bool = False) -> None:
+        from sagaproof._report.text.console import EscapingConsole
+
         self.as_json = as_json
         self.show_all = show_all
         self._stdout = sys.stdout
@@ -90,6 +94,8 @@ class Output:
 
     def write_report(self, report: Report) -> None:
         """Write a report as JSON to standard output."""
+        from sagaproof._report.json_file import as_json
+
         self.write_json(as_json(report))
 
     def write_json(self, text: str) -> None:
@@ -125,6 +131,8 @@ class Output:
     @contextmanager
     def show_progress(self, name: str) -> Iterator[ProgressLine | None]:
         """Yield a progress callback for a scenario, or None without a terminal."""
+        from sagaproof._api.progress import ProgressLine
+
         if not self.err.is_terminal:
             yield None
             return

@@ -9,8 +9,8 @@ from typing import Annotated
 
 import typer
 
-from sagaproof._cli import explain, init, keep, listing, replay, report, run, saga, selfcheck
-from sagaproof._cli.common import EXIT_CODES, USAGE_ERROR, CommandExit
+from sagaproof._cli import saga
+from sagaproof._cli.common import EXIT_CODES, USAGE_ERROR, CommandExit, echo
 
 __all__ = ["app", "main"]
 
@@ -22,14 +22,43 @@ app = typer.Typer(
     epilog=EXIT_CODES,
     help="Inject faults into each call of a saga and its compensations, and check the resulting state.",
 )
-app.command("init", epilog=init.EPILOG)(init.init_command)
-app.command("run", epilog=EXIT_CODES)(run.run_command)
-app.command("replay", epilog=EXIT_CODES)(replay.replay_command)
-app.command("keep", epilog=keep.EPILOG)(keep.keep_command)
-app.command("report", epilog=report.EPILOG)(report.report_command)
-app.command("explain", epilog=explain.EPILOG)(explain.explain_command)
-app.command("list")(listing.list_command)
-app.command("selfcheck", epilog=selfcheck.EPILOG)(selfcheck.selfcheck_command)
+
+
+def _add_harness_commands() -> None:
+    from sagaproof._cli import explain, init, keep, listing, replay, report, run, selfcheck  # noqa: PLC0415
+
+    app.command("init", epilog=init.EPILOG)(init.init_command)
+    app.command("run", epilog=EXIT_CODES)(run.run_command)
+    app.command("replay", epilog=EXIT_CODES)(replay.replay_command)
+    app.command("keep", epilog=keep.EPILOG)(keep.keep_command)
+    app.command("report", epilog=report.EPILOG)(report.report_command)
+    app.command("explain", epilog=explain.EPILOG)(explain.explain_command)
+    app.command("list")(listing.list_command)
+    app.command("selfcheck", epilog=selfcheck.EPILOG)(selfcheck.selfcheck_command)
+
+
+def _add_unavailable_commands(missing: str) -> None:
+    """Let the commands of the harness say what an install for production has left out."""
+
+    def refuse(context: typer.Context) -> None:
+        echo(
+            f"error: `sagaproof {context.info_name}` needs {missing}, which is not installed. "
+            "Repeat the installation without --no-deps. `sagaproof saga` works as it is",
+            err=True,
+        )
+        raise CommandExit(USAGE_ERROR)
+
+    any_arguments = {"allow_extra_args": True, "ignore_unknown_options": True}
+    for name in ("init", "run", "replay", "keep", "report", "explain", "list", "selfcheck"):
+        app.command(name, help=f"Not available: needs {missing}.", context_settings=any_arguments)(refuse)
+
+
+try:
+    _add_harness_commands()
+except ModuleNotFoundError as error:
+    if error.name is None or "sagaproof" in error.name:
+        raise
+    _add_unavailable_commands(error.name)
 app.add_typer(saga.saga_app)
 
 
