@@ -279,3 +279,21 @@ async def test_an_mcp_call_is_resumed_after_an_elicitation(shop):
         await client.call_tool("finish", {})
     assert shop.log == [shop.log[0]] * 2
     assert runtime.saga("order").ending.status == "completed"
+
+
+def test_equal_calls_of_one_turn_of_a_graph_pause_separately(shop, scripted_chat_model):
+    from langgraph.errors import GraphInterrupt
+
+    from sagaproof.saga.langgraph import tools
+
+    def pay(*, key):
+        shop.log.append(key)
+        raise GraphInterrupt
+
+    declare(shop, pay)
+    offered = tools(shop.runtime(Runtime).start("order"))[-2]
+    state = [scripted_chat_model([[PAY, ("q", "pay", {})]]).invoke("Go.")]
+    for call_id in "pq":
+        with pytest.raises(GraphInterrupt):
+            offered.func({}, call_id, state)
+    assert shop.log == ["order/p", "order/q"]
