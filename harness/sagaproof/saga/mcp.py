@@ -5,11 +5,11 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Callable, Mapping
-from contextlib import asynccontextmanager, nullcontext
+from contextlib import asynccontextmanager, nullcontext, suppress
 from dataclasses import replace
 from functools import partial
 from typing import Any, Final
-from weakref import WeakValueDictionary
+from weakref import WeakSet, WeakValueDictionary
 
 from sagaproof.saga._adapter import FINISH, GIVE_UP, Adapter, offered_tools
 from sagaproof.saga._engine.ports import is_async
@@ -23,10 +23,10 @@ from sagaproof.saga._mcp_sdk import (
     types,
 )
 from sagaproof.saga._turns import Request, Turn
-from sagaproof.saga.aio import AsyncRuntime
+from sagaproof.saga.aio import AsyncRuntime, AsyncSaga
 from sagaproof.saga.errors import SagaMisuse
-from sagaproof.saga.journal import JournalError
-from sagaproof.saga.runtime import Runtime
+from sagaproof.saga.journal import JournalError, Leased
+from sagaproof.saga.runtime import Runtime, Saga
 from sagaproof.saga.tool import EffectClass, Tool
 
 __all__ = ["server"]
@@ -85,6 +85,7 @@ class _SagaServer(ServerWithOwnTools):
         self._adapt = partial(Adapter, endings=(GIVE_UP, FINISH), deduplicate=deduplicate)
         self._saga_tools = offered_tools(runtime.tools, (GIVE_UP, FINISH))
         self._running: dict[str, Adapter] = {}
+        self._opened: WeakSet[Adapter] = WeakSet()
         self._resuming: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
         self._own_lifespan = options.pop("lifespan", None)
         super().__init__(lifespan=self._recover_first, **options)
@@ -114,6 +115,8 @@ class _SagaServer(ServerWithOwnTools):
             _LOG.exception("the saga %r cannot continue", saga)
             message = f"the saga {saga!r} cannot continue ({type(error).__name__}); see the server's log"
             raise protocol_error(types.INTERNAL_ERROR, message) from error
+        finally:
+            self._stop_driving(self._running.get(saga))
         if adapter.saga.ending is not None:
             self._running.pop(saga, None)
         content = [{"type": "text", "text": result.text}]
@@ -134,8 +137,31 @@ class _SagaServer(ServerWithOwnTools):
     async def _adapter(self, saga: str) -> Adapter:
         async with self._resuming.setdefault(saga, asyncio.Lock()):
             if saga not in self._running:
-                self._running[saga] = self._adapt(await _run(self._runtime.resume, saga))
+                self._running[saga] = await self._resume(saga)
             return self._running[saga]
+
+    async def _resume(self, saga: str) -> Adapter:
+        """Resume a saga, or serve the one that the application has opened in the same runtime."""
+        try:
+            return self._shared(await _run(self._runtime.resume, saga))
+        except Leased:
+            with suppress(SagaMisuse):  # its first record is still being written
+                found = await _run(self._runtime.saga, saga)
+                if found._core.driver is not None:  # noqa: SLF001 - otherwise another runner holds it
+                    return self._adapt(found)
+            raise
+
+    def _shared(self, saga: Saga | AsyncSaga) -> Adapter:
+        """Serve a saga that the server has opened itself."""
+        adapter = self._adapt(saga)
+        self._opened.add(adapter)
+        self._stop_driving(adapter)
+        return adapter
+
+    def _stop_driving(self, adapter: Adapter | None) -> None:
+        """Between requests, let the application resume a saga, as it does to end an abandoned one."""
+        if adapter is not None and adapter in self._opened:
+            adapter.saga._core.driver = None  # noqa: SLF001 - `close` would also release the lease
 
     @asynccontextmanager
     async def _recover_first(self, _server: MCPServer[Any]) -> AsyncIterator[Any]:
@@ -143,7 +169,7 @@ class _SagaServer(ServerWithOwnTools):
         async with nullcontext({}) if self._own_lifespan is None else self._own_lifespan(self) as state:
             try:
                 for saga in await _run(self._runtime.recover):
-                    self._running.setdefault(saga.id, self._adapt(saga))
+                    self._running.setdefault(saga.id, self._shared(saga))
             except ExceptionGroup:  # the other sagas can still be served
                 _LOG.exception("some sagas could not be recovered")
             yield state

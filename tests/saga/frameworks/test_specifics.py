@@ -257,3 +257,14 @@ async def test_an_mcp_server_can_be_mounted_in_a_fastmcp_server(shop):
     assert declined["isError"]
     assert "failed, not applied: " in text_of(declined)
     assert shop.log == ["charge 5", "refund 5"]
+
+
+@pytest.mark.asyncio
+async def test_an_mcp_server_shares_a_saga_only_within_its_runtime(shop):
+    runtime = shop.runtime(Runtime)
+    async with saga_client(runtime, "order") as client, saga_client(shop.runtime(), "order") as other:
+        await client.call_tool("charge", {"amount": 5})
+        with pytest.raises(mcp_error(), match="Leased"):
+            await other.call_tool("charge", {"amount": 6})
+        runtime.resume("order").give_up()
+    assert shop.log == ["charge 5", "refund 5"]
