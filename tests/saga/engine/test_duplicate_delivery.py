@@ -119,9 +119,18 @@ def test_a_late_delivery_gets_the_ending_and_writes_nothing(runtime, shop, journ
 
 def test_a_handler_that_raised_is_redelivered_to_its_own_thread(runtime, shop):
     kept_by_traceback = runtime.resume("order")
-    kept_by_traceback.call("charge")
-    assert fulfil(runtime.resume("order")) == "completed"
-    assert shop.effects == ["charge", "ship"]
+    kept_by_traceback.call("charge", call_id="charge")
+    with runtime.resume("order") as saga:
+        for name in ("charge", "ship"):
+            saga.call(name, call_id=name)
+    assert (saga.ending.status, shop.effects) == ("completed", ["charge", "ship"])
+
+
+def test_resuming_a_held_saga_does_not_drop_an_equal_call_without_an_id(runtime, shop):
+    for _ in range(2):
+        saga = runtime.resume("order")
+        saga.call("charge")
+    assert shop.effects == ["charge", "charge"]
 
 
 def test_a_handler_whose_thread_has_ended_is_replaced_and_cannot_refund(runtime, shop):

@@ -157,8 +157,6 @@ async def admit(core: Core, call: Call, *, alone: bool) -> AdmittedCall | Result
         return refused(
             f"{tool.name} was not called: the call id {call_id!r} cannot be written down: {problem}"
         )
-    if call.call_id is None:
-        call_id = _unless_taken(core, call_id, tool, args)
     before = await match_call_id(core, call_id, tool, args, kwargs)
     if before is not None:
         return before
@@ -175,18 +173,6 @@ async def admit(core: Core, call: Call, *, alone: bool) -> AdmittedCall | Result
         allowed = await _authorize_irreversible(core, tool, args, call_id, alone=alone)
         permit, reason = (call_id, allowed) if isinstance(allowed, Result) else (allowed, None)
     return reason or await _prepare(core, AdmittedCall(tool, kwargs), args, permit)
-
-
-def _unless_taken(core: Core, call_id: str, tool: Tool, args: dict[str, Any]) -> str:
-    """Return a generated id, or a fresh one if a driver that resumed again continues instead of repeating."""
-    with core.lock:
-        step = core.state.step(call_id)
-        if step is None or core.call_count > core.earlier_call_count:
-            return call_id
-        if step.tool == tool.name and tool.schema.is_same_call(step.args, args):
-            return call_id
-        core.call_count = core.earlier_call_count
-        return core.next_call_id()
 
 
 async def _authorize_irreversible(

@@ -101,7 +101,6 @@ class Core:
     lock: threading.RLock = field(default_factory=threading.RLock)
     unreported: set[str] = field(default_factory=set)
     call_count: int = 0
-    earlier_call_count: int = 0
     driver: Driver | None = None
     shared_requests: InFlightCalls | None = None
     original_error: BaseException | None = None
@@ -172,13 +171,11 @@ class Core:
                 await self.config.access.run(self.lease.release)
 
     def hand_out(self) -> None:
-        """Make the caller the driver. Calls without ids are numbered from 1 again, as after a restart."""
+        """Make the caller the driver."""
         with self.lock:
             if self.driver is not None and self.shared_requests is None:
                 self.shared_requests = InFlightCalls(self.lock, self.changed)
             self.driver = Driver()
-            self.earlier_call_count = max(self.earlier_call_count, self.call_count)
-            self.call_count = 0
 
     async def send(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Confirm the lease, then call a function that has effects or whose response will be journalled."""
