@@ -1,7 +1,7 @@
 """What a long history adds to `resume`, to opening the journal and to an idle `recover`.
 
 Run `./dev exec python -m tests.bench.history`. Both journals are files, and are measured in turn by the wall
-clock. The figures are medians.
+clock. The figures are medians, and go to the benchmark page.
 """
 
 import statistics
@@ -12,6 +12,8 @@ from collections import defaultdict
 from contextlib import ExitStack
 from pathlib import Path
 
+from tests.bench.markdown import PAGE, table_of, with_part
+from tests.bench.provenance import stamp
 from tests.bench.runtime import ARGS, issue_credit
 
 from sagaproof.saga import Runtime, SqliteJournal
@@ -62,6 +64,11 @@ def measured(sizes=SIZES, rounds=50):
 
 
 if __name__ == "__main__":
-    print(f"| operation | ms at {SIZES[0]:,} | ms at {SIZES[1]:,} | ratio (target 2) |\n|---|---|---|---|")
-    for operation, (small, large) in measured().items():
-        print(f"| {operation} | {small * 1000:.2f} | {large * 1000:.2f} | {large / small:.2f} |")
+    rows = [
+        [operation, f"{small * 1000:.2f}", f"{large * 1000:.2f}", f"**{large / small:.2f}**"]
+        for operation, (small, large) in measured().items()
+    ]
+    table = table_of(["operation", f"ms at {SIZES[0]:,}", f"ms at {SIZES[1]:,}", "ratio"], rows)
+    print(table)
+    PAGE.write_text(with_part(PAGE.read_text(encoding="utf-8"), "history", table), encoding="utf-8")
+    stamp(PAGE, "history")

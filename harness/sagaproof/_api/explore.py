@@ -89,7 +89,8 @@ def explore(
         body: The test function, when the decorator is used without parentheses.
         saga: The function or method in which faults are injected. Returning means success and raising means
             failure. For a web handler, or a route such as "POST /checkout", the saga is the request of the
-            test client and its status decides. For a Celery task, it is one message with its retries.
+            test client and its status decides. For a Celery task, it is one message with its retries. For the
+            class of a Temporal workflow, it is the first such workflow that the test starts.
         claim: Translates the result of the saga into a reported outcome, or into True for success and False
             for failure. If all its parameters are keyword-only, it gets those arguments of `saga` instead,
             also after an exception: `lambda *, order: order.status == "paid"`.
