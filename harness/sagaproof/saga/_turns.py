@@ -89,9 +89,10 @@ def saga_call_id(core: Core, tool: Tool, args: Mapping[str, Any], call_id: str, 
 def _replayed_id(origins: Mapping[str, _Origin], new: _Origin, seen: Collection[str | None]) -> str | None:
     """Return the id of the call that this one replays; None if it comes from a later turn."""
     candidates: list[str] = []
-    for call_id, old in origins.items():
-        if old["id"] != new["id"]:
-            continue
+    uses = [call_id for call_id, old in origins.items() if old["id"] == new["id"]]
+    # In the order of their numbers: `origins` lists those that are not journalled last.
+    for call_id in sorted(uses, key=lambda use: (len(use), use)):
+        old = origins[call_id]
         if new["message"] is not None and old["message"] == new["message"]:
             return call_id
         if old["message"] in seen:

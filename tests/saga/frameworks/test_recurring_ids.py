@@ -90,6 +90,17 @@ def test_a_saga_without_origins_is_replayed_and_continued(shop, restart):
     assert shop.log == ["charge 5", "charge 1", "charge 5", "charge 7"]
 
 
+@pytest.mark.parametrize("first", [FIVE, ("0", "charge", {})], ids=["of an earlier release", "refused"])
+def test_a_first_call_without_a_journalled_origin_does_not_hide_later_ones(shop, restart, first):
+    restart().call(first[1], first[2], "0")
+    shop.log.clear()
+    for run in range(3):
+        saga, history = restart(), []
+        for step, call in enumerate([first, FIVE, SEVEN]):
+            history.append(play(saga, call, f"m{run}{step}", history, step))
+    assert shop.log == ["charge 5", "charge 7"]
+
+
 def test_an_approval_covers_one_turn(shop):
     runtime = shop.runtime(Runtime, approval=True)
     saga = runtime.start("order")
