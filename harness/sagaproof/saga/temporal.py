@@ -1,4 +1,4 @@
-"""Run sagas on Temporal, across many hosts. Needs `pip install 'sagaproof[temporal]'`."""
+"""Run sagas on Temporal, across many hosts. Needs `pip install 'temporalio>=1.16'`."""
 
 from __future__ import annotations
 

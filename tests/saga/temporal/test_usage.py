@@ -65,7 +65,7 @@ async def test_runtime_in_the_sandbox_stops_the_worker_from_starting(pytester):
 
 def test_missing_sdk(monkeypatch):
     monkeypatch.setitem(sys.modules, "temporalio", None)
-    with pytest.raises(ModuleNotFoundError, match=r"pip install 'sagaproof\[temporal\]'"):
+    with pytest.raises(ModuleNotFoundError, match=r"pip install 'temporalio>=1\.16'"):
         importlib.reload(_temporal)
 
 

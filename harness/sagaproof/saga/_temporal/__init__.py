@@ -7,7 +7,7 @@ try:
     from temporalio.workflow import Info
 except ModuleNotFoundError as error:
     raise ModuleNotFoundError(
-        f"sagaproof.saga.temporal needs temporalio: {error}. Run: pip install 'sagaproof[temporal]'",
+        f"sagaproof.saga.temporal needs temporalio: {error}. Run: pip install 'temporalio>=1.16'",
         name=error.name,
     ) from error
 
