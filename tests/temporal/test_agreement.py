@@ -5,7 +5,8 @@ import sys
 from typing import NamedTuple
 
 import pytest
-from temporalio.client import Client, WithStartWorkflowOperation, WorkflowUpdateStage
+import temporalio.client
+from temporalio.client import Client, WorkflowUpdateStage
 from temporalio.common import WorkflowIDConflictPolicy, WorkflowIDReusePolicy
 from temporalio.exceptions import TemporalError
 from temporalio.workflow import ActivityCancellationType, ChildWorkflowCancellationType, ParentClosePolicy
@@ -82,7 +83,7 @@ class Session:
 
     def start_with_update(self):
         policy = WorkflowIDConflictPolicy.USE_EXISTING
-        start = WithStartWorkflowOperation(
+        start = temporalio.client.WithStartWorkflowOperation(
             "Scripted", [], id=self.name, task_queue="cached", id_conflict_policy=policy
         )
         return self.client.execute_update_with_start_workflow("ask", ["ok"], start_workflow_operation=start)
@@ -248,9 +249,8 @@ CASES = {
     "messages": Case([RECEIVE], "query unknown_query update update failing_update invalid_update signal"),
     "messages after the end": Case([act("ok")], "result query signal update cancel terminate"),
     "unfinished update": Case([RECEIVE], "unfinished_update"),
-    "id reuse": Case(
-        [RECEIVE], "start start_with_update start_with_signal result start_unique start_if_failed"
-    ),
+    "update with start": Case([RECEIVE], "start_with_update signal"),
+    "id reuse": Case([RECEIVE], "start start_with_signal result start_unique start_if_failed"),
     "replay at each task": Case(
         [step("patched", "new"), act("fail", "ok"), RECEIVE],
         "first_step_done invalid_update signal",

@@ -10,8 +10,9 @@ from temporalio import activity, workflow
 from temporalio.api.common.v1 import Payload
 from temporalio.client import Client
 from temporalio.converter import DataConverter, PayloadCodec
+from temporalio.exceptions import ActivityError
 from temporalio.worker import Worker
-from tests.campaigns import attempt, error_of, explored
+from tests.campaigns import attempt, error_of, explored, problems
 from tests.temporal.rentals import MOCKED, STEPS, Rental, execute, exploring, mocks, running
 from tests.temporal_server import development_server
 
@@ -102,6 +103,41 @@ def test_a_time_limit_of_the_test_is_ignored_under_faults():
     campaign = explored(test, "activities.charge.1=lost")
     assert campaign.replayed.claim == "completed"
     assert any("run_timeout" in note for note in explored(test).notes)
+
+
+@workflow.defn
+class Tab:
+    is_closed = False
+
+    @workflow.run
+    async def run(self) -> str:
+        await workflow.wait_condition(lambda: self.is_closed)
+        return "completed"
+
+    @workflow.update
+    async def pay(self, reaction: str) -> None:
+        try:
+            await execute("charge")
+        except ActivityError:
+            if reaction == "raises":
+                raise
+
+    @workflow.signal
+    def close(self):
+        self.is_closed = True
+
+
+@pytest.mark.parametrize(("reaction", "found"), [("raises", set()), ("returns", {"ignored-failure"})])
+def test_a_failed_update_tells_its_sender(reaction, found):
+    @explore(saga=Tab, systems=[MOCKED])
+    async def test():
+        async with running(Tab) as env:
+            handle = await env.client.start_workflow(Tab.run, id="r-17", task_queue="q")
+            await handle.execute_update(Tab.pay, reaction)
+            await handle.signal(Tab.close)
+            await handle.result()
+
+    assert problems(explored(test, "activities.charge.1=422")) == found
 
 
 class Reversing(PayloadCodec):

@@ -8,6 +8,7 @@ from datetime import timedelta
 
 import pytest
 from temporalio import activity, workflow
+from temporalio.common import RetryPolicy
 from temporalio.exceptions import ActivityError, ApplicationError
 from tests.campaigns import error_of, explored, problems, text_of
 from tests.temporal.rentals import ENDS, STEPS, Rental, execute, exploring, mocks
@@ -44,14 +45,19 @@ def test_the_correct_workflow_passes_standard():
     campaign = explored(exploring(Rental, level="standard"))
     assert not campaign.findings, text_of(campaign)
     assert not campaign.unchecked
-    assert {"cancel", "crash-after", "activity-timeout", "late-end"} <= {fault for _, fault in campaign.cells}
+    assert {"cancel", "crash-after", "late-end"} <= {fault for _, fault in campaign.cells}
 
 
 @workflow.defn
 class OneCharge:
     @workflow.run
-    async def run(self, attempts: int, deadline_s: int = 0) -> None:
-        await execute("charge", attempts=attempts, schedule_to_close_timeout=timedelta(seconds=deadline_s))
+    async def run(self, attempts: int, deadline_s: int = 0, timeout_s: int = 10) -> None:
+        await execute(
+            "charge",
+            attempts=attempts,
+            schedule_to_close_timeout=timedelta(seconds=deadline_s),
+            start_to_close_timeout=timedelta(seconds=timeout_s),
+        )
 
 
 class Bank:
@@ -188,6 +194,21 @@ def test_declared_errors_replace_those_of_an_activity():
 
 
 @workflow.defn
+class NamesItsRejections:
+    @workflow.run
+    async def run(self) -> None:
+        policy = RetryPolicy(non_retryable_error_types=["CardDeclined"])
+        await workflow.execute_activity(
+            "charge", "r-17", retry_policy=policy, start_to_close_timeout=timedelta(seconds=5)
+        )
+
+
+def test_a_rejection_has_the_type_that_the_retry_policy_expects():
+    history = explored(exploring(NamesItsRejections), "activities.charge.1=422").replayed
+    assert history.ending.errors[1].text.startswith("CardDeclined")
+
+
+@workflow.defn
 class AfterFailure:
     @workflow.run
     async def run(self, reaction: str) -> None:
@@ -206,7 +227,7 @@ class AfterFailure:
 @pytest.mark.parametrize(
     ("reaction", "text"),
     [
-        ("raises ValueError", "which Temporal retries forever (ValueError: declined)"),
+        ("raises ValueError", "which Temporal retries forever (ValueError: declined, at "),
         ("waits", "waits for a signal or an update"),
         ("sleeps", "took more than 31 days"),
     ],
@@ -305,6 +326,19 @@ def test_a_declared_compensation_need_not_be_registered():
 def test_an_undeclared_activity_is_a_gap():
     campaign = explored(exploring(Rental, systems=[observed("activities", writes=STEPS)], faults=1))
     assert campaign.unchecked == ["undeclared activities"]
+
+
+def test_an_activity_that_handles_its_errors_can_still_time_out():
+    @activity.defn
+    async def charge(rental: str) -> None:
+        try:
+            Bank().pay(rental)
+        except Exception as error:
+            raise ApplicationError("not safe to repeat", non_retryable=True) from error
+
+    campaign = explored(exploring(OneCharge, 2, 0, 120, activities=[charge], systems=bank()))
+    assert {one.fault for finding in campaign.findings for one in finding.plan} == {"activity-timeout"}
+    assert problems(campaign) == {"duplicate-write"}
 
 
 def test_only_an_activity_can_time_out():

@@ -223,7 +223,7 @@ def parse_arguments(arguments: Mapping[str, Any], options: Mapping[str, Any], wh
 
 def _parse(name: str, value: Any, where: str) -> Any:
     if name == "saga":
-        return workflow_of(value) or task_of(value) or saga_of(value)
+        return task_of(value) or workflow_of(value) or saga_of(value)
     if name == "allow_fixtures" and not isinstance(value, bool):
         return frozenset(value)
     if name in _LISTS:

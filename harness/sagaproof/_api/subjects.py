@@ -80,7 +80,7 @@ def subject_of_test(
         host = hosted = HostedBody(body, runs)
         driver = _driver(exploration, functools.wraps(body)(lambda _: hosted.call_body()))
     elif isinstance(saga, WorkflowClass):
-        require_version("saga= with a workflow", "temporalio", sys.modules["temporalio"].__version__, "1.9")
+        require_version("saga= with a workflow", "temporalio", sys.modules["temporalio"].__version__, "1.7")
         from sagaproof._drivers.engines.temporal.hosted import HostedWorkflow  # noqa: PLC0415  # imports the SDK
 
         host = HostedWorkflow(body, runs, saga, claim)

@@ -90,7 +90,6 @@ class WorldJournal:
         self._world = world
         self._seconds: dict[str, float] = {}
         self._leases: dict[tuple[str, int], Lease] = {}
-        self._records: dict[tuple[str, int], Record] = {}
         self._append = world.durable(self._keep, store=journal_store(journal))
 
     def begin(self, saga: str, record: Record, seconds: float) -> Lease:
@@ -103,11 +102,6 @@ class WorldJournal:
         """Write a record, as the journal inside does."""
         if lease is not None:
             self._leases[saga, number] = lease
-        self._records[saga, number] = record
-        if "origin" in record.body:
-            # LangChain draws message ids from a generator that is not seeded, and histories must repeat.
-            origin = {**record.body["origin"], "message": None}
-            record = record._replace(body={**record.body, "origin": origin})
         self._append(saga, number, record)
 
     def _keep(self, saga: str, number: int, record: Record) -> Lease | None:
@@ -115,7 +109,6 @@ class WorldJournal:
         seconds = self._seconds.pop(saga, None)
         if seconds is not None:
             return self._journal.begin(saga, record, seconds)
-        record = self._records.pop((saga, number), record)
         self._journal.append(saga, number, record, self._leases.pop((saga, number), None))
         return None
 

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import functools
+import re
 from collections.abc import Callable, Mapping
 from dataclasses import asdict, is_dataclass
-from typing import Any
+from typing import Any, Final
 
 from sagaproof._inject.gate import Gate
 from sagaproof._inject.storage_faults import NO_HOOKS, Store
@@ -13,6 +14,9 @@ from sagaproof._intercept.async_callables import is_async
 from sagaproof._model.operation import Operation
 
 __all__ = ["durable"]
+
+_MESSAGE_ID: Final = re.compile(r"\b(lc_)?run--[0-9a-f-]{36}")
+"""LangChain draws these from a generator that cannot be seeded, and histories must repeat."""
 
 
 def durable(
@@ -58,6 +62,8 @@ def _record(args: tuple[Any, ...], kwargs: dict[str, Any]) -> object:
 
 
 def _plain(value: Any) -> Any:
+    if isinstance(value, str) and "run--" in value:
+        value = _MESSAGE_ID.sub("<message id>", value)
     if value is None or isinstance(value, str | int | float | bool):
         return value
     if isinstance(value, Mapping):

@@ -36,7 +36,9 @@ class Certainty(StrEnum):
 _API_SPECIFIC_STATUSES: Final = frozenset({409, 503})
 """A service's 503 means that it did not take the request (RFC 9110, 15.6.4); a proxy's may not."""
 
-_REQUEST_TIMEOUT: Final = 408
+_CUT_SHORT_STATUSES: Final = frozenset({408, 444, 460, 499})
+"""A server or a proxy has given up on the request, perhaps after its work was done."""
+
 _WITHOUT_STATUS: Final[dict[str, Certainty]] = {
     **dict.fromkeys(
         (Observed.ANSWER, Observed.BARE, Observed.RENAMED, Observed.NULLS, Observed.STALE), Certainty.SUCCESS
@@ -56,7 +58,7 @@ def certainty_of(learnt: str, status: int | None) -> Certainty:
         return _WITHOUT_STATUS.get(learnt, Certainty.INDEFINITE)
     if status in _API_SPECIFIC_STATUSES:
         return Certainty.API_SPECIFIC
-    is_refusal = status is not None and 400 <= status < 500 and status != _REQUEST_TIMEOUT
+    is_refusal = status is not None and 400 <= status < 500 and status not in _CUT_SHORT_STATUSES
     return Certainty.DEFINITE if is_refusal else Certainty.INDEFINITE
 
 

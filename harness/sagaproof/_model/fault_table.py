@@ -328,7 +328,7 @@ _TABLE: Final = (
     ),
     Fault(
         "activity-timeout", 67, ACTIVITY, _YES, Observed.TIMEOUT,
-        "applied, the activity goes on but times out", writes_only=True,
+        "applied, the activity goes on past its timeout", writes_only=True, opt_in=True,
     ),
     _crash("crash-before", 32, _NO, "the process crashes before the call", _NOT_MODEL),
     _crash("crash-after", 33, _YES, "applied, the process crashes before the response", _NOT_MODEL),

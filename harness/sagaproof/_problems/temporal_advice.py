@@ -25,10 +25,11 @@ _NON_RETRYABLE: Final = """
 
 _GENERAL: Final[dict[str, str]] = {
     Mistake.SILENT_COMPENSATION_FAILURE: """
-        Do not discard the ActivityError of {operations}, and do not report a clean rollback after it. Without
-        maximum_attempts, Temporal retries a compensation until the service is back. {report}""",
+        Do not discard the ActivityError of {operations}, and do not report a clean rollback after it.
+        {report}""",
     Mistake.ROLLBACK_STOPS: """
-        Catch the ActivityError of {operations}, and go on with the remaining compensations. {report}""",
+        Catch the ActivityError of {operations}, log it with workflow.logger.exception, and go on with the
+        remaining compensations. Afterwards, do not report a clean rollback. {report}""",
     Mistake.UNHANDLED_CANCELLATION: f"""
         {_CANCELLATION} At a timer or a wait_condition it raises asyncio.CancelledError. Compensate after
         both, under asyncio.shield, and then re-raise.""",
@@ -36,9 +37,10 @@ _GENERAL: Final[dict[str, str]] = {
         An attempt goes on after it has timed out or its workflow has closed. Await all parallel activities
         before you compensate, as with asyncio.gather(..., return_exceptions=True), and give {operations} a
         shorter timeout than the start_to_close_timeout of its activity.""",
-    Mistake.NO_END: f"""
-        {_NON_RETRYABLE} In workflow code, raise ApplicationError, because any other exception only fails the
-        workflow task. Give each wait_condition a timeout, or alert a person before it.""",
+    Mistake.NO_END: """
+        If an activity is retried forever, let it raise ApplicationError(..., non_retryable=True) for a
+        rejection. If a workflow task fails, prevent its exception, or raise ApplicationError to fail the
+        workflow. If the workflow waits, give the wait a timeout or alert a person first.""",
     Mistake.LOST_ESCALATION: """
         Give the activity that calls {operations} no maximum_attempts, and await it before the workflow
         closes.""",

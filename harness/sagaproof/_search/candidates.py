@@ -76,8 +76,7 @@ class Candidates:
         self._cancels = cancels
         self._has_activities = has_activities
         self._restarts = restarts
-        kinds = _kinds_of(settings, cancels=cancels)
-        self._kinds = tuple(fault for fault in kinds if has_activities or fault.family != ACTIVITY)
+        self._kinds = _kinds_of(settings, cancels=cancels)
         self._durations = tuple(DURATIONS[name] for name in settings.durations)
         if has_activities and settings.has_level_durations and ALL not in self._durations:
             # The engine's retries absorb a single fault, so the saga would never see a failure.
@@ -210,7 +209,7 @@ class Candidates:
             self.excluded[operation.full, ", ".join(missing)] = reason
 
     def _depends_on_call(self, operation: Operation, fault: Fault) -> bool:
-        if fault.needs_key or fault.learnt in REDIRECTS:
+        if fault.needs_key or fault.learnt in REDIRECTS or fault.family == ACTIVITY:
             return True
         return any(c.covers(operation.full, fault.name) for c in self._settings.when)
 
@@ -221,6 +220,9 @@ class Candidates:
         if called.key is None and FAULTS[option.fault].needs_key:
             return False
         if not called.over_http and FAULTS[option.fault].learnt in REDIRECTS:
+            return False
+        # If the activity itself is the call, and so its key, `lost` is its timeout already.
+        if FAULTS[option.fault].family == ACTIVITY and called.activity in {"", called.key}:
             return False
         operation = called.point.operation
         for condition in self._settings.when:

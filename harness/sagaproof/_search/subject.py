@@ -10,8 +10,9 @@ from typing import Any, NamedTuple
 from sagaproof._checks.campaign_check import Check
 from sagaproof._coverage.results import CodeFound
 from sagaproof._drivers.existing_test import HostedTest
-from sagaproof._drivers.protocol import Driver
+from sagaproof._drivers.protocol import Driver, engine_of
 from sagaproof._intercept.world_handle import WorldHandle
+from sagaproof._model.fault import ACTIVITY
 from sagaproof._model.script import OPAQUE, Script
 from sagaproof._run.runner import Runner
 from sagaproof._search.settings import Settings
@@ -55,11 +56,13 @@ class Subject:
             yield from script.endings()
 
     def implied_families(self) -> Iterator[str]:
-        """The fault families that a test asks for by declaring a database or redelivery."""
+        """The fault families that a test asks for by declaring a database, redelivery or a workflow."""
         if any(one.is_commit for system in self.systems.values() for one in system.operations().values()):
             yield "early event"
         if getattr(self.driver, "redeliver", None) is not None:
             yield "crash"
+        if engine_of(self.driver):
+            yield ACTIVITY
 
 
 @contextmanager

@@ -52,7 +52,7 @@ def test_numbers_are_those_of_the_public_table() -> None:
         "other-ref": 29, "other-amount": 29, "rounded": 31, "redirect": 59, "redirect-403": 59,
         "cancel-before": 38, "cancel": 38, "cancel-next": 38, "cancel-twice": 38,
         "crash-before": 32, "crash-after": 33, "crash-late": 33, "pause": 39,
-        "commit-fails": 60, "commit-lost": 60,
+        "commit-fails": 60, "commit-lost": 60, "activity-timeout": 67,
     }  # fmt: skip
 
 
@@ -98,7 +98,7 @@ ALWAYS = {"429", "429-date", "429-bare", "429-huge",
 READS = ALWAYS | {"409", "404", "stale"} | CLOCKS | DRIFT
 WRITES = READS - {"stale"} | POOR | ACCEPTED | KEYS | {
     "lost", "500-applied", "torn", "late", "late-undo", "late-end", "duplicate", "duplicate-changed",
-    "crash-after", "crash-late", "redirect", "redirect-403",
+    "crash-after", "crash-late", "redirect", "redirect-403", "activity-timeout",
 }  # fmt: skip
 UNDOS = WRITES - {"409", "404", "duplicate", "duplicate-changed"} | {"again"}
 
@@ -199,7 +199,11 @@ def test_a_second_delivery_under_a_key_is_absorbed(under: Under) -> None:
 
 @pytest.mark.parametrize(
     "fault",
-    [f for f in FAULTS.values() if f.learnt is Observed.TIMEOUT and not f.needs_key],
+    [
+        f
+        for f in FAULTS.values()
+        if f.learnt is Observed.TIMEOUT and not f.needs_key and f.family != "activity"
+    ],
     ids=lambda f: f.name,
 )
 def test_a_timeout_takes_as_long_as_its_caller_waits(under: Under, fault: Fault) -> None:
@@ -226,7 +230,9 @@ def test_what_looks_like_an_answer_lasts_once_for_nobody_tries_again() -> None:
     assert not [fault for fault in FAULTS.values() if fault.learnt in ANSWERS and fault.spans]
 
 
-@pytest.mark.parametrize("fault", [f for f in SPANNING if f.family != "redirect"], ids=lambda f: f.name)
+@pytest.mark.parametrize(
+    "fault", [f for f in SPANNING if f.family not in {"redirect", "activity"}], ids=lambda f: f.name
+)
 @pytest.mark.parametrize(("duration", "hit"), [("", 1), ("/3", 3), ("/all", ATTEMPTS)])
 def test_a_fault_hits_as_many_attempts_in_a_row_as_it_says(
     under: Under, fault: Fault, duration: str, hit: int

@@ -17,7 +17,7 @@ from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
 
-_MAY_PASS: Final = frozenset({412, 421, 423, 425, 428, 429})
+_MAY_PASS: Final = frozenset({412, 421, 423, 425, 428, 429, 477})
 """Definite 4xx after which the same request may succeed: a precondition, a lock, too early, too often."""
 
 _CREDENTIALS: Final = frozenset({401, 403, 407})

@@ -15,8 +15,8 @@ from temporalio import activity, worker, workflow
 from temporalio.exceptions import ApplicationError
 
 from sagaproof._drivers.engines.temporal.compat import activity_name, dynamic_activity
+from sagaproof._drivers.engines.temporal.server.activity import Attempt
 from sagaproof._drivers.engines.temporal.server.server import Server
-from sagaproof._inject.attempts import AttemptCalls
 from sagaproof._inject.gate import LATENCY_S, Gate
 from sagaproof._intercept.failures import Client
 from sagaproof._intercept.failures.failed_call import FailedCall
@@ -93,7 +93,7 @@ class ActivityCalls(worker.Interceptor):
                 result = await run()
             else:
                 calls.site = self._sites.get((info.workflow_run_id, name), "")
-                result = await _as_call(handler, target, given, run, calls)
+                result = await _as_call(handler, target, given, run, attempt)
         except ProcessDied:
             raise
         except SagaStopped as stop:  # the SDK would report it as a failure, to be retried
@@ -129,9 +129,11 @@ async def _as_call(
     target: Target,
     given: worker.ExecuteActivityInput,
     run: Callable[[], Awaitable[Any]],
-    calls: AttemptCalls,
+    attempt: Attempt,
 ) -> Any:
     """Run an attempt as one call to the observed service of the activities."""
+    calls = attempt.calls
+    assert calls is not None
     task, context = asyncio.current_task(), contextvars.copy_context()
 
     async def run_late() -> Any:
@@ -161,15 +163,18 @@ async def _as_call(
     if outcome is Failure.TIMEOUT:
         calls.cut_off()
         return None
-    return handler.failing(target, Client(ACTIVITIES, _error, is_known=True)).fail(outcome, target, number)
+    # A workflow that tells rejections by their type lists that type in its retry policy.
+    rejection = next(iter(attempt.activity.policy.non_retryable_error_types), "Rejected")
+    client = Client(ACTIVITIES, partial(_error, rejection), is_known=True)
+    return handler.failing(target, client).fail(outcome, target, number)
 
 
-def _error(failed: FailedCall) -> Exception:
+def _error(rejection: str, failed: FailedCall) -> Exception:
     """Return what a well-written activity raises for the failure of its service."""
     if failed.failure is not None:
         return ApplicationError(f"connection {failed.failure.value}", type="Unavailable")
     if failed.status < 500 and failed.status not in _RETRYABLE_STATUSES:
-        return ApplicationError(f"rejected with {failed.status}", type="Rejected", non_retryable=True)
+        return ApplicationError(f"rejected with {failed.status}", type=rejection, non_retryable=True)
     return ApplicationError(f"failed with {failed.status}", type="Unavailable")
 
 

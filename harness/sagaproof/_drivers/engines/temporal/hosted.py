@@ -15,7 +15,7 @@ from copy import deepcopy
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
-from temporalio.client import Client, WorkflowFailureError
+from temporalio.client import Client, WorkflowExecutionStatus, WorkflowFailureError
 from temporalio.service import RPCError
 from temporalio.worker import Worker
 
@@ -102,6 +102,7 @@ class HostedWorkflow(HostedSaga):
         self.driver.engine = "temporal"
         self._usual_messages: list[_Message] = []
         self._usually_stops_worker = False
+        self._usual_update_failures = 0
         self._shared_workers: list[Worker] = []
         self._intercepted_activities: set[str] = set()
 
@@ -296,12 +297,28 @@ class HostedWorkflow(HostedSaga):
         self._note_unchecked_activities()
         if not test.run.has_closed or test.client is None:
             return Claim.ESCALATED
+        if (update_error := await self._error_of_update(test.client)) is not None:
+            raise update_error
         handle = test.client.get_workflow_handle(test.workflow_id, result_type=self._definition.ret_type)
         try:
             return await handle.result()
         except WorkflowFailureError as error:
             failure = error.cause
         raise failure
+
+    async def _error_of_update(self, client: Client) -> BaseException | None:
+        """Return the error of an update that a fault has failed. Its sender knows, whatever the result is."""
+        test = self._test
+        runs = [run for run in test.server.workflows.values() if run.start.workflow_id == test.workflow_id]
+        failures = [failure for run in runs for failure in run.update_failures]
+        if self._fault_free:
+            self._usual_update_failures = len(failures)
+        if (
+            len(failures) <= self._usual_update_failures
+            or runs[-1].status is not WorkflowExecutionStatus.COMPLETED
+        ):
+            return None
+        return await client.data_converter.decode_failure(deepcopy(failures[-1]))
 
     def claim(self, result: Any) -> object:
         """A workflow that waits for a person has no result to translate."""

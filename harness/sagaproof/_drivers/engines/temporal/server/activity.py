@@ -84,7 +84,7 @@ class Activity:
         self._server = workflow.server
         self._timers = workflow.server.timers
         self._command = command
-        self._policy = retries.with_defaults(command.retry_policy)
+        self.policy = retries.with_defaults(command.retry_policy)
         self._scheduled_at = self._timers.timestamp()
         self._attempt_number = 1
         self._faulted = 0
@@ -131,14 +131,14 @@ class Activity:
             if limit
             else command.schedule_to_close_timeout,
             heartbeat_timeout=None if self.is_local else command.heartbeat_timeout,
-            retry_policy=self._policy,
+            retry_policy=self.policy,
             is_local=self.is_local,
         )
 
     def describe(self, info: PendingActivityInfo) -> None:
         """Fill in what a client sees of it."""
         info.activity_id, info.activity_type.name = self._command.activity_id, self.name
-        info.attempt, info.maximum_attempts = self._attempt_number, self._policy.maximum_attempts
+        info.attempt, info.maximum_attempts = self._attempt_number, self.policy.maximum_attempts
         state = "SCHEDULED" if self._attempt is None else "STARTED"
         info.state = PendingActivityState.Value(f"PENDING_ACTIVITY_STATE_{state}")
         info.heartbeat_details.payloads.extend(self._heartbeat)
@@ -211,18 +211,18 @@ class Activity:
     def _fail(self, failure: Failure) -> None:
         calls = self._end_attempt()
         state = retries.retry_state(
-            self._policy, self._attempt_number, failure, self._deadline - self._timers.now()
+            self.policy, self._attempt_number, failure, self._deadline - self._timers.now()
         )
         if self._is_cancel_requested:
             state = RetryState.RETRY_STATE_CANCEL_REQUESTED
         if state != RetryState.RETRY_STATE_IN_PROGRESS:
             self._give_up(failure, state)
             return
-        delay = retries.backoff(self._policy, self._attempt_number, failure)
+        delay = retries.backoff(self.policy, self._attempt_number, failure)
         self._last_failure = failure
         self._attempt_number += 1
         self._faulted = self._faulted + 1 if calls is not None and calls.fault is not None else 0
-        has_limit = self._policy.maximum_attempts or self._deadline < math.inf
+        has_limit = self.policy.maximum_attempts or self._deadline < math.inf
         if calls is not None and self._faulted >= _FAULTED_MAX:
             self._skip_attempts(calls, failure, delay)
         elif self._attempt_number > _FAILED_MAX and not has_limit:
@@ -234,8 +234,8 @@ class Activity:
         """Go to where a lasting fault leads: the last attempt, the deadline, or the end of the outage."""
         self._faulted = 0
         time_left = self._deadline - self._timers.now()
-        if self._policy.maximum_attempts:
-            self._attempt_number = self._policy.maximum_attempts
+        if self.policy.maximum_attempts:
+            self._attempt_number = self.policy.maximum_attempts
             self._timers.add(self, delay, self._enqueue)
         elif time_left <= _DEADLINE_MAX_S:
             give_up = partial(self._give_up, failure, RetryState.RETRY_STATE_TIMEOUT)

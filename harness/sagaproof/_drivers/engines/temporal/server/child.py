@@ -14,6 +14,7 @@ from temporalio.bridge.proto.workflow_commands import StartChildWorkflowExecutio
 from temporalio.client import WorkflowExecutionStatus as Status
 
 from sagaproof._drivers.engines.temporal.server import retries
+from sagaproof._drivers.engines.temporal.server.workflow_tasks import InitializeWorkflow
 
 if TYPE_CHECKING:
     from sagaproof._drivers.engines.temporal.server.workflow import Workflow
@@ -40,7 +41,7 @@ class Child:
         parent, command = self._parent, self._command
         job = jobs.ResolveChildWorkflowExecutionStart(seq=command.seq)
         if parent.server.is_id_free(command.workflow_id, command.workflow_id_reuse_policy):
-            start = jobs.InitializeWorkflow(
+            start = InitializeWorkflow(
                 workflow_type=command.workflow_type,
                 arguments=command.input,
                 headers=command.headers,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Final
 
 from temporalio.api.common.v1 import RetryPolicy
@@ -9,6 +10,7 @@ from temporalio.api.enums.v1 import RetryState, TimeoutType
 from temporalio.api.failure.v1 import CanceledFailureInfo, Failure, TimeoutFailureInfo
 
 from sagaproof._drivers.engines.temporal.server.timers import seconds
+from sagaproof._sandbox.call_sites import is_foreign
 
 START_TO_CLOSE: Final = TimeoutType.TIMEOUT_TYPE_START_TO_CLOSE
 SCHEDULE_TO_START: Final = TimeoutType.TIMEOUT_TYPE_SCHEDULE_TO_START
@@ -83,7 +85,10 @@ def cancelled() -> Failure:
 
 
 def summary(failure: Failure) -> str:
-    """Return the type and the first line of a failure."""
+    """Return the type and the first line of a failure, and the place in the user's code that raised it."""
     message = failure.message.partition("\n")[0]
+    frames = re.findall(r'File "(.+)", line (\d+)', failure.stack_trace)
+    if places := [f"{file}:{line}" for file, line in frames if not is_foreign(file)]:
+        message += f", at {places[-1]}"
     kind = failure.application_failure_info.type
     return f"{kind}: {message}" if kind else message

@@ -8,7 +8,6 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator
 from typing import Any, Final
 
-from temporalio.bridge.proto.workflow_activation import InitializeWorkflow
 from temporalio.client import WorkflowExecutionStatus as Status
 from temporalio.common import WorkflowIDReusePolicy
 
@@ -16,6 +15,7 @@ from sagaproof._drivers.engines.temporal.server.activity import Activity, Attemp
 from sagaproof._drivers.engines.temporal.server.timers import Timers
 from sagaproof._drivers.engines.temporal.server.worker import Worker
 from sagaproof._drivers.engines.temporal.server.workflow import Workflow
+from sagaproof._drivers.engines.temporal.server.workflow_tasks import InitializeWorkflow
 from sagaproof.errors import UsageError
 
 _TASKS_MAX: Final = 2000

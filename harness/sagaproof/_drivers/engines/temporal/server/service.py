@@ -17,6 +17,7 @@ from temporalio.service import RPCError, RPCStatusCode
 from sagaproof._drivers.engines.temporal.server.server import Server
 from sagaproof._drivers.engines.temporal.server.timers import seconds
 from sagaproof._drivers.engines.temporal.server.workflow import Update, Workflow
+from sagaproof._drivers.engines.temporal.server.workflow_tasks import InitializeWorkflow
 from sagaproof._sandbox.active_run import run_of_thread
 from sagaproof.errors import UsageError
 
@@ -109,7 +110,7 @@ class Service:
             raise RPCError(
                 "the workflow id is in use", RPCStatusCode.ALREADY_EXISTS, status.SerializeToString()
             )
-        start = jobs.InitializeWorkflow(
+        start = InitializeWorkflow(
             workflow_type=request.workflow_type.name,
             arguments=request.input.payloads,
             headers=request.header.fields,

@@ -22,7 +22,7 @@ from sagaproof._drivers.engines.temporal.server import retries
 from sagaproof._drivers.engines.temporal.server.activity import Activity
 from sagaproof._drivers.engines.temporal.server.child import Child, search_attributes_of
 from sagaproof._drivers.engines.temporal.server.timers import seconds
-from sagaproof._drivers.engines.temporal.server.workflow_tasks import WorkflowTasks
+from sagaproof._drivers.engines.temporal.server.workflow_tasks import InitializeWorkflow, WorkflowTasks
 
 if TYPE_CHECKING:
     from sagaproof._drivers.engines.temporal.server.server import Server
@@ -50,7 +50,7 @@ class Workflow:
     def __init__(
         self,
         server: Server,
-        start: jobs.InitializeWorkflow,
+        start: InitializeWorkflow,
         task_queue: str,
         *,
         delay: float = 0.0,
@@ -72,6 +72,7 @@ class Workflow:
         self.activities: dict[int, Activity] = {}
         self.children: dict[int, Child] = {}
         self.updates: dict[str, Update] = {}
+        self.update_failures: list[Failure] = []
         self.query_results: dict[str, commands.QueryResult] = {}
         self.waits_for: dict[Activity, str] = {}
         self._timers: set[int] = set()
@@ -87,7 +88,7 @@ class Workflow:
         if not seconds(start.workflow_task_timeout):
             start.workflow_task_timeout.FromSeconds(_TASK_TIMEOUT_S)
         server.workflows[str(run_id)] = self
-        self.tasks.add(initialize_workflow=start)
+        self.tasks.add_start(start)
         self.is_delayed = delay > 0
         if self.is_delayed:
             server.timers.add(self, delay, self._end_delay)
@@ -214,6 +215,8 @@ class Workflow:
             update.is_accepted = True
         elif command.HasField("rejected"):
             update.outcome = Outcome(failure=command.rejected)
+            if update.is_accepted:
+                self.update_failures.append(command.rejected)
         else:
             update.outcome = Outcome(success=Payloads(payloads=[command.completed]))
 
@@ -235,7 +238,7 @@ class Workflow:
         for name in ("arguments", "headers", "attempt", "continued_failure"):
             start.ClearField(name)
         start.MergeFrom(
-            jobs.InitializeWorkflow(
+            InitializeWorkflow(
                 workflow_type=command.workflow_type,
                 arguments=command.arguments,
                 headers=command.headers,
@@ -269,7 +272,7 @@ class Workflow:
                 self._continue(start, self.task_queue, retries.backoff(policy, attempt, failure))
         self._close(status)
 
-    def _continue(self, start: jobs.InitializeWorkflow, task_queue: str, delay: float) -> None:
+    def _continue(self, start: InitializeWorkflow, task_queue: str, delay: float) -> None:
         start.continued_from_execution_run_id = self.execution.run_id
         self.successor = Workflow(self.server, start, task_queue, delay=delay, previous=self)
 

@@ -6,11 +6,21 @@ from collections.abc import Sequence
 from copy import deepcopy
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from temporalio.bridge.proto import workflow_activation
 from temporalio.bridge.proto.workflow_activation import WorkflowActivation, WorkflowActivationJob
 from temporalio.bridge.proto.workflow_commands import WorkflowCommand
 from temporalio.bridge.proto.workflow_completion import Success, WorkflowActivationCompletion
 
 from sagaproof._drivers.engines.temporal.server.retries import summary
+
+__all__ = ["InitializeWorkflow", "WorkflowTasks"]
+
+if TYPE_CHECKING or hasattr(workflow_activation, "InitializeWorkflow"):
+    from temporalio.bridge.proto.workflow_activation import InitializeWorkflow
+
+    _FIRST_JOB = "initialize_workflow"
+else:  # before temporalio 1.8
+    InitializeWorkflow, _FIRST_JOB = workflow_activation.StartWorkflow, "start_workflow"
 
 if TYPE_CHECKING:
     from sagaproof._drivers.engines.temporal.server.worker import Worker
@@ -57,6 +67,10 @@ class WorkflowTasks:
         """Add a job to the next activation."""
         job = WorkflowActivationJob(**variant)
         (self._queries if job.HasField("query_workflow") else self._jobs).append(job)
+
+    def add_start(self, start: InitializeWorkflow) -> None:
+        """Add the job that starts the workflow."""
+        self.add(**{_FIRST_JOB: start})
 
     def dispatch(self, available: Worker | None) -> None:
         """Send the next activation, if there is one."""
