@@ -2,6 +2,7 @@
 
 import asyncio
 import itertools
+import sys
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from datetime import timedelta
@@ -386,3 +387,33 @@ def test_an_alert_has_to_name_a_result_only_if_it_is_an_id(result, found):
 
     test = exploring(Rental, activities=[reserve, *mocks("charge", "mail")], level="standard")
     assert problems(explored(test, "activities.charge.1=outage")) == found
+
+
+def test_an_activity_does_not_time_out_while_it_runs_a_command():
+    @activity.defn
+    async def charge(_rental: str) -> None:
+        command = (sys.executable, "-c", "import time; time.sleep(0.6)")
+        process = await asyncio.create_subprocess_exec(*command, stdout=asyncio.subprocess.PIPE)
+        await process.communicate()
+
+    assert explored(exploring(OneCharge, 1, activities=[charge]), "").replayed.claim == "completed"
+
+
+def test_an_application_error_refuses_a_late_call():
+    @activity.defn
+    async def charge(_rental: str) -> None:
+        raise ApplicationError("card declined", non_retryable=True)
+
+    test = exploring(
+        Rental, activities=[charge, *mocks("reserve")], level="standard", families=["late effect"], faults=1
+    )
+    assert explored(test).unchecked == []
+
+
+def test_activities_can_be_declared_as_separate_services():
+    systems = [
+        observed("activities", writes=[STEPS[0], *ENDS]),
+        observed("activities", name="bank", writes=[STEPS[1]]),
+    ]
+    history = explored(exploring(Rental, systems=systems), "bank.charge.1=outage").replayed
+    assert [call.operation.name for call in history.calls if call.ok] == ["reserve", "alert", "release"]

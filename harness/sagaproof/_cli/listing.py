@@ -45,6 +45,7 @@ _CLASSES = {
 }
 
 _ENABLED_BY = {
+    "activity": "in a Temporal workflow",
     "commit": "with database()",
     "early event": 'with database() or families=["+early event"]',
     "redelivery": "with redeliver=",

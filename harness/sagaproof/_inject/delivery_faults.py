@@ -191,7 +191,9 @@ class Deliveries:
 
 
 def _is_refusal(error: Exception) -> bool:
-    """Whether an exception has a class of the user's own, or a 4xx status, as errors of SDKs have."""
+    """Whether an exception has a class of the user's own, has a 4xx status, or says that it is final."""
+    if getattr(error, "non_retryable", None) is True:
+        return True
     file = getattr(sys.modules.get(type(error).__module__), "__file__", None)
     holders = (error, getattr(error, "response", None))
     statuses = (

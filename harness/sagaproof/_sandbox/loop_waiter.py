@@ -8,7 +8,9 @@ import selectors
 import sys
 import threading
 from abc import ABC, abstractmethod
+from itertools import islice
 from threading import get_ident
+from types import FrameType
 from typing import Any, Final
 
 from sagaproof._sandbox.active_run import ActiveRun
@@ -54,6 +56,8 @@ class LoopWaiter(ABC):
         self._leads = True
         """Whether the run is waiting for this loop, so that its timers are a reason to advance the clock."""
         self._queries: set[asyncio.Future[Any]] = set()
+        self._commands: set[asyncio.Future[Any]] = set()
+        """The waits for child processes that are expected to end."""
         self._poll = loop._selector.select  # noqa: SLF001
         self._new_future = loop.create_future
         loop._selector.select = self._select  # noqa: SLF001
@@ -98,10 +102,15 @@ class LoopWaiter(ABC):
 
     def _create_future(self) -> asyncio.Future[Any]:
         future: asyncio.Future[Any] = self._new_future()
+        caller = sys._getframe(1)  # noqa: SLF001
+        module = caller.f_globals.get("__name__")
         # aiosqlite creates one future for each call that it passes to the thread of a connection.
-        if sys._getframe(1).f_globals.get("__name__") == "aiosqlite.core":  # noqa: SLF001
+        if module == "aiosqlite.core":
             self._queries.add(future)
             future.add_done_callback(self._queries.discard)
+        elif module in {"asyncio.streams", "asyncio.base_subprocess"} and _is_in_communicate(caller):
+            self._commands.add(future)
+            future.add_done_callback(self._commands.discard)
         return future
 
     def _select(self, timeout: float | None = None) -> Events:
@@ -201,6 +210,8 @@ class LoopWaiter(ABC):
         """How long to wait in real time, because something else may still wake the loop."""
         if self._awaits_executor():
             return math.inf
+        if self._commands and timeout is not None:
+            return timeout  # a child process runs in real time, and so does a timer that may limit it
         frames = stacks()
         others = frames.keys() - {get_ident()}
         if others:
@@ -220,6 +231,14 @@ class LoopWaiter(ABC):
         if busy:
             return math.inf if timeout is None else min(timeout, self._grace_s)
         return _HANDOVER_S if others else 0.0
+
+
+def _is_in_communicate(frame: FrameType) -> bool:
+    """Whether `Process.communicate` is waiting. A plain `wait` may watch a server that never ends."""
+    callers = (
+        one for one in islice(frames_of(frame), 5) if one.f_globals.get("__name__") == "asyncio.subprocess"
+    )
+    return any(one.f_code.co_name in {"communicate", "_read_stream"} for one in callers)
 
 
 def next_timer(loop: Any) -> float:

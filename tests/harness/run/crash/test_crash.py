@@ -138,6 +138,13 @@ def test_a_write_into_a_durable_store_is_kept_or_lost_as_the_fault_says(
     assert [event.record for event in history.of(StoreWrite)] == ["a", "b"]
 
 
+def test_a_message_id_of_langchain_is_stored_but_left_out_of_the_history(run):
+    store, line = Store(), '{"message": "lc_run--019b68f2-7a10-7c31-9d55-0a1b2c3d4e5f-0"}'
+    history = run(lambda world: store.fresh(world)(line), lambda _: None, "")
+    assert store.lines == [line]
+    assert [event.record for event in history.of(StoreWrite)] == ['{"message": "<message id>-0"}']
+
+
 def test_writes_count_on_over_a_restart(run: Callable[..., History]) -> None:
     store = Store()
 
