@@ -616,6 +616,6 @@ def test_unsupported_framework_is_explained(monkeypatch, version, problem):
     monkeypatch.setattr(metadata, "version", installed)
     monkeypatch.delattr(pydantic_ai, "DeferredToolRequests")
     monkeypatch.delitem(sys.modules, "sagaproof._drivers.frameworks.pydantic_ai", raising=False)
-    command = r"'pydantic-ai-slim>=1\.0\.1'" if version else r"'sagaproof\[pydantic-ai\]'"
+    command = r"'pydantic-ai-slim>=1\.0\.1'"
     with pytest.raises(UsageError, match=rf"(?s){problem}.*pip install {command}"):
         load.__wrapped__("pydantic_ai")
