@@ -11,18 +11,6 @@ from sagaproof._checks.mistakes import Mistake
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._problems.cause import Cause, Conduct
 
-_REGISTER_FIRST: Final = """
-    Register the compensation of {operations} before you execute its activity, and let the compensation
-    succeed if there is nothing to undo."""
-
-_CANCELLATION: Final = """
-    Cancelling a workflow raises ActivityError at the activity that it awaits, while that attempt goes on; to
-    learn its result, pass cancellation_type=WAIT_CANCELLATION_COMPLETED or await it under asyncio.shield."""
-
-_NON_RETRYABLE: Final = """
-    For a rejection, raise ApplicationError(..., non_retryable=True) in the activity, or list the error in
-    non_retryable_error_types of its RetryPolicy."""
-
 _GENERAL: Final[dict[str, str]] = {
     Mistake.SILENT_COMPENSATION_FAILURE: """
         Do not discard the ActivityError of {operations}, and do not report a clean rollback after it.
@@ -30,8 +18,10 @@ _GENERAL: Final[dict[str, str]] = {
     Mistake.ROLLBACK_STOPS: """
         Catch the ActivityError of {operations}, log it with workflow.logger.exception, and go on with the
         remaining compensations. Afterwards, do not report a clean rollback. {report}""",
-    Mistake.UNHANDLED_CANCELLATION: f"""
-        {_CANCELLATION} At a timer or a wait_condition it raises asyncio.CancelledError. Compensate after
+    Mistake.UNHANDLED_CANCELLATION: """
+        Cancelling a workflow raises ActivityError at the activity that it awaits, while that attempt goes on;
+        to learn its result, pass cancellation_type=WAIT_CANCELLATION_COMPLETED or await it under
+        asyncio.shield. At a timer or a wait_condition it raises asyncio.CancelledError. Compensate after
         both, under asyncio.shield, and then re-raise.""",
     Mistake.WRITE_AFTER_FAILURE: """
         An attempt goes on after it has timed out or its workflow has closed. Await all parallel activities
@@ -47,7 +37,9 @@ _GENERAL: Final[dict[str, str]] = {
     Mistake.ORIGINAL_ERROR_LOST: """
         Name the original error in any escalation. If you raise, use `raise ApplicationError(...) from
         original`, because Temporal ignores a new cause of an ActivityError.""",
-    Mistake.BLIND_RETRY: _NON_RETRYABLE,
+    Mistake.BLIND_RETRY: """
+        For a rejection, raise ApplicationError(..., non_retryable=True) in the activity, or list the error in
+        non_retryable_error_types of its RetryPolicy.""",
     Mistake.EARLY_RETRY: """
         After a 429, raise ApplicationError(..., next_retry_delay=...) with the time in its Retry-After
         header.""",
@@ -77,7 +69,8 @@ def _unknown_outcome(operation: Operation) -> Iterator[str]:
         yield """Compensate after the irreversible {operations} only if the cause of that error is a
             rejection; otherwise keep the earlier steps."""
     else:
-        yield _REGISTER_FIRST
+        yield """Register the compensation of {operations} before you execute its activity, and let the
+            compensation succeed if there is nothing to undo."""
     yield "{report}"
 
 

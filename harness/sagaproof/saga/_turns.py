@@ -32,7 +32,7 @@ class Request:
 
 @dataclass(frozen=True, slots=True)
 class Turn:
-    """What a framework shows of the turn in which a call was requested.
+    """A framework's view of the turn in which a call was requested.
 
     Attributes:
         request: The call as the model made it.

@@ -2,7 +2,7 @@
 
 Only the journal's own methods run in that thread. The state of a saga is changed by the caller.
 
-A write cannot be taken back once it has begun, so waiting for the journal is never interrupted. A
+A write cannot be cancelled once it has begun, so waiting for the journal is never interrupted. A
 cancellation that arrives meanwhile is raised at the task's next `checkpoint` or ordinary suspension.
 """
 

@@ -91,7 +91,7 @@ def is_async(function: Callable[..., Any]) -> bool:
 
 
 class _ProcessPort:
-    """What the ports of an ordinary process have in common."""
+    """The base of the ports that run outside a workflow."""
 
     is_replaying = False
 

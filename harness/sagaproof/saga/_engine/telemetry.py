@@ -32,7 +32,7 @@ class Attempt:
 
     @property
     def name(self) -> str:
-        """What is attempted, such as "undo charge"."""
+        """The name of the attempted operation, such as "undo charge"."""
         return f"{self.operation} {self.tool}".rstrip()
 
     def fields(self, prefix: str) -> dict[str, str | int]:

@@ -1,4 +1,4 @@
-"""What the engine needs of its surroundings, in a form that is deterministic inside a workflow."""
+"""The engine's port and journal, in a form that is deterministic inside a workflow."""
 
 from __future__ import annotations
 

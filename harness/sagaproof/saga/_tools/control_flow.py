@@ -11,7 +11,7 @@ __all__ = ["Flow", "flow_of", "is_parent_command"]
 
 
 class Flow(Enum):
-    """What an exception of a framework says about the call that raised it."""
+    """The meaning of a framework's exception for the call that raised it."""
 
     PAUSE = auto()
     """The tool has not finished. To resume it, the framework calls it again from its first line."""
