@@ -64,6 +64,23 @@ def test_the_plan_that_failed_last_time_runs_first(example):
     assert (again["problems"][0]["plan"], again["runs"]) == (first["plan"], 2)
 
 
+@pytest.mark.parametrize("budget", ["--saga-runs=2", "--saga-seconds=0.001"])
+def test_an_announced_problem_is_reported_although_the_budget_ends_before_its_plan(example, budget):
+    project = example(BUGGY)
+    assert ids(project.run(*CACHED, "-v", budget)) == []
+    first = scenario_of(project.run(*CACHED))["problems"][0]
+    ran = project.run(*CACHED, "-v", budget).came_to(failed=1)
+    ran.says("first problem at")
+    assert first["plan"] in [problem["plan"] for problem in scenario_of(ran)["problems"]]
+    assert scenario_of(ran)["incomplete"]
+
+
+def test_a_remembered_plan_does_not_change_the_report_of_a_complete_search(example):
+    project = example(BUGGY)
+    first = project.run(*CACHED, "-v", "--saga-stable").text("out/report.json")
+    assert project.run(*CACHED, "-v", "--saga-stable").text("out/report.json") == first
+
+
 def test_a_remembered_plan_that_is_now_excluded_is_not_run(example):
     project = example(BUGGY)
     assert "duplicate-write" in ids(project.run(*CACHED))

@@ -133,6 +133,8 @@ class Explorer:
         self._pruner.report()
         for k, plans in self._frontier.remaining.items():
             collector.count_skipped(k, plans)
+        if collector.campaign.errors or any(self._frontier.remaining.values()):
+            self._first_problem.keep_shown_suspect(collector)
         self._conclusion.conclude()
         collector.add(*self._runner.notices())
         collector.set_measurements(time.perf_counter() - began, code_of(self._runner))

@@ -47,7 +47,7 @@ def _next_steps(result: RunResult, history: History) -> Sequence[Injection]:
 class FirstProblem:
     """Looks for the first new problem. `found` is true once there is one.
 
-    Its runs are not part of the campaign. A harness error in one is ignored, and left for the search to meet.
+    Its runs are outside the budget. A harness error in one is ignored, and left for the search to meet.
     """
 
     def __init__(self, worker: Worker, early: EarlyReport | None) -> None:
@@ -55,6 +55,7 @@ class FirstProblem:
         # Real crashes fork, which is unsafe while the threads of an executor run.
         self._early = None if worker.settings.executor and worker.settings.crash == "real" else early
         self._offered: set[Cause] = set()
+        self._shown_suspect: tuple[ResultStore, RunResult] | None = None
         self.found = False
 
     def offer(self, script: Script, result: RunResult) -> None:
@@ -71,20 +72,32 @@ class FirstProblem:
         for name, plan in () if self._early is None or self.found else self._early.suspects:
             with suppress(SagaproofError):
                 if name in stores and (failing := self._failing_part(name, plan)):
-                    campaign = self._alone(stores[name].script, failing)
+                    campaign = self._alone(stores[name].script, failing.plan)
                     self.found = self._show(campaign)
                     if self.found:
+                        self._shown_suspect = (stores[name], failing)
                         Collector(campaign).note("fail-fast stopped at a plan that also failed last time")
                         return campaign
         return None
 
+    def keep_shown_suspect(self, collector: Collector) -> None:
+        """Add the suspect that was shown to a campaign that ended before it reached that plan."""
+        if self._shown_suspect is None:
+            return
+        store, result = self._shown_suspect
+        try:
+            store.lookup(result.plan)
+        except KeyError:
+            store.add(result)
+            collector.record(result, store)
+
     def _show(self, campaign: Campaign) -> bool:
         return self._early is not None and bool(campaign.findings) and self._early.show(campaign)
 
-    def _failing_part(self, script: str, suspect: Plan) -> Plan:
+    def _failing_part(self, script: str, suspect: Plan) -> RunResult | None:
         """Add the faults of a plan one by one, as the search would, until a run fails.
 
-        The result is empty if none does, or if the code or the settings have changed so that the search would
+        The result is None if none does, or if the code or the settings have changed so that the search would
         not reach the plan.
         """
         worker, plan = self._worker, EMPTY
@@ -98,8 +111,8 @@ class FirstProblem:
             history = worker.history(script, plan)
             result = evaluator.evaluate(history)
             if result.violations:
-                return plan
-        return EMPTY
+                return result
+        return None
 
     def _alone(self, script: Script, plan: Plan) -> Campaign:
         """Run a plan as a campaign of its own."""
