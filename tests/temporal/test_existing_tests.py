@@ -2,15 +2,17 @@
 
 import asyncio
 import dataclasses
+from contextlib import suppress
 from datetime import timedelta
 from pathlib import Path
 
 import pytest
-from temporalio import activity, workflow
+from temporalio import activity, common, worker, workflow
 from temporalio.api.common.v1 import Payload
 from temporalio.client import Client
+from temporalio.common import WorkflowIDReusePolicy
 from temporalio.converter import DataConverter, PayloadCodec
-from temporalio.exceptions import ActivityError
+from temporalio.exceptions import ActivityError, WorkflowAlreadyStartedError
 from temporalio.worker import Worker
 from tests.campaigns import attempt, error_of, explored, problems
 from tests.temporal.rentals import MOCKED, STEPS, Rental, execute, exploring, mocks, running
@@ -181,6 +183,26 @@ def test_an_earlier_workflow_is_set_up_and_skips_its_timers():
     assert [call.operation.name for call in history.calls] == ["reserve", "charge", "mail"]
 
 
+@pytest.mark.parametrize(
+    ("second_id", "policy", "is_noted"),
+    [
+        ("r-18", "REJECT_DUPLICATE", True),
+        ("r-17", "ALLOW_DUPLICATE", True),
+        ("r-17", "REJECT_DUPLICATE", False),
+    ],
+)
+def test_a_later_workflow_is_noted_as_unexplored(second_id, policy, is_noted):
+    @explore(saga=Rental, systems=[MOCKED], faults=0)
+    async def test():
+        options = {"task_queue": "q", "id_reuse_policy": WorkflowIDReusePolicy[policy]}
+        async with running(Rental) as env:
+            await env.client.execute_workflow(Rental.run, id="r-17", **options)
+            with suppress(WorkflowAlreadyStartedError):
+                await env.client.execute_workflow(Rental.run, id=second_id, **options)
+
+    assert any("starts Rental again" in note for note in explored(test).notes) == is_noted
+
+
 @pytest.mark.parametrize("waits", [False, True])
 def test_a_test_that_fails_without_faults_fails_as_usual(waits):
     @explore(saga=Approval, systems=[MOCKED])
@@ -204,6 +226,28 @@ async def swallows_the_error(client):
     await asyncio.gather(client.count_workflows(), return_exceptions=True)
 
 
+async def uses_another_namespace(client):
+    other = Client(**{**client.config(), "namespace": "eu"})
+    await (await start(other, start_signal="approve")).result()
+
+
+def version(build):
+    """The arguments of a versioned worker. Older SDKs have no deployments."""
+    if not hasattr(worker, "WorkerDeploymentConfig"):
+        return {"build_id": f"rentals.{build}", "use_worker_versioning": True}
+    config = worker.WorkerDeploymentConfig(
+        version=common.WorkerDeploymentVersion("rentals", build),
+        use_worker_versioning=True,
+        default_versioning_behavior=common.VersioningBehavior.PINNED,
+    )
+    return {"deployment_config": config}
+
+
+async def adds_a_worker_version(client):
+    async with Worker(client, task_queue="q", workflows=[Approval], **version("v2")):
+        await (await start(client, start_signal="approve")).result()
+
+
 async def uses_another_queue(client):
     await (await start(client, task_queue="other")).result()
 
@@ -215,6 +259,8 @@ async def uses_another_queue(client):
         (swallows_the_error, "the request count_workflow_executions"),
         (lambda client: start(client, cron_schedule="* * * * *"), "cron schedules"),
         (uses_another_queue, "the queue 'other', which no worker of the test polls"),
+        (uses_another_namespace, "more than one namespace ('eu' and 'default')"),
+        (adds_a_worker_version, "one worker version on the queue 'q' ('unversioned' and 'rentals.v2')"),
         (start, "await the result of the workflow"),
         (lambda client: asyncio.to_thread(asyncio.run, start(client)), "several event loops"),
         (
@@ -233,6 +279,36 @@ def test_usage_errors(use, text):
     error = error_of(test)
     assert error.startswith("usage")
     assert text in error
+
+
+def test_one_worker_version_is_explored():
+    test = exploring(Rental, worker=version("v2"))
+    assert explored(test, "activities.charge.1=crash-after").replayed.claim == "completed"
+
+
+@workflow.defn
+class Upload:
+    @workflow.run
+    async def run(self, place: str, size: int, _data: str) -> str:
+        await execute("reserve", "x" * size if place == "command" else "r-17")
+        return "completed"
+
+
+def uploading(place, size):
+    @activity.defn
+    async def reserve(_rental: str) -> str:
+        activity.heartbeat("x" * size if place == "heartbeat" else "")
+        return "x" * size if place == "result" else ""
+
+    return exploring(Upload, place, size, "x" * size if place == "request" else "", activities=[reserve])
+
+
+@pytest.mark.parametrize("place", ["request", "command", "heartbeat", "result"])
+def test_a_message_above_the_size_limit_is_a_usage_error(place):
+    assert explored(uploading(place, 2_000_000), "").replayed.claim == "completed"
+    error = error_of(uploading(place, 2_100_000), "")
+    assert place in error
+    assert "above Temporal's default limit of 2 MiB" in error
 
 
 def test_asynchronous_completion_is_a_usage_error():

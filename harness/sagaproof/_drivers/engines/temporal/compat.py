@@ -82,6 +82,7 @@ def connected(server: Server, respond: Respond, configure: Configure | None = No
     ) -> None:
         if not isinstance(options.get("activity_executor"), ThreadPoolExecutor | None):
             server.lacks("activities that run in other processes")
+        server.allow_one(f"worker version on the queue {options.get('task_queue')!r}", _version_of(options))
         if configure is not None:
             configure(client, options)
         # Temporal's sandbox would import the workflow's module again for each run, hiding it from coverage.
@@ -111,6 +112,16 @@ def connected(server: Server, respond: Respond, configure: Configure | None = No
         patches.wrap(Worker, "__init__", create_worker)
         patches.wrap(DefaultFailureConverter, "from_failure", _from_failure)
         yield
+
+
+def _version_of(options: dict[str, Any]) -> str:
+    """Return the version by which the real server would route tasks to a worker with these arguments."""
+    deployment = options.get("deployment_config")
+    if deployment is not None and deployment.use_worker_versioning:
+        return f"{deployment.version.deployment_name}.{deployment.version.build_id}"
+    if options.get("use_worker_versioning"):
+        return str(options.get("build_id"))
+    return "unversioned"
 
 
 class _Connection:

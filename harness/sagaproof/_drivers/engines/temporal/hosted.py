@@ -209,8 +209,11 @@ class HostedWorkflow(HostedSaga):
             await test.service.call(rpc, request, response)
             return
         start = request.operations[0].start_workflow if rpc == "execute_multi_operation" else request
-        if hasattr(start, "workflow_id_reuse_policy") and start.workflow_type.name == self._definition.name:
-            await self._before_start(start)
+        name = self._definition.name
+        starts_saga = hasattr(start, "workflow_id_reuse_policy") and start.workflow_type.name == name
+        is_after_run = test.runner is not None and not test.is_in_run
+        if starts_saga and test.runner is None:
+            await self._begin_run(start)
         elif (
             rpc in _MESSAGES and test.is_in_run and request.workflow_execution.workflow_id == test.workflow_id
         ):
@@ -222,17 +225,14 @@ class HostedWorkflow(HostedSaga):
                 await self._hold_back()
                 raise
         else:
+            if starts_saga and is_after_run:
+                self.notes.setdefault(
+                    f"the test starts {name} again after it has closed, and only the first one was explored"
+                )
             await self._hold_back()
 
-    async def _before_start(self, request: Any) -> None:
+    async def _begin_run(self, request: Any) -> None:
         test = self._test
-        if test.runner is not None:
-            if request.workflow_id != test.workflow_id and not test.is_in_run:
-                self.notes.setdefault(
-                    f"the test starts {self._definition.name} again after it has closed, and only the first "
-                    "workflow was explored"
-                )
-            return
         test.server.require_one_loop()
         if not self._fault_free:
             self._drop_time_limits(request)

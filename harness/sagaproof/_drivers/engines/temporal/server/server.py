@@ -20,6 +20,9 @@ from sagaproof.errors import UsageError
 
 _TASKS_MAX: Final = 2000
 
+_MESSAGE_MAX_MIB: Final = 2
+"""The real server's default limit for payloads. What happens above it depends on the version of the SDK."""
+
 _LOOP_TURNS: Final = 4
 """The turns of the event loop in which a task of the SDK gets and handles the result of a poll."""
 
@@ -54,6 +57,7 @@ class Server:
         """Called with the function that stops a worker, when the test shuts that worker down."""
         self._are_workers_down = False
         self._tasks = 0
+        self._only: dict[str, str] = {}
         self._waiters: dict[asyncio.Future[None], Callable[[], bool]] = {}
 
     # Workflows
@@ -191,6 +195,21 @@ class Server:
             advice="Explore a test that does without it. docs/reference/temporal.md lists what is supported.",
         )
         self.stop(error=error)
+
+    def allow_one(self, kind: str, name: str) -> None:
+        """Stop at the second namespace, for example. Tasks are routed by their queue alone."""
+        first = self._only.setdefault(kind, name)
+        if name != first:
+            self.lacks(f"more than one {kind} ({first!r} and {name!r})")
+
+    def check_size(self, size: int, what: str) -> None:
+        """Stop at a message that the real server would refuse."""
+        if size > _MESSAGE_MAX_MIB * 2**20:
+            error = UsageError(
+                f"{what} has {size:,} bytes, above Temporal's default limit of {_MESSAGE_MAX_MIB} MiB",
+                advice="Pass a reference to the data, or explore a test with less data.",
+            )
+            self.stop(error=error)
 
     def fail_task(self, workflow_type: str, error_type: str, text: str) -> None:
         """Stop at a failed workflow task, which the real server would retry forever."""

@@ -45,6 +45,9 @@ class Service:
         handle = getattr(self, f"_on_{rpc}", None)
         if handle is None:
             server.lacks(f"the request {rpc}")
+        if namespace := getattr(request, "namespace", ""):
+            server.allow_one("namespace", namespace)
+        server.check_size(request.ByteSize(), f"the request {rpc}")
         # A message that arrived during a workflow task would be lost if that task closed the workflow.
         await self._until(lambda: not any(run.tasks.is_running for run in server.workflows.values()))
         assert handle is not None

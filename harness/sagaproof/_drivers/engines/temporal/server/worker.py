@@ -49,6 +49,7 @@ class Worker:
 
     def start(self, activity: Activity) -> None:
         """Start an attempt."""
+        self._server.allow_one("namespace", self.namespace)
         attempt = Attempt(activity, self, str(next(self._server.numbers)).encode())
         self._server.attempts[attempt.token] = attempt
         self._activity_tasks.append(ActivityTask(task_token=attempt.token, start=activity.start(attempt)))
@@ -94,7 +95,7 @@ class Worker:
     # For the SDK
 
     async def validate(self) -> Any:
-        """Return what the SDK knows of the namespace, which has no limits."""
+        """Return what the SDK knows of the namespace. It has no limits, so sizes are checked here."""
         return proto.NamespaceInfo() if hasattr(proto, "NamespaceInfo") else None
 
     async def poll_workflow_activation(self) -> WorkflowActivation:
@@ -124,7 +125,11 @@ class Worker:
     async def complete_workflow_activation(self, completion: WorkflowActivationCompletion) -> None:
         """Carry out the commands of an activation."""
         workflow = self._server.workflows[completion.run_id]
+        self._server.allow_one("namespace", self.namespace)
         commands = workflow.tasks.complete(completion)
+        for command in commands:
+            what = f"the command {command.WhichOneof('variant')} of {workflow.start.workflow_type}"
+            self._server.check_size(command.ByteSize(), what)
         if commands:
             self._server.count_task()
             workflow.carry_out(list(commands))
@@ -134,6 +139,7 @@ class Worker:
         """Report the end of an attempt."""
         server = self._server
         attempt = server.attempts[completion.task_token]
+        server.check_size(completion.ByteSize(), f"the result of the activity {attempt.activity.name}")
         # The workflow first handles what has happened during the attempt, such as its own cancellation.
         await server.let_others_run()
         await server.until(lambda: not attempt.activity.workflow.tasks.is_running)
@@ -149,6 +155,7 @@ class Worker:
     def record_activity_heartbeat(self, heartbeat: proto.ActivityHeartbeat) -> None:
         """Report the progress of an attempt."""
         attempt = self._server.attempts[heartbeat.task_token]
+        self._server.check_size(heartbeat.ByteSize(), f"a heartbeat of the activity {attempt.activity.name}")
         attempt.activity.heartbeat(attempt, list(heartbeat.details))
         self._server.advance()
 
