@@ -51,7 +51,8 @@ def test_a_commit_is_never_suggested_as_best_effort(sqlite_file):
 
     campaign = explored(test)
     assert problems(campaign) == {"ignored-failure"}
-    assert "After a failure of db.commit, retry" in words_of(campaign)
+    assert "After a failure of db.commit, compensate" in words_of(campaign)
+    assert "can be retried first" in words_of(campaign)
     assert "best_effort=" not in words_of(campaign)
     assert "recover=" not in words_of(campaign)
 

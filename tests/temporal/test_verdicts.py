@@ -16,6 +16,8 @@ from tests.temporal.rentals import ENDS, STEPS, Rental, execute, exploring, mock
 
 from sagaproof import explore, observed, write
 from sagaproof._model.event import Called, Responded
+from sagaproof._report.build.scenario import build_scenario
+from sagaproof._search.expected_findings import Outcome
 
 
 def words_of(campaign):
@@ -59,6 +61,29 @@ class OneCharge:
             schedule_to_close_timeout=timedelta(seconds=deadline_s),
             start_to_close_timeout=timedelta(seconds=timeout_s),
         )
+
+
+@workflow.defn
+class IgnoredCharge:
+    @workflow.run
+    async def run(self) -> str:
+        with suppress(ActivityError):
+            await execute("charge")
+        return "completed"
+
+
+def test_advice_is_given_once_although_only_some_errors_are_retried():
+    words = words_of(explored(exploring(IgnoredCharge)))
+    assert words.count("compensate the earlier steps") == 1
+
+
+@pytest.mark.parametrize(
+    ("options", "durations"), [({}, ("once", "all")), ({"durations": ["once"]}, ("once",))]
+)
+def test_the_report_states_the_durations_that_were_injected(options, durations):
+    scenario = build_scenario(Outcome(explored(exploring(IgnoredCharge, **options))))
+    assert scenario.settings.durations == durations
+    assert any("/all" in problem.plan for problem in scenario.problems) == ("all" in durations)
 
 
 class Bank:

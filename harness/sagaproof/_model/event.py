@@ -84,6 +84,11 @@ class Called(NamedTuple):
     tool: str = ""
     activity: str = ""
 
+    @property
+    def is_keyed_by_activity(self) -> bool:
+        """Whether it is a declared activity that is assumed to be idempotent. The saga never sees its key."""
+        return self.key == self.activity
+
 
 class Applied(NamedTuple):
     """An effect was committed: `late` after its caller got a response, or `again` by a duplicate."""

@@ -487,7 +487,7 @@ class History:
 
     def sent_key(self, effect: Effect) -> str | None:
         """Return the key of an effect, unless it only stands for an activity and the saga cannot know it."""
-        return None if effect.key == self.calls[effect.call].first.activity else effect.key
+        return None if self.calls[effect.call].first.is_keyed_by_activity else effect.key
 
     def is_tool_escalated(self, call: Call) -> bool:
         """Return whether an escalation names the agent's tool that made a call, or one that may have."""

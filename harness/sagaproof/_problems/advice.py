@@ -343,10 +343,11 @@ def _missing_compensation(operation: Operation, operations: Operations, conduct:
 
 
 def _ignored_failure(operation: Operation, _operations: Operations, conduct: Conduct) -> Iterator[str]:
-    retry = "" if conduct.retried else "retry, or "
     if conduct.order is not Order.SAGA:
         yield "Let the tool report a failure of {operations} to the model, and never report success after it."
-    yield f"After a failure of {OPERATIONS}, {retry}compensate the earlier steps and report the failure."
+    yield "After a failure of {operations}, compensate the earlier steps and report the failure."
+    if not conduct.retried:
+        yield "A temporary error can be retried first."
     if operation.writes and not operation.is_commit:
         yield """If the saga may succeed anyway, pass best_effort=["{operations}"] to @explore."""
     elif operation.is_commit and conduct.crashed:

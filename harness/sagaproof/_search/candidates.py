@@ -77,10 +77,8 @@ class Candidates:
         self._has_activities = has_activities
         self._restarts = restarts
         self._kinds = _kinds_of(settings, cancels=cancels)
-        self._durations = tuple(DURATIONS[name] for name in settings.durations)
-        if has_activities and settings.has_level_durations and ALL not in self._durations:
-            # The engine's retries absorb a single fault, so the saga would never see a failure.
-            self._durations += (ALL,)
+        durations = settings.durations_for(has_activities=has_activities)
+        self._durations = tuple(DURATIONS[name] for name in durations)
         self.matched: set[str] = set()
         self._options: dict[tuple[str, Phase], tuple[_Option, ...]] = {}
         self.excluded: dict[tuple[str, str], str] = {}
@@ -221,8 +219,8 @@ class Candidates:
             return False
         if not called.over_http and FAULTS[option.fault].learnt in REDIRECTS:
             return False
-        # If the activity itself is the call, and so its key, `lost` is its timeout already.
-        if FAULTS[option.fault].family == ACTIVITY and called.activity in {"", called.key}:
+        # If the activity itself is the call, `lost` is its timeout already.
+        if FAULTS[option.fault].family == ACTIVITY and (not called.activity or called.is_keyed_by_activity):
             return False
         operation = called.point.operation
         for condition in self._settings.when:

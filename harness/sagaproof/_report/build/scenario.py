@@ -45,7 +45,6 @@ from sagaproof._report.timeline.rows import timeline
 from sagaproof._search.campaign import Campaign, CheckCount, SometimesCount
 from sagaproof._search.expected_findings import Outcome
 from sagaproof._search.judge import policy_of
-from sagaproof._search.settings import Settings
 
 __all__ = ["build", "build_scenario", "check_state", "code_part"]
 
@@ -106,7 +105,7 @@ def _scenario(outcome: Outcome, campaign: Campaign, *, stable: bool) -> Scenario
         excluded=_excluded(campaign),
         seconds=None if stable else round(campaign.seconds, 3),
         replayed=replayed,
-        settings=_settings_part(campaign.settings),
+        settings=_settings_part(campaign),
         shard=None if shard is None else ShardPart(parts=(shard.number,), of=shard.of),
         occurrences=() if shard is None else occurrences,
         fault_free=_history_digest(campaign.baseline),
@@ -199,12 +198,13 @@ def _version() -> str | None:
         return None
 
 
-def _settings_part(settings: Settings) -> SettingsPart:
+def _settings_part(campaign: Campaign) -> SettingsPart:
+    settings = campaign.settings
     required = settings.require_sometimes
     return SettingsPart(
         faults=settings.faults,
         statuses=settings.statuses,
-        durations=settings.durations,
+        durations=settings.durations_for(has_activities=bool(campaign.engine)),
         families=settings.families,
         exclude=tuple(f"{one.operation}={one.fault}" for one in settings.exclude),
         when=tuple(one.cell for one in settings.when),
