@@ -215,8 +215,9 @@ CASES = {
         [act("fail", "hang", do="local", timeout=SHORT, attempts=2)], "", {"task_timeout": 60}
     ),
     "local cancel": Case([act("hang", do="local"), act("ok")], "running cancel"),
+    # The real worker would shorten a start_to_close_timeout to the deadline, and the two timers would race.
     "local deadline": Case(
-        [act("hang", do="local", schedule_to_close_timeout=SHORT)], "", {"task_timeout": 60}
+        [step("local", ["hang"], schedule_to_close_timeout=SHORT)], "", {"task_timeout": 60}
     ),
     "workflow fails": Case([REJECT]),
     "workflow retries": Case([act("ok"), REJECT], "", {"retry_policy": {"maximum_attempts": 2}}),
