@@ -92,7 +92,7 @@ class Trials:
         # A compensation is usually retried, so only a lasting fault shows what happens when it fails. That
         # is worth testing even at a level whose faults last once, unless the user has chosen the durations.
         self._lasting: Candidates | None = None
-        if settings.has_level_durations and "all" not in settings.durations:
+        if settings.level_omits_lasting_faults:
             driver = subject.driver
             lasting = replace(settings, durations=("all",))
             self._lasting = Candidates(lasting, restarts=driver.restarts, cancels=driver.asynchronous)
