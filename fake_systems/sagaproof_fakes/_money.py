@@ -9,8 +9,6 @@ from typing import Final, TypeAlias
 
 from sagaproof.errors import UsageError
 
-__all__ = ["Money", "exponent", "is_currency", "major", "minor", "pretty"]
-
 Money: TypeAlias = str | Decimal | int
 """An amount as a caller may write it: "2500.00", Decimal("2500"), or 250000 minor units."""
 

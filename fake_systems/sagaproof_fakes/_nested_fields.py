@@ -7,8 +7,6 @@ from typing import Any
 
 from sagaproof.dialects import Dialect
 
-__all__ = ["require_known"]
-
 
 def require_known(
     dialect: Dialect[Any], known: Mapping[str, Collection[str]], values: Mapping[str, Any]

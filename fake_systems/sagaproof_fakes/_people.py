@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-__all__ = ["Person", "person"]
-
 _NAMES: Final = (
     *("Leah Le", "Sherry Fitzgerald", "Jordan Scott", "Angelica Armstrong", "Danny Larson"),
     *("Colton Cameron", "Sarah Garcia", "Jason Smith", "Cynthia Dominguez", "Whitney Murphy"),

@@ -11,8 +11,6 @@ from sagaproof.errors import UsageError
 if TYPE_CHECKING:
     from sagaproof.effects import Effect
 
-__all__ = ["ARCHIVED", "STAMPS", "Records", "Row", "before"]
-
 Row: TypeAlias = Mapping[str, Any]
 """A row of a table: never changed in place."""
 

@@ -10,18 +10,6 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
 
-__all__ = [
-    "BYTES_MAX",
-    "DEPTH_MAX",
-    "REPORT_BYTES_MAX",
-    "parse_json",
-    "parse_toml",
-    "read_text",
-    "reason",
-    "require_shallow",
-    "toml_tokens",
-]
-
 _MIB: Final = 1024 * 1024
 BYTES_MAX: Final = 16 * _MIB
 REPORT_BYTES_MAX: Final = 256 * _MIB

@@ -6,8 +6,6 @@ import json
 import re
 from typing import Final
 
-__all__ = ["printable", "printable_json"]
-
 _BEYOND_JSON: Final = r"\x7f-\x9f\u200e\u200f\u2028\u2029\u202a-\u202e\u2066-\u2069\ud800-\udfff"
 _CONTROL: Final = re.compile(rf"[\x00-\x09\x0b-\x1f{_BEYOND_JSON}]")
 _CONTROL_IN_JSON: Final = re.compile(f"[{_BEYOND_JSON}]")

@@ -10,8 +10,6 @@ from typing import Any, Self
 from pydantic import BaseModel, validator
 from pydantic.fields import SHAPE_SINGLETON, ModelField
 
-__all__ = ["Model", "TrimmedModel"]
-
 
 class Model(BaseModel):
     """An immutable model that rejects unknown fields, with the method names of version 2."""

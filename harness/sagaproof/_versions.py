@@ -6,8 +6,6 @@ import re
 
 from sagaproof.errors import UsageError
 
-__all__ = ["require_version"]
-
 
 def require_version(feature: str, library: str, installed: str, oldest: str) -> None:
     """Raise `UsageError` if the `installed` version is older than the `oldest` that the feature supports."""

@@ -21,7 +21,7 @@ from sagaproof_fakes.billing.dialects.stripe._parameters import PARAMETERS
 from sagaproof_fakes.billing.dialects.stripe._schema import Either, NotEmpty, Only, Required, Text, Until
 
 DAY = 86400
-VERSIONS = ["2020-03-02", *(getattr(_versions, name) for name in _versions.__all__ if name.isupper())]
+VERSIONS = sorted(version for name, version in vars(_versions).items() if name.isupper())
 CARDS = ["pm_card_visa", "pm_card_visa", "pm_own", "pm_card_chargeDeclined", "pm_card_chargeCustomerFail"]
 TOKENS = ["tok_visa", "tok_own", "tok_chargeDeclined", "card_visa"]
 MALFORMED = [

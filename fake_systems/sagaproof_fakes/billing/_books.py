@@ -9,8 +9,6 @@ from sagaproof_fakes._money import is_currency
 from sagaproof_fakes._records import STAMPS, Records, Row
 from sagaproof_fakes.billing import _state
 
-__all__ = ["ENDED", "Books", "invoice_view", "known_currency", "payment_view"]
-
 ENDED: Final = ("canceled", "incomplete_expired")
 """The statuses that a subscription never leaves."""
 

@@ -12,8 +12,6 @@ from sagaproof_fakes.billing._credits import Credits
 if TYPE_CHECKING:
     from sagaproof.effects import Effect
 
-__all__ = ["CreditBatches"]
-
 
 class CreditBatches(Credits):
     """The operations on batches of credits."""

@@ -15,8 +15,6 @@ from sagaproof_fakes.billing._customers import matches
 if TYPE_CHECKING:
     from sagaproof.effects import Effect
 
-__all__ = ["Credits"]
-
 
 class Credits(Books):
     """The operations on credits."""

@@ -11,8 +11,6 @@ from sagaproof_fakes.billing._books import Books, known_currency
 if TYPE_CHECKING:
     from sagaproof.effects import Effect
 
-__all__ = ["Customers"]
-
 _ADDRESSES: Final = ("moved@example.com", "moved.on@example.com", "moved.again@example.com")
 """Where a customer may move: enough for one that they neither have nor had."""
 

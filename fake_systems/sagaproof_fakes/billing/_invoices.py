@@ -13,8 +13,6 @@ from sagaproof_fakes.billing._customers import matches
 if TYPE_CHECKING:
     from sagaproof.effects import Effect
 
-__all__ = ["Invoices"]
-
 
 class Invoices(Books):
     """The operations on invoices."""

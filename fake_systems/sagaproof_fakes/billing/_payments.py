@@ -14,8 +14,6 @@ from sagaproof_fakes.billing._invoices import Invoices
 if TYPE_CHECKING:
     from sagaproof.effects import Effect
 
-__all__ = ["Payments"]
-
 
 class Payments(Invoices):
     """The operations on payments; those of invoices are below, since payments settle them."""

@@ -17,8 +17,6 @@ from sagaproof_fakes.billing._payments import Payments
 if TYPE_CHECKING:
     from sagaproof.effects import Effect
 
-__all__ = ["SetUp"]
-
 _INVOICES = ("draft", "open", "paid", "uncollectible")
 _PAYMENTS = ("authorized", "captured")
 

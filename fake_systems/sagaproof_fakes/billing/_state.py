@@ -13,21 +13,6 @@ from sagaproof import Refusal
 from sagaproof_fakes._money import pretty
 from sagaproof_fakes._records import Row
 
-__all__ = [
-    "capture",
-    "delete_invoice",
-    "finalize",
-    "pay",
-    "positive",
-    "refund",
-    "reopen",
-    "reverse",
-    "unpay",
-    "void_invoice",
-    "void_payment",
-    "write_off",
-]
-
 Fields: TypeAlias = dict[str, Any]
 _Otherwise: TypeAlias = Mapping[str, tuple[str, str]]
 

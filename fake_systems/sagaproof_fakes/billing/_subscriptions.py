@@ -17,8 +17,6 @@ from sagaproof_fakes._records import Row
 from sagaproof_fakes.billing._books import ENDED
 from sagaproof_fakes.billing._set_up import SetUp
 
-__all__ = ["Subscriptions"]
-
 
 class Subscriptions(SetUp):
     """The part of billing that needs the Stripe dialect."""

@@ -12,8 +12,6 @@ from sagaproof_fakes.crm._state import check_version
 if TYPE_CHECKING:
     from sagaproof.effects import Effect
 
-__all__ = ["Contacts"]
-
 
 class Contacts(Records):
     """Contacts: one e-mail address, one contact."""

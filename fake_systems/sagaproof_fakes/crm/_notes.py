@@ -11,8 +11,6 @@ from sagaproof_fakes.crm._tickets import Tickets
 if TYPE_CHECKING:
     from sagaproof.effects import Effect
 
-__all__ = ["Notes"]
-
 
 class Notes(Tickets):
     """Notes, one by one or on many tickets at once, and replies, which cannot be unsaid."""

@@ -20,8 +20,6 @@ from sagaproof_fakes.crm._state import (
 if TYPE_CHECKING:
     from sagaproof.effects import Effect
 
-__all__ = ["Orders"]
-
 
 class Orders(Contacts):
     """Orders: pending, confirmed or cancelled until they are fulfilled. Totals are in minor units."""

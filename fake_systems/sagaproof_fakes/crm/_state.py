@@ -7,17 +7,6 @@ from typing import Any, Final
 
 from sagaproof import Refusal
 
-__all__ = [
-    "ORDER_STATUSES",
-    "PRIORITIES",
-    "TICKET_STATUSES",
-    "another_order_status",
-    "another_ticket_status",
-    "check_order_move",
-    "check_version",
-    "one_of",
-]
-
 ORDER_STATUSES: Final = ("pending", "confirmed", "fulfilled", "cancelled")
 TICKET_STATUSES: Final = ("open", "pending", "solved", "closed")
 PRIORITIES: Final = ("low", "normal", "high", "urgent")

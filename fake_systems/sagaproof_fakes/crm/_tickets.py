@@ -19,8 +19,6 @@ from sagaproof_fakes.crm._state import (
 if TYPE_CHECKING:
     from sagaproof.effects import Effect
 
-__all__ = ["Tickets"]
-
 _COLLEAGUES: Final = ("alex", "kim", "sam")
 """Who may take a ticket over: enough of them for one who neither has it nor had it."""
 

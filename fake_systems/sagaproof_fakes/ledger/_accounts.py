@@ -14,8 +14,6 @@ from sagaproof_fakes.ledger._postings import Balance, Posting, as_json
 if TYPE_CHECKING:
     from sagaproof.effects import Effect
 
-__all__ = ["KINDS", "Accounts", "balance_of"]
-
 KINDS: Final[Mapping[str, int]] = {"asset": 1, "expense": 1, "liability": -1, "equity": -1, "income": -1}
 """The kinds of account; 1 where debits make the balance grow, -1 where credits do."""
 

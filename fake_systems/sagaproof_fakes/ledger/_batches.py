@@ -11,8 +11,6 @@ from sagaproof_fakes.ledger._transfers import Transfers
 if TYPE_CHECKING:
     from sagaproof.effects import Effect
 
-__all__ = ["Batches"]
-
 
 class Batches(Transfers):
     """The operations on batches of transfers."""

@@ -7,8 +7,6 @@ import json
 from collections.abc import Mapping
 from typing import Any, Final
 
-__all__ = ["GENESIS", "digest", "sealed"]
-
 GENESIS: Final = "0" * 64
 """What the first entry names as the hash before it."""
 

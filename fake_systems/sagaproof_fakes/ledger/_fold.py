@@ -12,8 +12,6 @@ from sagaproof import Refusal
 from sagaproof_fakes.ledger._chain import GENESIS, digest
 from sagaproof_fakes.ledger._postings import Balance, Posting, check, turned_round
 
-__all__ = ["Fold"]
-
 
 class Fold:
     """What the entries taken so far add up to.

@@ -8,8 +8,6 @@ from typing import Any, NamedTuple
 
 from sagaproof import Refusal
 
-__all__ = ["Balance", "Posting", "amount_of", "as_json", "check", "from_json", "simple", "turned_round"]
-
 
 class Posting(NamedTuple):
     """One line of an entry: `amount` minor units on the debit or the credit side of an account."""

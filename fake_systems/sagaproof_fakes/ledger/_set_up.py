@@ -13,8 +13,6 @@ from sagaproof_fakes.ledger._batches import Batches
 if TYPE_CHECKING:
     from sagaproof.effects import Effect
 
-__all__ = ["SetUp"]
-
 
 class SetUp(Batches):
     """Set-up methods. They get no faults, and a saga does not have to undo them.

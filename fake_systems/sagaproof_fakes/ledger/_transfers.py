@@ -21,8 +21,6 @@ from sagaproof_fakes.ledger._postings import (
 if TYPE_CHECKING:
     from sagaproof.effects import Effect
 
-__all__ = ["Transfers"]
-
 
 class Transfers(Accounts):
     """The operations on transfers. None edits or deletes: each appends an entry to the journal."""

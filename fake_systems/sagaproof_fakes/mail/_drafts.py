@@ -11,8 +11,6 @@ from sagaproof_fakes.mail._state import check_recipient, moment, seen_at
 if TYPE_CHECKING:
     from sagaproof.effects import Effect
 
-__all__ = ["Drafts"]
-
 
 class Drafts(Records):
     """Drafts, until they are sent, and scheduled mails, until they are due."""

@@ -8,8 +8,6 @@ from typing import Any
 
 from sagaproof import Refusal
 
-__all__ = ["check_recipient", "is_address", "moment", "seen_at"]
-
 
 def check_recipient(to: str) -> None:
     """Refuse (422) what is no e-mail address."""

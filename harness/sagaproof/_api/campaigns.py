@@ -45,18 +45,6 @@ from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
 from sagaproof.errors import NotInjected, SagaproofError, UsageError, suggest
 
-__all__ = [
-    "Selection",
-    "campaign_of_call",
-    "deferred_operations",
-    "explore_directly",
-    "failed_campaign",
-    "has_crash",
-    "plan_did_not_apply",
-    "replay",
-    "run_campaign",
-]
-
 
 @dataclass(frozen=True, slots=True)
 class Selection:

@@ -20,8 +20,6 @@ from sagaproof._sometimes.protocol import Sometimes
 from sagaproof._wire.vendor import DialectSpec
 from sagaproof.errors import UsageError
 
-__all__ = ["explore"]
-
 P = ParamSpec("P")
 
 

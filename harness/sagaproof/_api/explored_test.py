@@ -35,16 +35,6 @@ from sagaproof._wire.declarations import Route
 from sagaproof._wire.vendor import DialectSpec
 from sagaproof.errors import UsageError
 
-__all__ = [
-    "ARGUMENTS",
-    "MARK",
-    "Exploration",
-    "exploration_of",
-    "exploration_of_scenario",
-    "no_set_up",
-    "parse_arguments",
-]
-
 MARK = "sagaproof_exploration"
 """The attribute by which the plugin recognizes an explored test without importing sagaproof."""
 

@@ -10,8 +10,6 @@ from sagaproof._report.schema import ScenarioPart
 from sagaproof._report.text.lines import count_text, gaps_text, headline, problems_text, tally_line
 from sagaproof._search.campaign import Campaign
 
-__all__ = ["CampaignFailed", "failure_text", "first_line"]
-
 
 def first_line(part: ScenarioPart, *, replayed: str | None = None) -> str:
     """Return the headline: an error, or else the problems with the tally or the replayed plan."""

@@ -13,8 +13,6 @@ from sagaproof._checks.mistakes import title_of
 from sagaproof._problems.cause import Cause
 from sagaproof._search.settings import Accepted, Settings
 
-__all__ = ["Invocation", "announce", "invoked", "machine_settings", "replay_settings"]
-
 
 class Invocation(NamedTuple):
     """The command-line options and the baseline of a pytest session, for the machines of one test.

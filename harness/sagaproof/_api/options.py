@@ -16,18 +16,6 @@ from sagaproof._search.settings import Condition, Exclusion, Settings, Shard
 from sagaproof._validation import Field, TrimmedModel, ValidationError, create_model, first_error
 from sagaproof.errors import UsageError, suggest
 
-__all__ = [
-    "Options",
-    "ProjectOptions",
-    "campaign_options",
-    "merge_hosts",
-    "merge_settings",
-    "override",
-    "parse_conditions",
-    "read_project_options",
-    "validate",
-]
-
 
 def _model(options: Iterable[Option]) -> Any:
     """Return a pydantic model with a field for each option. Unset options of a campaign are None."""

@@ -9,8 +9,6 @@ from sagaproof._report.text.card import place_of
 from sagaproof._sandbox import real_time
 from sagaproof._search.explorer import Progress
 
-__all__ = ["SLOW_S", "ProgressLine", "problem_notice"]
-
 SLOW_S = 5.0
 """The real time in seconds after which progress is shown."""
 

@@ -23,19 +23,6 @@ from sagaproof._drivers.existing_test import TestCall
 from sagaproof._sandbox.patching import require
 from sagaproof.errors import UsageError
 
-__all__ = [
-    "ItemRuns",
-    "PlainRuns",
-    "capture_disabled",
-    "current_call",
-    "fixture_caller_name",
-    "is_copy",
-    "keeping_session",
-    "per_test_fixtures",
-    "plain_failure",
-    "uses_our_world",
-]
-
 _OUTPUT_FIXTURES: Final = frozenset({"capsys", "capsysbinary", "capteesys", "capfd", "capfdbinary", "caplog"})
 _COPY: Final = pytest.StashKey[bool]()
 

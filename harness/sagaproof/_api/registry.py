@@ -21,20 +21,6 @@ from sagaproof._wire.vendor import DialectSpec, VendorDialect, set_dialect
 from sagaproof._world.system import System
 from sagaproof.errors import UsageError, suggest
 
-__all__ = [
-    "DIALECTS",
-    "PLANTED",
-    "SCENARIOS",
-    "SYSTEMS",
-    "Planted",
-    "SystemSpec",
-    "dialects",
-    "planted",
-    "scenario",
-    "scenarios",
-    "systems",
-]
-
 
 @dataclass(frozen=True, slots=True)
 class Planted:

@@ -19,8 +19,6 @@ from sagaproof._report.text.markdown import as_markdown
 from sagaproof._sandbox import real_time
 from sagaproof._search.settings import Settings
 
-__all__ = ["Publisher", "today"]
-
 STEP_SUMMARY: Final = "GITHUB_STEP_SUMMARY"
 _BASELINE_LIFETIME: Final = timedelta(days=90)
 

@@ -38,15 +38,6 @@ from sagaproof._versions import require_version
 from sagaproof._world.system import System
 from sagaproof.errors import UsageError, suggest
 
-__all__ = [
-    "guard_user_check",
-    "subject_of_exploration",
-    "subject_of_scenario",
-    "subject_of_test",
-    "systems_of_test",
-    "user_check_errors",
-]
-
 
 def systems_of_test(exploration: Exploration | None, options: ProjectOptions) -> dict[str, System]:
     """Return the systems of a test: its own, or else the project's, or else all registered ones."""

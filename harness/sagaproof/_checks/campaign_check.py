@@ -10,8 +10,6 @@ from typing import Any, Protocol, TypeAlias, runtime_checkable
 from sagaproof._checks.protocol import Facts, RunCheck, Verdict
 from sagaproof._model.history import History
 
-__all__ = ["CampaignCheck", "Check", "Fold", "JoinedFold"]
-
 
 class Fold(Protocol):
     """The state of a campaign check during one campaign."""

@@ -5,17 +5,6 @@ from __future__ import annotations
 from enum import Enum, StrEnum
 from typing import Final, Literal, NamedTuple, TypeAlias
 
-__all__ = [
-    "SEVERITIES",
-    "Mistake",
-    "Severity",
-    "harm_order",
-    "ids_of",
-    "severity_of",
-    "severity_text",
-    "title_of",
-]
-
 Severity: TypeAlias = Literal["critical", "high", "medium", "low"]
 SEVERITIES: Final[tuple[Severity, ...]] = ("critical", "high", "medium", "low")
 

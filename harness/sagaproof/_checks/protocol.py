@@ -13,18 +13,6 @@ from typing import Final, NamedTuple, Protocol, TypeAlias, runtime_checkable
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
 
-__all__ = [
-    "HELD",
-    "NOT_REACHED",
-    "Facts",
-    "RunCheck",
-    "RunName",
-    "State",
-    "Verdict",
-    "verdict_of",
-    "violated",
-]
-
 RunName: TypeAlias = tuple[str, Plan]
 """Identifies a run by the name of its script and its plan."""
 

@@ -21,8 +21,6 @@ if TYPE_CHECKING:
     from sagaproof._api.progress import ProgressLine
     from sagaproof._report.schema import Report
 
-__all__ = ["EXIT_CODES", "USAGE_ERROR", "CommandExit", "JsonFlag", "Output", "echo", "table_options"]
-
 
 USAGE_ERROR: Final = 3
 EXIT_CODES: Final = (

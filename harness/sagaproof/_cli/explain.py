@@ -23,9 +23,6 @@ from sagaproof._problems.advice import general_advice
 from sagaproof._report.check_docs import Explanation, error_pages, explanations
 from sagaproof.errors import UsageError, suggest
 
-__all__ = ["EPILOG", "explain_command", "explanation_page", "print_explanation"]
-
-
 EPILOG: Final = "Exit codes: 0 explained. 3 no such problem, check, error or fault."
 
 _WIDTH = 110

@@ -17,8 +17,6 @@ from sagaproof.errors import SagaproofError, UsageError
 if TYPE_CHECKING:
     from sagaproof._scaffold.project import Scaffold
 
-__all__ = ["EPILOG", "init_command"]
-
 EPILOG: Final = (
     "Exit codes: 0 done, or nothing to do. 3 nothing was written: the folder is missing or read-only, "
     "there is no such saga, or the test cannot be explored."

@@ -26,17 +26,6 @@ from sagaproof.saga._journal.sqlite import JournalReader
 from sagaproof.saga._overview import SagaOverview, overview_of, unsettled_overviews
 from sagaproof.saga._text import on_one_line
 
-__all__ = [
-    "format_details",
-    "format_summary",
-    "parse_decision",
-    "prune",
-    "read_overview",
-    "resolve",
-    "retry",
-    "unsettled",
-]
-
 
 class _NoDesk:
     """Leaves a new case for the production runtime, which sends it in `send_cases()` or `recover()`."""

@@ -22,9 +22,6 @@ from sagaproof._model.script import OPAQUE, Script
 from sagaproof._plugin.regression_file import append_tests
 from sagaproof.errors import UsageError, suggest
 
-__all__ = ["EPILOG", "keep_command", "regression_tests"]
-
-
 EPILOG = "Exit codes: 0 written, or already present. 3 no finding, the name is taken, or a usage error."
 
 _INTO = Path("test_kept.py")

@@ -33,9 +33,6 @@ from sagaproof._sometimes.protocol import Sometimes
 from sagaproof._world.operation import Declared
 from sagaproof._world.system import System
 
-__all__ = ["fault_data", "list_command"]
-
-
 _CLASSES = {
     EffectClass.READ: "read",
     EffectClass.CONVERGENT: "convergent",

@@ -12,8 +12,6 @@ import typer
 from sagaproof._cli import saga
 from sagaproof._cli.common import EXIT_CODES, USAGE_ERROR, CommandExit, echo
 
-__all__ = ["app", "main"]
-
 app = typer.Typer(
     name="sagaproof",
     no_args_is_help=True,

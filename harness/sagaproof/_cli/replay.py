@@ -15,8 +15,6 @@ from sagaproof._cli.run import AllFlag, is_test, produce_report, replay_scenario
 from sagaproof._report.build.scenario import build
 from sagaproof._report.schema import Report
 
-__all__ = ["replay_command"]
-
 
 @table_options(REPLAY)
 def replay_command(

@@ -22,8 +22,6 @@ from sagaproof._report.schema import Report
 from sagaproof._report.text.console import print_scenario, print_summary
 from sagaproof.errors import UsageError
 
-__all__ = ["EPILOG", "report_command"]
-
 EPILOG = (
     "Exit codes: those of the run that the report describes. With --diff: 0 no regression. "
     "1 something is newly violated, uncovered or found. 3 a usage error, or an unreadable file."

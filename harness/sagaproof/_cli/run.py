@@ -36,17 +36,6 @@ from sagaproof._search.scenario import Scenario
 from sagaproof._search.settings import Settings
 from sagaproof.errors import SagaproofError, UsageError, suggest
 
-__all__ = [
-    "IN_PROCESS_ARGUMENTS",
-    "AllFlag",
-    "explore_scenarios",
-    "is_test",
-    "produce_report",
-    "replay_scenario",
-    "run_command",
-    "run_tests",
-]
-
 AllFlag = Annotated[bool, typer.Option("--all", help="Print every finding in full, not only the first few.")]
 
 _OUTPUT_OPTIONS: Final = frozenset({"report", "junit", "markdown", "write_baseline"})

@@ -15,8 +15,6 @@ from sagaproof._cli.common import USAGE_ERROR, CommandExit, JsonFlag, echo
 from sagaproof.errors import SagaproofError
 from sagaproof.saga.redaction import redact_text
 
-__all__ = ["saga_app"]
-
 _EPILOG: Final = (
     "Exit codes: 0 done. 1 the decision was refused. 2 the decision is recorded, but an escalation is "
     "still open. 3 a usage error: no such file or saga, or the file is not a journal."

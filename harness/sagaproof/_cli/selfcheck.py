@@ -18,8 +18,6 @@ from sagaproof._selfcheck.text_output import print_comparison, print_selfcheck
 from sagaproof._selfcheck.trials import SelfCheck, Trial, TrialStatus, run_ablation, run_trial
 from sagaproof.errors import UsageError
 
-__all__ = ["EPILOG", "EXAMPLES", "SEEDS", "compare_methods", "run_selfcheck", "selfcheck_command"]
-
 EPILOG = (
     "Exit codes: 0 passed. 1 a bug was missed or found by the wrong check, or a control had a finding. "
     "3 a harness or usage error."

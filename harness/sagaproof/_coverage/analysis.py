@@ -16,9 +16,6 @@ from sagaproof._coverage.measurement import close_data
 from sagaproof._coverage.recording import Hits, Sites
 from sagaproof._coverage.results import Branch, CodeFound, UndoFunction
 
-__all__ = ["Region", "analysed", "regions"]
-
-
 _FUNCTIONS: Final = (ast.FunctionDef, ast.AsyncFunctionDef)
 _Function = ast.FunctionDef | ast.AsyncFunctionDef
 

@@ -16,9 +16,6 @@ from coverage.exceptions import ConfigError
 
 from sagaproof.errors import InternalError, UsageError
 
-__all__ = ["Collector", "Measurement", "Sink", "close_data", "collector_of"]
-
-
 Pairs = dict[str, set[tuple[int, int]]]
 
 

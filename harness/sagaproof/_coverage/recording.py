@@ -15,9 +15,6 @@ from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.point import Phase
 from sagaproof._sandbox.call_sites import is_foreign
 
-__all__ = ["Arc", "Hits", "Sites", "code_of"]
-
-
 _Lines = dict[str, set[int]]
 
 

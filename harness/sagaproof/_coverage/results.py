@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-__all__ = ["Branch", "CodeFound", "RanUnder", "UndoFunction"]
-
 Branch = tuple[int, int]
 """A pair of lines. As in coverage.py, a negative number is the exit from the code that begins there."""
 

@@ -16,8 +16,6 @@ from sagaproof._model.point import Phase
 from sagaproof._model.script import Script
 from sagaproof._run.runner import Runner
 
-__all__ = ["MeasuredRunner"]
-
 
 class MeasuredRunner(Runner):
     """Records which lines of the compensation code ran under which plans."""

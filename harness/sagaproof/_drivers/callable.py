@@ -11,8 +11,6 @@ from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.script import Script, ToolCall
 from sagaproof.errors import InternalError
 
-__all__ = ["CallableDriver"]
-
 
 class CallableDriver:
     """Runs `body(world)`, or `recover(world)` after a crash. The return value is the outcome.

@@ -29,8 +29,6 @@ from sagaproof._model.claim import Claim
 from sagaproof._sandbox.patching import Patches, require
 from sagaproof.errors import UsageError
 
-__all__ = ["CeleryTask", "HostedTask", "task_of"]
-
 _HOSTNAME: Final = "celery@sagaproof"
 _POOLS_WITHOUT_PROCESSES: Final = ("solo", "threads", "gevent", "eventlet")
 

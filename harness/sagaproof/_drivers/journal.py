@@ -12,9 +12,6 @@ from sagaproof._inject.storage_faults import Store
 from sagaproof._intercept.builtin_stores import database
 from sagaproof._intercept.world_handle import WorldHandle
 
-__all__ = ["Journals", "WorldJournal", "journal_store"]
-
-
 if TYPE_CHECKING:
     from sqlite3 import Connection
 

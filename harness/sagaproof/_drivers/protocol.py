@@ -10,9 +10,6 @@ from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.script import Script, ToolCall
 from sagaproof.errors import UsageError
 
-__all__ = ["Driver", "MessageLost", "engine_of", "no_recovery", "recovered"]
-
-
 _LOOP_IN_LOOP: Final = re.compile(
     "from a running event loop|another loop is running|running asyncio in this thread"
 )

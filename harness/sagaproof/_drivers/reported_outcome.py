@@ -12,8 +12,6 @@ from sagaproof._model.claim import CALL_HEADER, Claim, Ending, ErrorLink
 from sagaproof._sandbox.call_sites import is_foreign
 from sagaproof.errors import SagaproofError, UsageError
 
-__all__ = ["NO_CLAIM", "error_links", "is_claim", "is_result", "read_claim", "read_ending"]
-
 _WORDS: Final = f"one of {', '.join(Claim)}"
 _RAISE_FROM: Final = bytes((opmap["RAISE_VARARGS"], 2))
 """The instruction for `raise ... from ...`."""

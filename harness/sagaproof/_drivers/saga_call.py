@@ -21,16 +21,6 @@ from sagaproof._sandbox.patching import Patches, hooked, require
 from sagaproof._wire.declarations import Route
 from sagaproof.errors import UsageError
 
-__all__ = [
-    "WRAPPED_AS",
-    "EntryPoint",
-    "address_of",
-    "called_by_framework",
-    "request_line",
-    "saga_of",
-    "watching_test_clients",
-]
-
 _TEST_CLIENTS: Final = (
     ("httpx", "Client", "send"),  # also Starlette's and FastAPI's TestClient
     ("httpx", "AsyncClient", "send"),

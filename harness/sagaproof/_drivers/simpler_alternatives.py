@@ -9,8 +9,6 @@ from sagaproof._model.fault import FORWARDED
 from sagaproof._model.history import History
 from sagaproof._model.point import Phase
 
-__all__ = ["advice_for"]
-
 
 def advice_for(baselines: Iterable[History]) -> list[str]:
     """Return the advice for these runs. Incomplete runs, own backends and vendors get none."""

@@ -10,8 +10,6 @@ from typing import Any, TypeVar
 from sagaproof._drivers.protocol import Driver
 from sagaproof.errors import UsageError
 
-__all__ = ["finish_sync", "is_outcome", "result_of", "tells_pytest"]
-
 T = TypeVar("T")
 
 

@@ -10,8 +10,6 @@ from sagaproof._drivers.protocol import recovered
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.script import Script, ToolCall
 
-__all__ = ["FedDriver", "FedSaga"]
-
 
 class FedSaga(Protocol):
     """The interface of a tool dispatcher. Each method may be async.

@@ -17,8 +17,6 @@ from sagaproof._model.fault import Fault
 from sagaproof._model.point import Point
 from sagaproof._world.world import World
 
-__all__ = ["Actor", "ActorState"]
-
 
 class ActorState(NamedTuple):
     """The part of an `Actor` that outlives its process. Handlers, tasks and threads do not."""

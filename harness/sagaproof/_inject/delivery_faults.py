@@ -19,8 +19,6 @@ from sagaproof._world.system import System, stores_error
 from sagaproof._world.world import World
 from sagaproof.errors import SagaproofError
 
-__all__ = ["Deliveries", "LateError"]
-
 
 class LateError(NamedTuple):
     """An exception of the user's code in a late call. `is_deliberate`: its type says that it is a refusal."""

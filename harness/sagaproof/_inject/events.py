@@ -31,8 +31,6 @@ from sagaproof._world.system import System, dialect_of
 from sagaproof._world.world import World
 from sagaproof.errors import SagaproofError, UsageError, suggest
 
-__all__ = ["NO_SENDER", "TRIES_MAX", "Events", "EventsState", "Handler"]
-
 TRIES_MAX: Final = 3
 """How often an event is delivered to a handler that raises.
 

@@ -41,8 +41,6 @@ from sagaproof._world.system import System
 from sagaproof._world.world import World
 from sagaproof.errors import UsageError, suggest
 
-__all__ = ["DEFAULT_TIMEOUT_S", "Gate", "GateState", "Hooks"]
-
 LATENCY_S: Final = 0.01
 """The duration of each call, in virtual time."""
 

@@ -14,9 +14,6 @@ from sagaproof._model.plan import ALL, Injection, Plan
 from sagaproof._model.point import Phase, Point
 from sagaproof.errors import UsageError
 
-__all__ = ["Injector", "require_applicable"]
-
-
 _EVENT = "event"
 _STORE = "store"
 

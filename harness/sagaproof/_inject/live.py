@@ -10,8 +10,6 @@ from sagaproof._model.plan import Injection
 from sagaproof._model.point import Point
 from sagaproof._model.script import Script
 
-__all__ = ["Live", "Progress"]
-
 
 class Progress(NamedTuple):
     """The state of an agent at the end of its script.

@@ -17,8 +17,6 @@ from sagaproof._sandbox.call_sites import running_functions
 from sagaproof._world.delivery import Delivery
 from sagaproof._world.world import World
 
-__all__ = ["_NONE", "LogicalCall", "LogicalCalls", "RequestedCall", "RequestedCalls"]
-
 
 class RequestedCall(NamedTuple):
     """A tool call that the agent requests. `call` is its call id, or its step number if it has none."""

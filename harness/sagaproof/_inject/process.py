@@ -17,8 +17,6 @@ from sagaproof._model.point import Point
 from sagaproof._sandbox.interrupts import ProcessDied
 from sagaproof._world.world import World
 
-__all__ = ["AT_REST_S", "PAUSE_S", "RESTART_S", "Process", "ProcessState"]
-
 RESTART_S: Final = 1.0
 """The duration of a restart, in virtual time."""
 

@@ -11,8 +11,6 @@ from sagaproof._model.point import Phase, Point
 from sagaproof._world.delivery import Delivery, Handled
 from sagaproof._world.system import System
 
-__all__ = ["Admission", "Delay", "Reply", "service_reply", "without_response"]
-
 
 class Reply(NamedTuple):
     """The outcome of a call, which an interceptor turns into a response or an exception."""

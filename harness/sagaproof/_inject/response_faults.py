@@ -15,8 +15,6 @@ from sagaproof._world.delivery import Handled
 from sagaproof._world.system import System
 from sagaproof._world.world import World
 
-__all__ = ["ANSWERED", "error_of", "faulty_reply"]
-
 _STATUS_OF: Final = {
     Observed.TORN: 200,
     Observed.GARBAGE: 200,

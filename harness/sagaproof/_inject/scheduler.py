@@ -27,8 +27,6 @@ from sagaproof._sandbox.locks import cooperative_locks
 from sagaproof._sandbox.parking import Sleeper, can_park, running_loop
 from sagaproof._world.world import World
 
-__all__ = ["Scheduler"]
-
 _SLEEPS_PER_TURN: Final = 10
 """A saga that sleeps this often may be polling for the work of another one, and gives way."""
 

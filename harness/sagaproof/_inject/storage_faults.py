@@ -14,8 +14,6 @@ from sagaproof._model.operation import STORE_HOOKS, EffectClass, Operation
 from sagaproof._model.point import Point
 from sagaproof._world.world import World
 
-__all__ = ["NO_HOOKS", "StorageFaults", "Store", "Write"]
-
 Hook = Callable[[Any], object]
 
 _CRASH_AT_ONCE: Final = frozenset({Damage.TORN, Damage.FOREIGN})

@@ -9,8 +9,6 @@ from typing import Any, Final
 
 from sagaproof.errors import UsageError
 
-__all__ = ["is_async", "require_not_awaitable"]
-
 _PLAIN: Final = (FunctionType, BuiltinFunctionType, MethodType)
 """Callables whose `__call__` need not be inspected, which is slow."""
 

@@ -11,8 +11,6 @@ from typing import Any, Final
 
 from sagaproof._inject.storage_faults import Store
 
-__all__ = ["database", "file", "mapping", "sequence"]
-
 _NOISE: Final = 0x15
 """Flips bits of a byte, and keeps ASCII within ASCII."""
 

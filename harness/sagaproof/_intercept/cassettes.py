@@ -11,8 +11,6 @@ from typing import Any
 from sagaproof._wire.messages import Request, Response
 from sagaproof._wire.observed import NotMocked
 
-__all__ = ["open_cassette", "played"]
-
 
 def open_cassette() -> Any:
     """Return the innermost cassette, or None. In all versions, vcr.py gives it to new connections."""

@@ -14,8 +14,6 @@ from sagaproof._wire.messages import Failure
 from sagaproof._world.delivery import Delivery
 from sagaproof._world.system import System
 
-__all__ = ["Direct", "ErrorFor", "ToolError", "connection_error", "result_or_raise"]
-
 ErrorFor = Callable[[int], Exception]
 """Returns the exception that the user's own client would raise for an HTTP status."""
 

@@ -34,8 +34,6 @@ from sagaproof._world.delivery import Delivery
 from sagaproof._world.system import System
 from sagaproof.errors import UsageError
 
-__all__ = ["Dispatcher"]
-
 _NOTES_MAX: Final = 100
 _MOCK_GAP: Final = "calls to mocks"
 

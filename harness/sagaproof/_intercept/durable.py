@@ -13,8 +13,6 @@ from sagaproof._inject.storage_faults import NO_HOOKS, Store
 from sagaproof._intercept.async_callables import is_async
 from sagaproof._model.operation import Operation
 
-__all__ = ["durable"]
-
 _MESSAGE_ID: Final = re.compile(r"\b(lc_)?run--[0-9a-f-]{36}")
 """LangChain draws these from a generator that cannot be seeded, and histories must repeat."""
 

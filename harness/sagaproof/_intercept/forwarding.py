@@ -19,19 +19,6 @@ from sagaproof._sandbox.greenlet_bridge import wait
 from sagaproof._wire.messages import Failure, Request, Response, Target, Truncated
 from sagaproof._wire.observed import NotMocked
 
-__all__ = [
-    "Send",
-    "body_bytes",
-    "forward",
-    "is_forwarding",
-    "parsed_by_http_client",
-    "refuse_remote",
-    "require_local",
-    "send_over_socket",
-    "send_to_app",
-    "serialized",
-]
-
 Send: TypeAlias = Callable[[Request], Response | Failure]
 
 _UNMOCKED_TYPES: Final = frozenset(

@@ -17,19 +17,6 @@ from sagaproof.errors import UsageError
 if TYPE_CHECKING:
     from sagaproof._intercept.failures import Client
 
-__all__ = [
-    "PATCHES",
-    "RUN_STATE",
-    "Handler",
-    "Result",
-    "handler_for",
-    "intercepting",
-    "is_active",
-    "is_only_watching",
-    "sharing_clock",
-    "tagged",
-]
-
 E = TypeVar("E", bound=BaseException)
 
 _INTERCEPTORS: Final = {

@@ -13,8 +13,6 @@ from sagaproof._wire.mail_messages import fields_of_message
 from sagaproof._wire.messages import MAIL_CONNECT, MAIL_SEND, Failure, Request, Response
 from sagaproof._wire.smtp import SmtpSession
 
-__all__ = ["accept_stages", "error_on_open_connection", "is_mail_observed", "mail_request", "raw_fields"]
-
 _GREETING: Final = json_response(220, {"code": 220, "text": "ready"})
 _ACCEPTED: Final = json_response(250, {"code": 250, "text": "2.0.0 OK"})
 

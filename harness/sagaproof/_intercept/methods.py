@@ -29,8 +29,6 @@ from sagaproof._wire.observed import ObservedSystem
 from sagaproof._wire.suggestions import quoted
 from sagaproof.errors import UsageError, suggest
 
-__all__ = ["intercepting_methods"]
-
 _STATE_DEPTH: Final = 6
 
 

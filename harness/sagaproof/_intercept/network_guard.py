@@ -21,8 +21,6 @@ from sagaproof._sandbox.audit_hook import listen
 from sagaproof._sandbox.call_sites import caller_site
 from sagaproof.errors import LeakError, UsageError
 
-__all__ = ["Leak", "LeakGuard", "discards_mail_to", "unguarded"]
-
 
 class Leak(NamedTuple):
     """An attempt to leave: host, port (None for a look-up of the name alone), the user's file:line."""

@@ -7,8 +7,6 @@ from collections.abc import Callable, Mapping
 from ipaddress import IPv6Address, ip_address
 from typing import Any, Final, NamedTuple, TypeAlias
 
-__all__ = ["WATCHED", "Target", "is_loopback", "normal"]
-
 Args: TypeAlias = tuple[Any, ...]
 
 

@@ -24,8 +24,6 @@ from sagaproof._world.system import System
 from sagaproof._world.table import Table
 from sagaproof.errors import UsageError, suggest
 
-__all__ = ["ToolSpec", "Tools"]
-
 
 @dataclass(frozen=True, slots=True)
 class ToolSpec:

@@ -22,8 +22,6 @@ from sagaproof._world.system import System
 from sagaproof._world.world import World
 from sagaproof.errors import UsageError, suggest
 
-__all__ = ["WorldHandle", "escalate_by_log", "folder_of"]
-
 _LOG_CASE: Final = ToolSpec(
     "log_case", EffectClass.CONVERGENT, escalates=True, idempotent=True, can_fail=False
 )

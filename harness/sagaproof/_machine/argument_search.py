@@ -18,8 +18,6 @@ from sagaproof._machine.probes import Probed, Prober
 from sagaproof._machine.working_calls import SameArgument, WorkingCalls, filled, ready_arguments
 from sagaproof._model.result_paths import scalars_of
 
-__all__ = ["ArgumentSearch", "first_arguments"]
-
 _TRIES_ALONE: Final = 12
 _TRIES_AFTER: Final = 4
 _TRIES_TO_READ: Final = 4

@@ -16,8 +16,6 @@ from sagaproof._machine.known_values import VALUES_MAX, KnownValues, Label, is_i
 from sagaproof._machine.schemas import ArgumentSchema, CannotGenerate, schema_of
 from sagaproof._model.script import Answer, Script, ToolCall, calls_of
 
-__all__ = ["EDGES", "UNKNOWN", "Argument", "Arguments", "ResultField", "Signature"]
-
 UNKNOWN: Final = "nobody"
 """An id that nothing has."""
 

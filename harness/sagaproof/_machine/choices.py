@@ -26,8 +26,6 @@ from sagaproof._model.point import Phase
 from sagaproof._model.result_paths import scalars_of, value_at
 from sagaproof._model.script import Answer
 
-__all__ = ["Call", "Choices"]
-
 Call = tuple[str, Mapping[str, Any]]
 """A tool or an operation, and its arguments."""
 

@@ -22,8 +22,6 @@ from sagaproof._model.script import (
     calls_of,
 )
 
-__all__ = ["as_replay", "as_test", "imports_of", "source_of", "test_name"]
-
 _INDENT = "    "
 
 

@@ -13,8 +13,6 @@ from sagaproof._input import parse_json
 from sagaproof._model.script import Answer, ToolCall
 from sagaproof.errors import UsageError
 
-__all__ = ["turns_of"]
-
 Turn: TypeAlias = ToolCall | tuple[ToolCall, ...]
 
 _TOOL: Final = ("tool", "name", "function")

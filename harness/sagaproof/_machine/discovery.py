@@ -31,8 +31,6 @@ from sagaproof._run.stale_conversation import StaleConversation
 from sagaproof._wire.vendor import NotModelled
 from sagaproof.errors import UsageError, suggest
 
-__all__ = ["discover"]
-
 _JSON_TYPES: Final = {str: "string", int: "integer", bool: "boolean"}
 _HANDOFF_WORDS: Final = frozenset({"transfer", "handoff", "delegate", "route", "to"})
 _OFFERS_MAX: Final = 32

@@ -22,8 +22,6 @@ from hypothesis.stateful import RuleBasedStateMachine
 
 from sagaproof._sandbox.patching import require
 
-__all__ = ["Draw", "drawn_by", "hidden_rules", "independent_examples", "select_rules_by_weight", "weight"]
-
 T = TypeVar("T")
 F = TypeVar("F", bound=Callable[..., Any])
 

@@ -26,16 +26,6 @@ from sagaproof._model.point import Phase
 from sagaproof._model.script import Script, ToolCall, calls_of
 from sagaproof._search.sdk_retries import can_prolong
 
-__all__ = [
-    "Promotion",
-    "fail_each_tool",
-    "fill_matrix",
-    "give_up_after_each_tool",
-    "outlast_sdk_retries",
-    "promote",
-    "reach_compensations",
-]
-
 RUNS_MAX: Final = 4000
 _STACK_MAX: Final = 8
 

@@ -15,8 +15,6 @@ from sagaproof._model.event import Wrote
 from sagaproof._model.result_paths import scalars_of
 from sagaproof._wire.verbs import words_of
 
-__all__ = ["VALUES_MAX", "KnownValues", "Label", "is_id", "is_reference", "nouns", "similarity", "unique"]
-
 VALUES_MAX: Final = 8
 
 _IDS: Final = frozenset({"id", "no", "nr", "num", "number", "ref", "reference", "uuid", "key", "code", "pk"})

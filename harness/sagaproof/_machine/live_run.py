@@ -24,8 +24,6 @@ from sagaproof._model.script import AfterRestart, IfFailed, OtherWrite, Script, 
 from sagaproof._sandbox.suspendable import InGreenlet, InThread, Suspendable
 from sagaproof.errors import SagaproofError, UsageError
 
-__all__ = ["ArmedFault", "LiveRun", "MadeCall"]
-
 _AFTERWARDS_MAX: Final = 3
 
 

@@ -17,8 +17,6 @@ from sagaproof._machine.tool_effects import Activity, count_effects
 from sagaproof._wire.vendor import NotModelled
 from sagaproof.errors import LeakError, UsageError
 
-__all__ = ["Probed", "Prober"]
-
 _CALLS_MAX: Final = 600
 """The search for arguments ends after this many calls in all, unless the agent has many tools."""
 

@@ -10,9 +10,6 @@ from typing import Any, Final
 from hypothesis import HealthCheck, settings
 from hypothesis.errors import InvalidArgument
 
-__all__ = ["PROFILES", "at_leisure", "is_saved_only", "promoted_at_most", "register", "saved_only", "usual"]
-
-
 _ALL: Final = tuple(HealthCheck)
 
 PROFILES: Final[Mapping[str, Mapping[str, Any]]] = {

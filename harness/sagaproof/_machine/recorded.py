@@ -14,8 +14,6 @@ from sagaproof._machine.references import by_call_id, is_whole
 from sagaproof._model.script import IfFailed, Script, ToolCall, calls_of
 from sagaproof.errors import UsageError
 
-__all__ = ["around", "recorded"]
-
 
 def recorded(source: str | Path | Sequence[Any] | Mapping[str, Any], *, name: str = "recorded") -> Script:
     """Load the tool calls of a recorded agent run as a `Script`.

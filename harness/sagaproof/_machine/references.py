@@ -8,8 +8,6 @@ from typing import Any
 
 from sagaproof._model.script import Answer, Script, ToolCall, Turn, calls_of
 
-__all__ = ["by_call_id", "is_whole"]
-
 
 def by_call_id(script: Script) -> Script:
     """The same script, with an id for each call, and answers named by it instead of counted."""

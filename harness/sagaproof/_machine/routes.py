@@ -6,8 +6,6 @@ from collections import Counter, deque
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-__all__ = ["Handoff", "Offer", "Routes"]
-
 Offer = frozenset[str]
 """The names of the tools in one request to the model."""
 

@@ -21,8 +21,6 @@ from sagaproof._model.point import Phase
 from sagaproof._model.script import AfterRestart, IfFailed, OtherWrite, ToolCall, Wait, calls_of
 from sagaproof.errors import UsageError, suggest
 
-__all__ = ["AgentRules"]
-
 _WAITS: Final = (1.0, 60.0, 3600.0, 6 * 3600.0)
 _WAITS_MAX: Final = 3
 """Keeps a run shorter than the lifetime of an idempotency key, after which no saga can be sure of a call."""

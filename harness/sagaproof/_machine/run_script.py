@@ -31,8 +31,6 @@ from sagaproof._search.settings import DURATIONS, Settings
 from sagaproof._search.subject import Subject
 from sagaproof.errors import InternalError
 
-__all__ = ["Found", "Kind", "Place", "Trial", "Trials", "classes_by_point", "is_shared", "kind_of"]
-
 
 class Place(NamedTuple):
     """A point that a run reached, and the faults that apply there."""

@@ -32,8 +32,6 @@ from sagaproof._machine.session import SearchEnded, Session, Violation
 from sagaproof._machine.stages import failed_level_note
 from sagaproof.errors import SagaproofError
 
-__all__ = ["failures_of"]
-
 _RESTARTS_MAX: Final = 5
 """Hypothesis shrinks and saves this many problems of a level. Further ones get only the final pass."""
 

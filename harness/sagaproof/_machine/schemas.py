@@ -12,8 +12,6 @@ from hypothesis.strategies import SearchStrategy, uuids
 
 from sagaproof.errors import UsageError
 
-__all__ = ["ArgumentSchema", "CannotGenerate", "schema_of"]
-
 _ANNOTATIONS: Final = frozenset({"title", "description", "default", "examples", "example", "deprecated"})
 _SCALARS: Final = ("string", "integer", "number", "boolean")
 _DEFINITIONS: Final = ("$defs", "definitions")

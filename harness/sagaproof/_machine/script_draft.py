@@ -9,8 +9,6 @@ from typing import Any, Final
 
 from sagaproof._model.script import AfterRestart, IfFailed, Script, ToolCall, Turn, calls_of
 
-__all__ = ["Draft"]
-
 _NAME: Final = "found"
 
 

@@ -30,8 +30,6 @@ from sagaproof.errors import SagaproofError
 if TYPE_CHECKING:
     from sagaproof._machine.explore_new_scripts import Promotion
 
-__all__ = ["SearchEnded", "Session", "Violation"]
-
 _CACHED_RUNS_MAX: Final = 256
 
 _STALL_MAX: Final = 20

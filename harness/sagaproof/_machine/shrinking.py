@@ -16,8 +16,6 @@ from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.script import AfterRestart, IfFailed, OtherWrite, Script, ToolCall, Turn, Wait, calls_of
 
-__all__ = ["run_if_possible", "shrunk"]
-
 _RUNS_MAX: Final = 3000
 
 T = TypeVar("T")

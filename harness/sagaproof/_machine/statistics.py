@@ -13,8 +13,6 @@ from sagaproof._model.history import History
 from sagaproof._model.plan import Injection
 from sagaproof._model.point import Phase
 
-__all__ = ["Matrix", "Tables", "ToolCount"]
-
 
 def _reason(error: str) -> str:
     """Return an error as one line. Frameworks put the arguments first and the cause last."""

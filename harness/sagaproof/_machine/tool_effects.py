@@ -14,16 +14,6 @@ from sagaproof._model.point import Phase
 from sagaproof._wire.messages import Effect
 from sagaproof._wire.verbs import effect_of, words_of
 
-__all__ = [
-    "Activity",
-    "activity_in",
-    "count_calls",
-    "count_effects",
-    "is_declared_write",
-    "is_named_write",
-    "without_closing_calls",
-]
-
 # These count only as the first word of a name, because many of them are nouns too.
 _WRITING_VERBS: Final = frozenset(
     """

@@ -8,8 +8,6 @@ from typing import Any, Final
 from sagaproof._machine.statistics import Tables
 from sagaproof._machine.vocabulary import Vocabulary
 
-__all__ = ["untested_tools", "why_no_effect"]
-
 _DECLARE: Final = (
     "Add what they write to in `systems`: observed(URL, writes=[...]) for a service, database(...) for a "
     'database, or observed(store, writes=[write("method")]) for an object that keeps its state in memory or '

@@ -13,8 +13,6 @@ from sagaproof._machine.routes import Routes
 from sagaproof._machine.working_calls import WorkingCalls
 from sagaproof._model.script import Script
 
-__all__ = ["Signatures", "Vocabulary"]
-
 Signatures = Mapping[str, Signature]
 """The arguments of each tool or operation, by name."""
 

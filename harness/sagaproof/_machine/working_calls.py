@@ -11,8 +11,6 @@ from sagaproof._machine.known_values import is_id
 from sagaproof._machine.live_run import MadeCall
 from sagaproof._model.result_paths import value_at
 
-__all__ = ["SameArgument", "WorkingCalls", "filled", "ready_arguments"]
-
 
 class SameArgument(NamedTuple):
     """Stands for an argument of the call that must come first."""

@@ -11,8 +11,6 @@ from typing import Any, NamedTuple
 
 from sagaproof._model.field_paths import read_path, with_path, without_path
 
-__all__ = ["Batch", "covering_groups"]
-
 
 class Batch(NamedTuple):
     """Where a request has its entries: a list, or a mapping of lists, at the dotted `path`.

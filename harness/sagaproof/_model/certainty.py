@@ -12,16 +12,6 @@ from sagaproof._model.event import Responded
 from sagaproof._model.fault import Application, Fault, Observed
 from sagaproof._model.fault_table import FAULTS
 
-__all__ = [
-    "SILENT_FAULTS",
-    "Certainty",
-    "certainty_of",
-    "is_definite",
-    "is_silence",
-    "may_be_definite",
-    "says_not_applied",
-]
-
 
 class Certainty(StrEnum):
     """What the caller knows from one attempt."""

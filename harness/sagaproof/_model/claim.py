@@ -5,8 +5,6 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import Final, NamedTuple
 
-__all__ = ["CALL_HEADER", "LOST_MESSAGE", "Claim", "Ending", "ErrorLink"]
-
 CALL_HEADER: Final = "x-sagaproof-call"
 """The response header with the number of a failed call, which links an exception to that call."""
 

@@ -10,8 +10,6 @@ from sagaproof._model.effect import Change, Effect, Record
 from sagaproof._model.event import Applied, Event, Wrote
 from sagaproof._model.operation import EffectClass, TableInfo
 
-__all__ = ["STATUS_FIELD", "Difference", "changed_fields", "differences", "failure_statuses", "is_gone"]
-
 STATUS_FIELD: Final = re.compile(r"(^|_)(status|state)$", re.IGNORECASE)
 _FAILED: Final = re.compile(
     r"fail(ed|ure)|error(ed)?|declined|rejected|aborted|cancell?ed|void(ed)?", re.IGNORECASE

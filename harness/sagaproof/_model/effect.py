@@ -8,8 +8,6 @@ from typing import Any, NamedTuple
 from sagaproof._model.mentions import words_of
 from sagaproof._model.operation import EffectClass
 
-__all__ = ["Binding", "Change", "Effect", "Record", "agree", "likeness"]
-
 Record = Mapping[str, Any]
 """A row of JSON values by field name. Rows are replaced, never changed in place."""
 

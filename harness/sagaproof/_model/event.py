@@ -11,42 +11,6 @@ from sagaproof._model.claim import Claim, Ending, ErrorLink
 from sagaproof._model.effect import Binding, Change, Effect, Record
 from sagaproof._model.point import Phase, Point
 
-__all__ = [
-    "Applied",
-    "AtPoint",
-    "Blocked",
-    "Called",
-    "Choice",
-    "ConcurrentWrite",
-    "Died",
-    "Ended",
-    "Event",
-    "Finished",
-    "GaveUp",
-    "HandlerReturned",
-    "InvariantFailed",
-    "Landed",
-    "Logged",
-    "Notified",
-    "Paused",
-    "RecordDamaged",
-    "Redelivered",
-    "Rejected",
-    "Relayed",
-    "Responded",
-    "Restarted",
-    "Rested",
-    "Sent",
-    "Slept",
-    "StoreWrite",
-    "Switched",
-    "Together",
-    "ToolRequested",
-    "ToolReturned",
-    "Woke",
-    "Wrote",
-]
-
 RetriedBy: TypeAlias = Literal["", "sdk", "transport", "framework"]
 
 

@@ -8,26 +8,6 @@ from enum import StrEnum
 from sagaproof._model.operation import COMMIT, EffectClass, Operation
 from sagaproof._model.point import Phase
 
-__all__ = [
-    "ACTIVITY",
-    "BATCH",
-    "CALLABLE",
-    "CALLS",
-    "FORWARDED",
-    "NEVER_FAILS",
-    "NO_HTTP",
-    "RAISES",
-    "REDIRECTS",
-    "Application",
-    "Damage",
-    "Fault",
-    "Lands",
-    "Observed",
-    "Scope",
-    "applicable",
-    "can_forward",
-]
-
 
 class Application(StrEnum):
     """Whether and how the effect is applied."""

@@ -9,8 +9,6 @@ from sagaproof._model.fault import ACTIVITY, BATCH, CALLS, Application, Damage, 
 from sagaproof._model.operation import COMMIT, MCP_RESULT, MODEL_REQUEST, Operation
 from sagaproof._model.point import Phase
 
-__all__ = ["CHOICES", "FAULTS", "REDELIVERED", "SWITCH", "simplicity"]
-
 SWITCH: Final = "switch"
 REDELIVERED: Final = "redelivered"
 

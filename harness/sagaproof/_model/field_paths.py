@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-__all__ = ["field_paths", "read_path", "with_path", "without_path"]
-
 _DEPTH_MAX: Final = 3
 
 

@@ -11,8 +11,6 @@ from sagaproof._model.plan import Plan
 from sagaproof._model.point import PointClass
 from sagaproof._model.script import Script
 
-__all__ = ["Finding", "FindingKey"]
-
 
 class FindingKey(NamedTuple):
     """What makes a finding distinct: the check, where the faults were, and what the saga said."""

@@ -20,8 +20,6 @@ from sagaproof._model.event import (
 from sagaproof._model.operation import Operation
 from sagaproof._model.point import Phase
 
-__all__ = ["Arrival", "Call", "Index"]
-
 
 class Arrival:
     """One attempt of a logical call, and the result that its caller received, if any."""

@@ -32,17 +32,6 @@ from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.point import Point
 
-__all__ = [
-    "DEADLOCK",
-    "Saga",
-    "completed_sagas",
-    "is_preempted",
-    "owners",
-    "sagas_of",
-    "serial_plans",
-    "step_point",
-]
-
 DEADLOCK: Final = "is in a deadlock"
 """The start of the reason for which such a run was stopped."""
 

@@ -8,8 +8,6 @@ from typing import Final, NamedTuple
 
 from sagaproof._model.timestamps import Drift, same_request, without_timestamps
 
-__all__ = ["ID_FIELD", "Request", "like_usual", "match_requests", "without_ids", "without_numbers"]
-
 ID_FIELD: Final = re.compile(r"(^|_)(?i:id|uuid|key|ref|reference|number|token)$|[a-z]Id$")
 _NUMBER: Final = re.compile(r"(?=[a-f-]*\d)[\da-f-]{8,}|\d+")
 _UUID: Final = re.compile(r"[\da-f]{8}(-?[\da-f]{4}){4}[\da-f]{8}")

@@ -5,8 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 
-__all__ = ["mentions", "mentions_call_id", "words_of"]
-
 _WORD = re.compile(r"[\w.@:/-]*\w")
 
 

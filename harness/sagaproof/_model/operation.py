@@ -11,25 +11,6 @@ from typing import Literal, NamedTuple
 from sagaproof._model.batches import Batch
 from sagaproof.errors import UsageError
 
-__all__ = [
-    "ANY_FIELD",
-    "COMMIT",
-    "MCP_RESULT",
-    "MEANWHILE",
-    "MODEL_REQUEST",
-    "RELAYS",
-    "STORE_HOOKS",
-    "EffectClass",
-    "EffectName",
-    "Operation",
-    "TableInfo",
-    "Vendor",
-    "database_commit",
-    "durable_write",
-    "effect_class",
-    "event_source",
-]
-
 EffectName = Literal["read", "convergent", "reversible", "compensable", "irreversible"]
 
 COMMIT = "commit"

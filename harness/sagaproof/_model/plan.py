@@ -18,8 +18,6 @@ from sagaproof._model.fault_table import CHOICES, FAULTS, simplicity
 from sagaproof._model.point import Point
 from sagaproof.errors import PlanError, suggest
 
-__all__ = ["ALL", "EMPTY", "Injection", "Plan"]
-
 ALL: Final = -1
 """The duration of a fault that lasts until the caller gives up."""
 

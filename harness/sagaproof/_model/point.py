@@ -5,8 +5,6 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import NamedTuple
 
-__all__ = ["Phase", "Point", "PointClass"]
-
 
 class Phase(StrEnum):
     """The purpose of a call: forward, undo, a query during compensation, or escalation.

@@ -8,8 +8,6 @@ from sagaproof._model.diff import changed_fields
 from sagaproof._model.effect import Change, Effect
 from sagaproof._model.operation import ANY_FIELD, Operation, TableInfo
 
-__all__ = ["is_partial_restore", "writes_back"]
-
 
 def writes_back(info: TableInfo, earlier: Change, changes: Iterable[Change]) -> bool:
     """Return whether one of `changes` leaves each field that `earlier` changed at its previous value."""

@@ -11,8 +11,6 @@ from collections.abc import Iterator, Mapping
 from itertools import islice
 from typing import Any, Final, NamedTuple
 
-__all__ = ["Scalar", "scalars_of", "value_at"]
-
 _ID: Final = re.compile(r"(?<![\w-])(?=[\w-]*\d)\w(?:[\w-]*\w)?")
 _LABEL_WORD: Final = re.compile(r"[A-Za-z_]{2,}")
 _ITEMS_MAX: Final = 20

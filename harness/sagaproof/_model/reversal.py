@@ -12,9 +12,6 @@ from sagaproof._model.fault import FORWARDED
 from sagaproof._model.operation import EffectClass, Operation, TableInfo
 from sagaproof._model.restores import is_partial_restore
 
-__all__ = ["Reversals", "RowKey", "amount_left", "closed_by", "is_complete"]
-
-
 _CLOSED: Final = ("resolved", "solved", "closed", "cancelled", "canceled", "dismissed", "withdrawn")
 
 

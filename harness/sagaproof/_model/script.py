@@ -7,21 +7,6 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Any, NamedTuple, TypeAlias
 
-__all__ = [
-    "OPAQUE",
-    "PROMPT",
-    "AfterRestart",
-    "Answer",
-    "IfFailed",
-    "OtherWrite",
-    "Script",
-    "ToolCall",
-    "Turn",
-    "Wait",
-    "calls_of",
-]
-
-
 PROMPT = "Carry out the task."
 """The message with which each conversation of an agent begins."""
 

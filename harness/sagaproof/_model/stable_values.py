@@ -6,8 +6,6 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
-__all__ = ["Shown", "alike", "steady"]
-
 _ADDRESS: Final = re.compile(r" at 0x[0-9A-Fa-f]+")
 
 

@@ -17,8 +17,6 @@ from uuid import UUID
 
 from sagaproof._model.operation import TableInfo
 
-__all__ = ["START", "Drift", "same_request", "volatile_fields", "without_timestamps", "without_volatile"]
-
 START: Final = 1_767_603_600.0
 """The moment at which each run begins: Monday, 5 January 2026, 09:00 UTC."""
 

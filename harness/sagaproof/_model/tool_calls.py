@@ -10,8 +10,6 @@ from sagaproof._model.event import Died, Event, Responded, ToolRequested, ToolRe
 from sagaproof._model.history_index import Call
 from sagaproof._model.mentions import mentions, words_of
 
-__all__ = ["has_key", "is_requested_undo", "possible_makers", "requests_behind"]
-
 _KEY_NAME: Final = re.compile(
     r"key|.*(idempoten|dedup).*|(request|operation)[_-]?(id|key|token)|client[_-]?token", re.IGNORECASE
 )

@@ -23,8 +23,6 @@ from sagaproof._search.expected_findings import Outcome
 from sagaproof._search.first_problem import EarlyReport
 from sagaproof.errors import PlanError
 
-__all__ = ["early_report", "live_output", "remember_failures"]
-
 
 def live_output(config: pytest.Config) -> Callable[[str], None] | None:
     """Return a function that prints while a test runs, or None if nobody watches."""

@@ -23,16 +23,6 @@ from sagaproof._search.collector import Collector
 from sagaproof.errors import SagaproofError
 from sagaproof.saga.redaction import redact_text
 
-__all__ = [
-    "MachineSummary",
-    "are_problems",
-    "keep_findings",
-    "machine_failure",
-    "machine_lines",
-    "record_failure",
-    "write_results",
-]
-
 
 class MachineSummary(TypedDict):
     """The result of a machine as attached to a test report. It is plain JSON for pytest-xdist.

@@ -22,8 +22,6 @@ from sagaproof._search.settings import Accepted, Settings
 from sagaproof._world.system import System
 from sagaproof.errors import UsageError, suggest
 
-__all__ = ["PytestOptions", "reject_unknown_flags", "select_for_plan"]
-
 
 class PytestOptions:
     """The command line and `[tool.sagaproof]` of a session. Raises `UsageError` if either is invalid."""

@@ -14,8 +14,6 @@ from sagaproof._input import read_text, reason
 from sagaproof._report.files import write_atomically
 from sagaproof.errors import UsageError
 
-__all__ = ["add_test", "append_tests"]
-
 Function = ast.FunctionDef | ast.AsyncFunctionDef
 
 

@@ -20,8 +20,6 @@ from sagaproof._report.text.card import replay_lines
 from sagaproof._report.text.lines import accepted_lines, level_line, sometimes_lines, warning_lines
 from sagaproof._report.text.undo_coverage import code_lines
 
-__all__ = ["CampaignSummary", "ReportFolder", "SessionReport", "summarize_campaign", "summary_lines"]
-
 
 class ReportFolder:
     """The report directory.

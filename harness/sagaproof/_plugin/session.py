@@ -68,8 +68,6 @@ from sagaproof.errors import SagaproofError, UsageError
 if TYPE_CHECKING:
     from sagaproof._api.machine_results import MachineResult
 
-__all__ = ["COMPLETED", "PytestSession", "session_of", "show_progress"]
-
 
 _NAME = "sagaproof-session"
 _WIDTH_MAX = 110

@@ -16,8 +16,6 @@ from sagaproof._report.schema import FindingPart, GatePart, ProblemPart, Report,
 from sagaproof._search.levels import is_at_least
 from sagaproof.errors import PlanError
 
-__all__ = ["Known", "apply_baseline", "mark_accepted", "still_needed"]
-
 _NAMING = ("scenario", "plan", "where", "claim")
 
 

@@ -18,8 +18,6 @@ from sagaproof._report.schema import Report
 from sagaproof._validation import Field, Invalid, TrimmedModel, ValidationError, first_error
 from sagaproof.errors import UsageError, suggest
 
-__all__ = ["read_known", "write_known"]
-
 _HEAD: Final = """\
 # Known problems that do not fail the tests. Each needs a reason, and is accepted until it expires.
 """

@@ -12,8 +12,6 @@ from sagaproof._checks import catalogue
 from sagaproof._checks.campaign_check import CampaignCheck, Check
 from sagaproof._checks.protocol import RunCheck
 
-__all__ = ["Explanation", "effect_of", "error_pages", "explain_command", "explanations"]
-
 _WIDTH = 110
 
 

@@ -11,9 +11,6 @@ from sagaproof._report.schema import GridCellPart, Part, ProblemPart, Report, Sc
 from sagaproof._search.levels import is_at_least
 from sagaproof._validation import Field
 
-__all__ = ["Diff", "diff_lines", "difference"]
-
-
 DIFF_SCHEMA: Final = "sagaproof-diff/1"
 _SHARED: Final = {"check", "claim", "where", "says", "plan", "replay"}
 

@@ -15,16 +15,6 @@ from sagaproof._report.json_file import as_json, from_json
 from sagaproof._report.schema import Report
 from sagaproof.errors import UsageError, suggest
 
-__all__ = [
-    "FORMATS",
-    "append_summary",
-    "merge_parts",
-    "merge_reports",
-    "write_atomically",
-    "write_part",
-    "write_reports",
-]
-
 
 def _as_text(report: Report) -> str:
     from sagaproof._report.text.console import as_text  # noqa: PLC0415  # rich is slow to import

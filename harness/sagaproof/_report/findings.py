@@ -8,17 +8,6 @@ from typing import NamedTuple
 from sagaproof._checks import catalogue
 from sagaproof._report.schema import FindingPart, ScenarioPart
 
-__all__ = [
-    "Group",
-    "exit_code",
-    "finding_key",
-    "group_by_run",
-    "is_new",
-    "new_findings",
-    "rank",
-    "unmet_expectations",
-]
-
 
 def finding_key(finding: FindingPart) -> str:
     """Return the identity of a finding as used in lists of expected findings: `check [where] claim`."""

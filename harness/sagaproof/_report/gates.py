@@ -14,8 +14,6 @@ from sagaproof._report.formatting import shorten
 from sagaproof._report.schema import GatePart, Report
 from sagaproof.errors import UsageError, suggest
 
-__all__ = ["Gates", "apply_gates"]
-
 _NAMES: Final = frozenset({*map(str, Phase), *(fault.family for fault in FAULTS.values())})
 _NAMED_MAX: Final = 3
 _WIDTH: Final = 100

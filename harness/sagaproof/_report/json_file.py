@@ -13,8 +13,6 @@ from sagaproof._validation import VERSION, ValidationError, first_error
 from sagaproof._versions import require_version
 from sagaproof.errors import UsageError
 
-__all__ = ["as_json", "from_json", "json_schema"]
-
 _FAMILY: Final = "sagaproof-report/"
 _PREVIOUS_SCHEMA: Final = "sagaproof-report/2"
 _PREFIX: Final = f'{{"schema":"{_FAMILY}'

@@ -13,8 +13,6 @@ from sagaproof._report.schema import FindingPart, OccurrencePart, ProblemPart, S
 from sagaproof._search.collector import example_order
 from sagaproof.errors import PlanError
 
-__all__ = ["findings_of", "group", "new_problems", "overlay_problems", "problems_of", "reason_of_findings"]
-
 _NAMES_MAX = 3
 
 

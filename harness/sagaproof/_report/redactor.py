@@ -19,8 +19,6 @@ from sagaproof._search.campaign import Campaign
 from sagaproof._validation import Model
 from sagaproof.saga.redaction import REDACTED, redact_data, redact_text, secrets_in
 
-__all__ = ["Redactor"]
-
 Part = TypeVar("Part", bound=Model)
 
 _DEPTH_MAX: Final = 24

@@ -8,48 +8,6 @@ from sagaproof._checks.mistakes import Severity
 from sagaproof._model.notice import GapKind, NoticeKind
 from sagaproof._validation import Field, JsonValue, Model
 
-__all__ = [
-    "SCHEMA",
-    "Case",
-    "CellsPart",
-    "CheckPart",
-    "CheckState",
-    "CodePart",
-    "ConflictPart",
-    "ErrorPart",
-    "ExclusionPart",
-    "FaultPart",
-    "FindingPart",
-    "GapPart",
-    "GatePart",
-    "GridCellPart",
-    "GridPart",
-    "GridRowPart",
-    "LocationPart",
-    "NoticePart",
-    "OccurrencePart",
-    "OriginalPart",
-    "Part",
-    "ProblemPart",
-    "ReplayPart",
-    "Report",
-    "Residue",
-    "ScenarioPart",
-    "SettingsPart",
-    "ShardPart",
-    "SometimesPart",
-    "Step",
-    "TallyPart",
-    "ToldPart",
-    "TwinPart",
-    "UndoBranchPart",
-    "UndoCodePart",
-    "UndoLinePart",
-    "WarningPart",
-    "WorldRow",
-]
-
-
 SCHEMA: Final = "sagaproof-report/3"
 CheckState = Literal["held", "violated", "not reached", "not applicable"]
 

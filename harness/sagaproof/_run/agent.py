@@ -22,8 +22,6 @@ from sagaproof._model.script import AfterRestart, Answer, OtherWrite, Script, To
 from sagaproof._run.concurrent_writes import apply_concurrent_write
 from sagaproof.errors import UsageError
 
-__all__ = ["Agent", "MissingField"]
-
 _FAILED: Final = object()
 """The result of a call that gave the agent nothing to use."""
 

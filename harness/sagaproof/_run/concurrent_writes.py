@@ -10,8 +10,6 @@ from sagaproof._model.script import OtherWrite
 from sagaproof._world.delivery import Delivery
 from sagaproof.errors import UsageError, suggest
 
-__all__ = ["apply_concurrent_write"]
-
 
 def apply_concurrent_write(world: WorldHandle, write: OtherWrite, turn: int) -> None:
     """Call an operation as another client, ignoring a rejection, or call a set-up method.

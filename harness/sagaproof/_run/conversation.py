@@ -34,8 +34,6 @@ from sagaproof._run.agent import Agent
 from sagaproof._run.stale_conversation import stale_conversation
 from sagaproof.errors import SagaproofError, UsageError
 
-__all__ = ["converse", "converse_at_rest"]
-
 _MISSING: Final = ToolOutput("the model received no result", is_error=True)
 _GIVE_UP_ID: Final = "call_give_up"
 _REPEATS_MAX: Final = 2

@@ -24,8 +24,6 @@ from sagaproof._sandbox.call_sites import is_of_user
 from sagaproof._sandbox.interrupts import SagaStopped
 from sagaproof.errors import SagaproofError
 
-__all__ = ["ReadClaim", "drive", "drive_after_crash", "drive_again", "ending_of_error", "recover_only"]
-
 _CANCELLATIONS_MAX = 4
 """How often a cancelled recovery is started again. Two faults cause at most this many cancellations."""
 

@@ -19,8 +19,6 @@ from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import AfterRestart, IfFailed, OtherWrite, Script, ToolCall, Turn, Wait, calls_of
 from sagaproof._model.tool_calls import possible_makers
 
-__all__ = ["FaultFreeRuns", "effective_script"]
-
 _KINDS: Final = frozenset({ToolRequested, ToolReturned, Called, Applied, Responded})
 
 

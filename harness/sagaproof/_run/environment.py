@@ -33,8 +33,6 @@ from sagaproof._sandbox.watchdog import RealWait, Watchdog
 from sagaproof._world.system import dialect_of
 from sagaproof.errors import LeakError
 
-__all__ = ["Environment", "EnvironmentState", "Limits", "Notes", "Observer"]
-
 _NOTES_MAX = 20
 _HANGS_AT_FULL_LIMIT = 2
 _SHORT_LIMIT_S = 1.0

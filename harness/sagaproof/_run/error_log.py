@@ -14,8 +14,6 @@ from sagaproof._sandbox.active_run import run_of_thread
 from sagaproof._sandbox.call_sites import caller_site, is_foreign
 from sagaproof._sandbox.patching import Patches
 
-__all__ = ["ErrorLog"]
-
 _STANDARD_FIELDS: Final = frozenset({*vars(logging.makeLogRecord({})), "message", "asctime"})
 _LOG_DESK: Final = "/sagaproof/saga/_cases/"
 _FRONT_ENDS: Final = ("/structlog/", "/loguru/", _LOG_DESK)

@@ -13,8 +13,6 @@ from sagaproof._model.script import ToolCall
 from sagaproof._run.agent import Agent
 from sagaproof.errors import SagaproofError, UsageError
 
-__all__ = ["feed"]
-
 
 async def feed(driver: Driver, agent: Agent) -> Any:
     """Make the calls of an agent, end the saga, and return the outcome that it reports."""

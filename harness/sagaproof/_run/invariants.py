@@ -10,8 +10,6 @@ from sagaproof._model.plan import Plan
 from sagaproof._sandbox.interrupts import SagaStopped
 from sagaproof.errors import SagaproofError, UsageError
 
-__all__ = ["Invariant", "check_system_invariants", "check_user_invariants"]
-
 Invariant = Callable[[WorldHandle], object]
 
 

@@ -8,8 +8,6 @@ from sagaproof._inject.delivery_faults import LateError
 from sagaproof._model.history import Call, History
 from sagaproof.errors import UsageError
 
-__all__ = ["report_late_errors"]
-
 
 def report_late_errors(
     errors: Iterable[LateError], history: History, note: Callable[[str, str], None], *, is_test_active: bool

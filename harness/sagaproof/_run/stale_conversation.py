@@ -8,8 +8,6 @@ from sagaproof._model.event import Called
 from sagaproof._model.history import History
 from sagaproof.errors import UsageError
 
-__all__ = ["StaleConversation", "require_same_requests", "stale_conversation"]
-
 _CLEAR: Final = (
     "Create it for each run, for example with a database below world.path, or clear it in the test's set-up."
 )

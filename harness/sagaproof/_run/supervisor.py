@@ -30,8 +30,6 @@ from sagaproof._sandbox.greenlet_bridge import is_bridged
 from sagaproof._sandbox.interrupts import ProcessDied, SagaStopped
 from sagaproof._sandbox.virtual_loop import LoopReport, outside_loop, run_async, run_on_current_loop
 
-__all__ = ["Supervisor"]
-
 Steps = Coroutine[Any, Any, Ending]
 
 _DELIVERIES_MAX: Final = 4

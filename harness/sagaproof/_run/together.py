@@ -18,8 +18,6 @@ from sagaproof._sandbox.active_run import run_of_thread
 from sagaproof._sandbox.parking import running_loop
 from sagaproof.errors import UsageError
 
-__all__ = ["together"]
-
 _SAGAS_MAX: Final = 4
 """Every serial order is run, and there are 120 of five sagas."""
 

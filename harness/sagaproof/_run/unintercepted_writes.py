@@ -22,8 +22,6 @@ from sagaproof._intercept.socket_addresses import is_loopback, normal
 from sagaproof._sandbox.call_sites import frames_of, is_of_user, place
 from sagaproof._sandbox.thread_pools import Job, current_job
 
-__all__ = ["Bypasses", "traffic_gap"]
-
 _SOCKET: Final = socket.SocketType
 """The class of all real sockets. A test may replace `socket.socket` with a mock."""
 

@@ -11,8 +11,6 @@ from sagaproof._sandbox.call_sites import stacks
 from sagaproof._sandbox.idle_threads import busy_threads, loop_thread_of
 from sagaproof._world.clock import Clock
 
-__all__ = ["MONOTONIC_START", "SECONDS_MAX", "ActiveRun", "OnIdle", "OnSleep", "run_of_thread"]
-
 OnSleep = Callable[[float], None]
 """Called with the seconds by which time has just advanced, in the thread that slept."""
 

@@ -8,8 +8,6 @@ from contextlib import contextmanager
 from functools import cache
 from typing import Any, Final, TypeAlias
 
-__all__ = ["listen", "listening"]
-
 Listener: TypeAlias = Callable[[str, tuple[Any, ...]], None]
 
 _listeners: Final[dict[str, Listener]] = {}

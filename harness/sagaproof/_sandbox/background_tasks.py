@@ -9,8 +9,6 @@ from typing import Any, Final
 from sagaproof._sandbox.interrupts import SagaStopped
 from sagaproof._sandbox.loop_waiter import next_timer
 
-__all__ = ["BackgroundTasks"]
-
 _SECONDS_MAX: Final = 600.0
 """The virtual time that they get."""
 

@@ -16,22 +16,6 @@ from typing import Any, Final
 
 from greenlet import getcurrent
 
-__all__ = [
-    "caller_site",
-    "frames_of",
-    "is_foreign",
-    "is_of_user",
-    "place",
-    "running_functions",
-    "site_of_frame",
-    "site_of_task",
-    "sites_of_loop",
-    "stacks",
-    "tasks_of_user",
-    "waits_within_loop",
-]
-
-
 _HERE: Final = str(Path(__file__).resolve().parent.parent)
 _DECORATOR_FRAMES_MAX: Final = 2
 _PLACES_MAX: Final = 4096

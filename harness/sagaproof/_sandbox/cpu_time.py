@@ -10,8 +10,6 @@ from typing import Final, NamedTuple
 
 from sagaproof._sandbox import real_time
 
-__all__ = ["CpuAwareStopwatch", "CpuTimes", "PollingClock", "cpu_times"]
-
 _THREAD_CPU_CLOCK: Final = 6
 """The low bits of the id of a thread's CPU clock on Linux: `CPUCLOCK_PERTHREAD_MASK | CPUCLOCK_SCHED`."""
 

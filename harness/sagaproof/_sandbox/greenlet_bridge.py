@@ -16,8 +16,6 @@ from typing import Any, TypeVar
 
 from greenlet import getcurrent, greenlet
 
-__all__ = ["bridged", "is_bridged", "on_suspension", "wait"]
-
 T = TypeVar("T")
 
 

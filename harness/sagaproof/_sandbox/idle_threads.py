@@ -14,19 +14,6 @@ from typing import Final
 
 from sagaproof._sandbox.call_sites import frames_of, stacks
 
-__all__ = [
-    "busy_threads",
-    "forget_workers",
-    "idle_pools",
-    "is_blocked",
-    "is_idle",
-    "is_polling",
-    "loop_thread_of",
-    "parked",
-    "polling",
-]
-
-
 _threads: Final[list[int]] = []
 
 parked: Final[set[int]] = set()

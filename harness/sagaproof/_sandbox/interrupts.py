@@ -12,8 +12,6 @@ from typing import Any, Final
 
 from sagaproof._sandbox.call_sites import frames_of, is_of_user
 
-__all__ = ["Insistence", "InsistentStop", "ProcessDied", "SagaStopped", "raise_in", "stop_because"]
-
 
 class SagaStopped(BaseException):
     """Stops a saga that does not terminate. `why` says which limit it exceeded."""

@@ -13,8 +13,6 @@ from sagaproof._sandbox.cpu_time import CpuAwareStopwatch
 from sagaproof._sandbox.idle_threads import is_idle
 from sagaproof._sandbox.thread_pools import jobs_about_to_start, used_workers
 
-__all__ = ["Straggler", "ThreadsOfRun"]
-
 JOIN_S: Final = 0.2
 """The total real time that a run's threads get to finish after it."""
 

@@ -14,8 +14,6 @@ from typing import Any, Final, Protocol
 from sagaproof._sandbox.greenlet_bridge import bridged
 from sagaproof._sandbox.patching import Patches, patched_type
 
-__all__ = ["Turns", "cooperative_locks"]
-
 _INFRASTRUCTURE: Final = ("threading", "queue", "logging", "concurrent.futures", "sagaproof.", "asyncio.")
 """Modules that hold a lock only for a moment, or that use one as a signal."""
 

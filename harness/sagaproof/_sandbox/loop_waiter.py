@@ -21,8 +21,6 @@ from sagaproof._sandbox.interrupts import SagaStopped
 from sagaproof._sandbox.thread_pools import Job, current_job, jobs_about_to_start, pending_jobs
 from sagaproof._world.clock import Clock
 
-__all__ = ["GRACE_S", "Events", "LoopWaiter", "delayed_jobs", "next_timer", "too_long"]
-
 Events = list[tuple[selectors.SelectorKey, int]]
 
 GRACE_S: Final = 0.25

@@ -17,8 +17,6 @@ from typing import Any, Final, Self
 from sagaproof._sandbox.call_sites import is_of_user, place
 from sagaproof._sandbox.patching import ImportWatcher, Patches
 
-__all__ = ["NondeterminismDetector"]
-
 _LIBRARY: Final = "numpy.random"
 
 

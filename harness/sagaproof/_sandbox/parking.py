@@ -13,8 +13,6 @@ from sagaproof._sandbox.idle_threads import parked
 from sagaproof._sandbox.loop_waiter import delayed_jobs
 from sagaproof._sandbox.thread_pools import current_job
 
-__all__ = ["Sleeper", "can_park", "parked_thread", "running_loop"]
-
 _SLICE_S: Final = 1.5
 """A watchdog without a signal interrupts a thread only between waits. A shorter wait would count as work."""
 

@@ -18,17 +18,6 @@ from typing import Any, Final, TypeAlias
 
 from sagaproof.errors import InternalError
 
-__all__ = [
-    "Around",
-    "ImportWatcher",
-    "Patches",
-    "hooked",
-    "native_method",
-    "patched_type",
-    "require",
-    "unpatched",
-]
-
 Around: TypeAlias = Callable[..., Any]
 """Is called in place of a function, with the original function followed by its arguments."""
 

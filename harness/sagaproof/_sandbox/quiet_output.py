@@ -7,8 +7,6 @@ import logging
 import sys
 from typing import Any, TextIO
 
-__all__ = ["Quiet"]
-
 
 class _Sink(io.TextIOBase):
     """Discards text."""

@@ -18,8 +18,6 @@ from typing import Any, Final, Self
 
 from sagaproof._sandbox.call_sites import frames_of, is_of_user
 
-__all__ = ["Randomness"]
-
 _SEED: Final = 20260105
 _GENERATORS: Final = frozenset({__name__, "random", "secrets", "uuid"})
 

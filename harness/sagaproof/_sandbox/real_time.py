@@ -8,18 +8,6 @@ from importlib.machinery import BuiltinImporter, ModuleSpec
 from importlib.util import module_from_spec
 from typing import Final
 
-__all__ = [
-    "MODULE",
-    "NAMES",
-    "monotonic",
-    "monotonic_ns",
-    "perf_counter",
-    "perf_counter_ns",
-    "sleep",
-    "time",
-    "time_ns",
-]
-
 NAMES: Final = ("sleep", "monotonic", "monotonic_ns", "perf_counter", "perf_counter_ns")
 """The attributes of `time` that `VirtualTime` replaces. The wall clock is patched by `WallClock`."""
 

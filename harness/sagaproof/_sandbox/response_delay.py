@@ -16,8 +16,6 @@ from sagaproof._sandbox.user_loops import follows_run
 from sagaproof._sandbox.virtual_loop import VirtualLoop
 from sagaproof._world.clock import Clock
 
-__all__ = ["ResponseDelay"]
-
 _TOLERANCE_S: Final = 1e-5
 _LOOP_TURNS: Final = 4
 """How many turns a loop needs to fire a timer and pass the cancellation on to the task that waits."""

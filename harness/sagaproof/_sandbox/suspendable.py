@@ -14,8 +14,6 @@ from sagaproof._sandbox.call_sites import site_of_frame, stacks
 from sagaproof._sandbox.virtual_loop import outside_loop
 from sagaproof.errors import UsageError
 
-__all__ = ["InGreenlet", "InThread", "Suspendable"]
-
 _BLOCKED_S: Final = 120.0
 """The watchdog cannot interrupt a blocking call in another thread. After this long, the caller gives up."""
 

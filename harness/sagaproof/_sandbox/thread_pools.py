@@ -27,16 +27,6 @@ from sagaproof._sandbox.cpu_time import PollingClock, cpu_times
 from sagaproof._sandbox.idle_threads import is_blocked, is_idle
 from sagaproof._sandbox.patching import require
 
-__all__ = [
-    "Job",
-    "current_job",
-    "jobs_about_to_start",
-    "lockstep",
-    "pending_jobs",
-    "pools_follow_runs",
-    "used_workers",
-]
-
 _STALLED_S: Final = 0.1
 """A job that hardly uses a processor for this long loses its turn: it is waiting on a lock or a socket."""
 

@@ -11,8 +11,6 @@ from typing import Any, Final, TypeGuard
 
 from sagaproof._sandbox.call_sites import is_foreign
 
-__all__ = ["Rebinding", "held_by", "is_module"]
-
 Function = Callable[..., Any]
 
 _RETRYING: Final = frozenset({"backoff", "retry", "retrying", "sagaproof_scenarios", "stamina", "tenacity"})

@@ -19,8 +19,6 @@ from sagaproof._sandbox.loop_waiter import Events, LoopWaiter, too_long
 from sagaproof._sandbox.thread_pools import current_job, pending_jobs
 from sagaproof._world.clock import Clock
 
-__all__ = ["follows_run", "loops_follow_runs", "switch_loops"]
-
 _DIGITS: Final = 6
 """Jumps are rounded to microseconds, so that they do not depend on the loop's time when the run began."""
 

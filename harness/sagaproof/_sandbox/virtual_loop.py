@@ -21,9 +21,6 @@ from sagaproof._sandbox.loop_waiter import GRACE_S, Events, LoopWaiter, too_long
 from sagaproof._world.clock import Clock
 from sagaproof.errors import UsageError
 
-__all__ = ["LeftTask", "LoopReport", "VirtualLoop", "outside_loop", "run_async", "run_on_current_loop"]
-
-
 T = TypeVar("T")
 Ts = TypeVarTuple("Ts")
 

@@ -24,9 +24,6 @@ from sagaproof._sandbox.active_run import run_of_thread
 from sagaproof._sandbox.patching import require
 from sagaproof._world.clock import START
 
-__all__ = ["is_frozen", "patch_freezegun", "unfrozen", "wall_clock"]
-
-
 _API: Final = "freezegun.api"
 
 

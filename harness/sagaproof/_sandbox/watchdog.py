@@ -17,9 +17,6 @@ from sagaproof._sandbox.cpu_time import CpuTimes, cpu_times
 from sagaproof._sandbox.idle_threads import parked
 from sagaproof._sandbox.interrupts import Insistence, SagaStopped, raise_in, stop_because
 
-__all__ = ["RealWait", "SignalAlarm", "ThreadAlarm", "WaitSampler", "Watchdog"]
-
-
 Tick = Callable[[FrameType | None], None]
 """Receives the interrupted frame, if that belongs to the calling thread."""
 

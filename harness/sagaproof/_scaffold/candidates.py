@@ -14,8 +14,6 @@ from typing import Final, NamedTuple
 
 from sagaproof._scaffold.sources import Module
 
-__all__ = ["Candidate", "Request", "find_candidates"]
-
 _CLIENTS: Final = {"aiohttp", "httpx", "httpx2", "requests", "urllib", "urllib3"}
 _WRITE_METHODS: Final = {"POST", "PUT", "PATCH", "DELETE"}
 _URL: Final = re.compile(r"(https?:/|\{\w+\})?/")

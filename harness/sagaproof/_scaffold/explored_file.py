@@ -19,8 +19,6 @@ from sagaproof._scaffold.templates import unique_name
 from sagaproof._wire.declarations import name_for
 from sagaproof._wire.suggestions import quoted
 
-__all__ = ["ExploredFile", "path_for"]
-
 _DOCSTRING: Final = '''"""Runs an existing test with faults injected. Written by `sagaproof init --from-test`.
 
 The declarations come from recorded calls. Check each guess against the real service.

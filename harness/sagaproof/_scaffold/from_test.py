@@ -12,8 +12,6 @@ from typing import Any, Final, NamedTuple
 
 from sagaproof.errors import UsageError
 
-__all__ = ["RecordedTest", "record_test", "verify_test"]
-
 _EXPLORE_SECONDS: Final = 60
 _TIMEOUT_SECONDS: Final = 900
 _OUTPUT_LINES: Final = 30

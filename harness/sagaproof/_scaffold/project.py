@@ -17,8 +17,6 @@ from sagaproof._scaffold.sources import Module, Sources, read_sources
 from sagaproof._scaffold.templates import example_file, skeleton_file
 from sagaproof.errors import UsageError, suggest
 
-__all__ = ["Scaffold", "scaffold_project"]
-
 _EXAMPLE_FILE: Final = "test_saga_example.py"
 _MAX_LISTED: Final = 5
 _MAX_NAME_LENGTH: Final = 50

@@ -10,8 +10,6 @@ from typing import Any, Final
 from sagaproof._input import parse_toml, read_text
 from sagaproof.errors import UsageError
 
-__all__ = ["add_pythonpath", "add_sagaproof_table", "read_config"]
-
 # In the order in which pytest looks for them.
 _PYTEST_SECTIONS: Final = (
     ("pytest.toml", "pytest"),

@@ -10,8 +10,6 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
-__all__ = ["Module", "Sources", "read_sources"]
-
 _MAX_MODULES: Final = 2000
 _MAX_BYTES: Final = 1_000_000
 _IGNORED_DIRS: Final = {"__pycache__", "build", "dist", "node_modules", "site-packages", "venv"}

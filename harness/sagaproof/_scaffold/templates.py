@@ -12,8 +12,6 @@ from typing import Final
 
 from sagaproof._scaffold.candidates import Candidate
 
-__all__ = ["example_file", "skeleton_file", "unique_name"]
-
 _EXAMPLE: Final = '''"""An example from `sagaproof init`: a saga with a common bug, and a test that finds it.
 
 The test is expected to fail with findings. The services are fakes that come with sagaproof.

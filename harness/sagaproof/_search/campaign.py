@@ -21,19 +21,6 @@ from sagaproof._model.point import PointClass
 from sagaproof._problems.cause import Cause
 from sagaproof._search.settings import Settings
 
-__all__ = [
-    "Campaign",
-    "Cell",
-    "CheckCount",
-    "Level",
-    "Occurrence",
-    "RegressionTest",
-    "Sample",
-    "SometimesCount",
-    "StandIn",
-    "Status",
-]
-
 
 class Status(StrEnum):
     """The overall result of a campaign, worst first."""

@@ -38,9 +38,6 @@ from sagaproof._model.point import Phase, Point, PointClass
 from sagaproof._search.settings import DURATIONS, Settings
 from sagaproof._world.world import World
 
-__all__ = ["Candidates", "cells_of", "classes_of", "point_class"]
-
-
 _POINTS_AND_CHOICES = AtPoint | Choice
 _IN_BODY = frozenset({Observed.SOFT, Observed.ACCEPTED})
 _ROUNDS_MAX = 3

@@ -29,8 +29,6 @@ from sagaproof._search.campaign import (
 from sagaproof._search.results import Cells, ResultStore, RunResult
 from sagaproof.errors import SagaproofError
 
-__all__ = ["Collector", "example_order", "plan_size"]
-
 _BOUNDS: Final = ("exact", "by_rule", "lower")
 """The values of `Level.bound`, from most to least precise."""
 

@@ -24,8 +24,6 @@ from sagaproof._search.results import ResultStore
 from sagaproof._search.uncalled_services import uncalled_services
 from sagaproof.errors import NotInjected, SagaproofError
 
-__all__ = ["Conclusion"]
-
 _AFTER_ALL_RUNS_S: Final = 2 * SECONDS_MAX
 
 

@@ -14,8 +14,6 @@ from sagaproof._model.notice import Notice
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.point import Phase
 
-__all__ = ["UNDO_NEVER_RUN", "Coverage", "never_called", "never_taken_back"]
-
 UNDO_NEVER_RUN: Final = "undo-never-run"
 """The name under which messages and planted bugs refer to a compensation that never ran."""
 

@@ -19,8 +19,6 @@ from sagaproof._search.sdk_retries import longer_plan
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
 
-__all__ = ["Evaluator", "Statistics"]
-
 
 class Statistics(NamedTuple):
     """The state that a worker's evaluator accumulated over one batch.

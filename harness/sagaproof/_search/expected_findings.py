@@ -13,8 +13,6 @@ from sagaproof._model.finding import Finding
 from sagaproof._search.campaign import Campaign, Status
 from sagaproof.errors import UsageError
 
-__all__ = ["Expectation", "Outcome", "compare", "write_expected"]
-
 
 @dataclass(frozen=True, slots=True)
 class Expectation:

@@ -44,8 +44,6 @@ from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject, code_of, runner_of
 from sagaproof.errors import SagaproofError
 
-__all__ = ["Explorer", "Progress", "explore", "replay"]
-
 _PROGRESS_RUNS: Final = 50
 
 

@@ -12,8 +12,6 @@ from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
 
-__all__ = ["FactAccumulator"]
-
 
 class FactAccumulator:
     """Accumulates `Facts` over the histories of a campaign."""

@@ -9,14 +9,6 @@ from sagaproof._model.script import Script, calls_of
 from sagaproof._model.stable_values import alike
 from sagaproof.errors import NotDeterministic
 
-__all__ = [
-    "describe_exception",
-    "describe_idle",
-    "describe_unplayed",
-    "describe_unsuccessful",
-    "require_deterministic",
-]
-
 
 def require_deterministic(first: History, second: History) -> None:
     """Raise `NotDeterministic`, naming the first event that differs or the run that was stopped."""

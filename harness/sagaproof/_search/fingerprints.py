@@ -35,9 +35,6 @@ from sagaproof._model.history import History, mask
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.point import Phase, Point
 
-__all__ = ["Fingerprint", "fingerprint_of", "signature"]
-
-
 _NO_FIELDS: frozenset[str] = frozenset()
 _SCALARS = frozenset({str, int, bool, type(None)})
 

@@ -20,8 +20,6 @@ from sagaproof._search.parallel.executor import Worker
 from sagaproof._search.results import ResultStore, RunResult
 from sagaproof.errors import SagaproofError
 
-__all__ = ["EarlyReport", "FirstProblem"]
-
 
 class EarlyReport(NamedTuple):
     """A caller's interest in the first problem.

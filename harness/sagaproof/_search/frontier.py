@@ -21,8 +21,6 @@ from sagaproof._model.point import Phase, Point
 from sagaproof._search.results import RunResult
 from sagaproof._search.settings import Settings
 
-__all__ = ["Frontier", "Job", "Turn"]
-
 _TURN_SIZE: Final = 200
 """The number of plans that a script runs per turn when the budget is short."""
 

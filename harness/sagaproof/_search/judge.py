@@ -21,8 +21,6 @@ from sagaproof._search.settings import Settings
 from sagaproof._search.sometimes import SometimesTracker
 from sagaproof._sometimes.protocol import Sometimes
 
-__all__ = ["CampaignChecks", "CheckError", "Judge", "Verdicts", "policy_of"]
-
 _ERRORS_MAX: Final = 1000  # bounds the number of distinct errors recorded
 
 

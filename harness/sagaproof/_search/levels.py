@@ -9,8 +9,6 @@ from sagaproof._checks.base import Builtin
 from sagaproof._checks.campaign_check import Check
 from sagaproof._checks.fate.record import Visibility
 
-__all__ = ["LEVELS", "Profile", "is_at_least", "next_level"]
-
 
 class Profile(NamedTuple):
     """What a level tests.

@@ -34,8 +34,6 @@ from sagaproof._search.results import ResultStore, RunResult, is_single_process
 from sagaproof._search.subject import Subject
 from sagaproof.errors import NotInjected
 
-__all__ = ["NO_EFFECT", "RULES", "SAME_TRACE", "Pair", "Pruner", "behave_alike"]
-
 SAME_TRACE: Final = "R1"
 NO_EFFECT: Final = "R4"
 

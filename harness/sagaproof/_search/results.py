@@ -19,8 +19,6 @@ from sagaproof._model.script import Script
 from sagaproof._problems.cause import Cause
 from sagaproof._search.fingerprints import Fingerprint
 
-__all__ = ["Cells", "ResultStore", "RunResult", "is_crash", "is_single_process"]
-
 H = TypeVar("H", bound=Hashable)
 
 Cells: TypeAlias = tuple[tuple[PointClass, str], ...]

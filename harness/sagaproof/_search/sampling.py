@@ -24,8 +24,6 @@ from sagaproof._search.results import ResultStore, RunResult
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
 
-__all__ = ["JudgedRun", "Sampler"]
-
 
 class JudgedRun(NamedTuple):
     """A run with its verdicts and the cause of each violation."""

@@ -16,8 +16,6 @@ from sagaproof._search.settings import Settings
 from sagaproof._sometimes.protocol import Sometimes
 from sagaproof._wire.vendor import DialectSpec
 
-__all__ = ["Scenario"]
-
 
 @dataclass(frozen=True, slots=True)
 class Scenario:

@@ -20,9 +20,6 @@ from sagaproof._run.runner import Limits
 from sagaproof._search.levels import LEVELS, Profile
 from sagaproof.errors import UsageError, suggest
 
-__all__ = ["CRASHES", "DURATIONS", "Accepted", "Exclusion", "Settings", "Shard", "is_factory", "scheduler_of"]
-
-
 _SHARD: Final = re.compile(r"(\d+)/(\d+)")
 
 

@@ -13,8 +13,6 @@ from sagaproof._search.settings import Settings
 from sagaproof._sometimes.protocol import Sometimes
 from sagaproof.errors import UsageError, suggest
 
-__all__ = ["SometimesTracker", "never_reached", "unreachable"]
-
 OnError = Callable[[str, str, RunName | None], None]
 """Receives the message, the deduplication key and the run when a property raises."""
 

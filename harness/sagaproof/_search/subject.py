@@ -19,8 +19,6 @@ from sagaproof._search.settings import Settings
 from sagaproof._sometimes.protocol import Sometimes
 from sagaproof._world.system import System
 
-__all__ = ["Pattern", "Subject", "code_of", "runner_of"]
-
 
 class Pattern(NamedTuple):
     """A glob of operations, the setting that has it, and the test that declares it."""

@@ -21,9 +21,6 @@ from sagaproof._search.subject import Subject
 from sagaproof._selfcheck.trials import Trial, TrialStatus, run_trial
 from sagaproof.errors import InternalError
 
-__all__ = ["Comparison", "Row", "by_single_errors", "compare", "is_error", "shows_in_a_run"]
-
-
 FirstRun = int | None
 """The 1-based number of the first run with an expected finding, or None."""
 

@@ -7,8 +7,6 @@ from typing import Any
 from sagaproof._selfcheck.comparison import Comparison, Row
 from sagaproof._selfcheck.trials import SelfCheck, Trial, TrialStatus
 
-__all__ = ["comparison_data", "selfcheck_data"]
-
 
 def selfcheck_data(result: SelfCheck) -> dict[str, Any]:
     """Return the counts, the kill matrix, the ablation and the controls."""

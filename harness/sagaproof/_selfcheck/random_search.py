@@ -22,9 +22,6 @@ from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject, runner_of
 from sagaproof.errors import InternalError
 
-__all__ = ["FAULTS_MAX", "Outcome", "OutcomeCache", "draw_run", "random_search"]
-
-
 FAULTS_MAX: Final = 2
 """The limit per run.
 

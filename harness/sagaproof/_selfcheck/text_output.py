@@ -12,17 +12,6 @@ from rich.text import Text
 from sagaproof._selfcheck.comparison import Comparison
 from sagaproof._selfcheck.trials import SelfCheck, Trial, TrialStatus
 
-__all__ = [
-    "comparison_header",
-    "comparison_rows",
-    "comparison_summary",
-    "comparison_totals",
-    "print_comparison",
-    "print_selfcheck",
-    "summary",
-]
-
-
 _MATRIX_HEADER = ("bug", "class", "faults", "runs", "smallest plan", "detected by")
 _CHECKS_HEADER = ("check", "expected", "others")
 

@@ -18,8 +18,6 @@ from sagaproof._search.explorer import explore
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
 
-__all__ = ["SelfCheck", "Trial", "TrialStatus", "run_ablation", "run_trial", "settings_of"]
-
 
 class TrialStatus(StrEnum):
     """The result for a planted bug or a control."""

@@ -11,8 +11,6 @@ from sagaproof._model.history import History
 from sagaproof._model.script import AfterRestart, Script, calls_of
 from sagaproof._sometimes.protocol import Sometimes
 
-__all__ = ["agent"]
-
 
 def agent(scripts: Sequence[Script]) -> Iterator[Sometimes]:
     """Return the properties that these scripts can reach: giving up at each depth, and deciding again."""

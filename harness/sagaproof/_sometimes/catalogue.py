@@ -14,8 +14,6 @@ from sagaproof._sometimes.pivots import MAILING, PAST_PIVOT, PIVOTS
 from sagaproof._sometimes.protocol import Sometimes
 from sagaproof._sometimes.retries import COMPLETING, THROTTLING
 
-__all__ = ["sometimes"]
-
 
 def sometimes(scripts: Sequence[Script] = (OPAQUE,)) -> tuple[Sometimes, ...]:
     """Return all built-in properties. Those about giving up depend on the length of the scripts."""

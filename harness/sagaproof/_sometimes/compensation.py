@@ -11,8 +11,6 @@ from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
 from sagaproof._sometimes.protocol import Sometimes
 
-__all__ = ["UNDOING", "UNWINDING"]
-
 
 def _began(history: History) -> bool:
     return bool(history.undo_calls)

@@ -10,8 +10,6 @@ from sagaproof._model.history import History
 from sagaproof._sometimes.fault_kinds import OTHER_WRITERS, has_met
 from sagaproof._sometimes.protocol import Sometimes
 
-__all__ = ["CONCURRENT_WRITES"]
-
 
 def _wrote(history: History) -> bool:
     return has_met(history, OTHER_WRITERS) and bool(history.index.outside)

@@ -10,8 +10,6 @@ from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
 from sagaproof._sometimes.protocol import Sometimes
 
-__all__ = ["CRASH_PROPERTIES"]
-
 
 def _died(history: History) -> bool:
     return history.index.restarts > 0

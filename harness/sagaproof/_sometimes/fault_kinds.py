@@ -9,19 +9,6 @@ from sagaproof._model.fault import Application, Fault
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 
-__all__ = [
-    "AUTH",
-    "DUPLICATES",
-    "FORGETTING",
-    "LATE",
-    "MAIL_LOST",
-    "OTHER_WRITERS",
-    "RATE_LIMITS",
-    "REFUSALS",
-    "UNSENT",
-    "has_met",
-]
-
 
 def _names(fits: Callable[[Fault], bool]) -> frozenset[str]:
     return frozenset(name for name, fault in FAULTS.items() if fits(fault))

@@ -11,9 +11,6 @@ from sagaproof._model.history import Arrival, Call, History
 from sagaproof._sometimes.fault_kinds import DUPLICATES, FORGETTING, LATE, UNSENT, has_met
 from sagaproof._sometimes.protocol import Sometimes
 
-__all__ = ["LATE_CALLS"]
-
-
 # Nothing to undo ----------------------------------------------------------------------------------------
 
 

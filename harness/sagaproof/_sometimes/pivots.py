@@ -13,8 +13,6 @@ from sagaproof._model.point import Phase
 from sagaproof._sometimes.fault_kinds import MAIL_LOST, REFUSALS
 from sagaproof._sometimes.protocol import Sometimes
 
-__all__ = ["MAILING", "PAST_PIVOT", "PIVOTS"]
-
 
 def _mail_failed(history: History) -> bool:
     return not history.smooth and any(True for _ in _mails(history))

@@ -11,8 +11,6 @@ from sagaproof._checks.protocol import Facts
 from sagaproof._model.history import History
 from sagaproof.errors import UsageError
 
-__all__ = ["Sometimes", "Stage", "always"]
-
 Stage: TypeAlias = tuple[str, Callable[[History], object]]
 """A description, and a function that returns a true value if a history meets it."""
 

@@ -13,8 +13,6 @@ from sagaproof._model.history import Arrival, History
 from sagaproof._sometimes.fault_kinds import AUTH, RATE_LIMITS, has_met
 from sagaproof._sometimes.protocol import Sometimes
 
-__all__ = ["COMPLETING", "THROTTLING"]
-
 
 def _failed(history: History) -> bool:
     return bool(history.plan) and (not history.smooth or history.restarted)

@@ -8,8 +8,6 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Final, NamedTuple, NoReturn, TypeAlias
 from urllib.parse import parse_qsl
 
-__all__ = ["Headers", "Misfit", "Types", "arguments", "headers_that_count", "typed"]
-
 Types: TypeAlias = Mapping[str, tuple[type, ...]]
 """The Python types that each parameter of an operation may have; none: any."""
 

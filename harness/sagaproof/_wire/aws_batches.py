@@ -8,8 +8,6 @@ from typing import Any, Final, Literal, NamedTuple
 from sagaproof._model.batches import Batch
 from sagaproof._model.field_paths import read_path
 
-__all__ = ["ACCEPTED_HEADER", "AwsBatch", "batch_in_model"]
-
 ACCEPTED_HEADER: Final = "x-sagaproof-accepted"
 """Marks the response to the first entries of a batch, with their number. The others are to be refused."""
 

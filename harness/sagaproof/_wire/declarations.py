@@ -15,20 +15,6 @@ from sagaproof._wire.messages import AWS, MAIL, MAIL_SEND, MOCK
 from sagaproof._wire.verbs import words_of
 from sagaproof.errors import UsageError
 
-__all__ = [
-    "ACTIVITIES",
-    "ACTIVITY_KEY",
-    "Address",
-    "Errors",
-    "ObservedService",
-    "Route",
-    "Write",
-    "identifier_for",
-    "name_for",
-    "observed",
-    "write",
-]
-
 Errors: TypeAlias = Callable[[int], Exception] | Mapping[str, Callable[..., Exception]]
 """The `errors=` of `observed`: a function of the status, or an exception for each kind of failure."""
 

@@ -16,8 +16,6 @@ from sagaproof._wire.messages import Failure, Headers, Outcome, Request, Respons
 from sagaproof._world.delivery import Delivery
 from sagaproof.errors import UsageError
 
-__all__ = ["Dialect", "json_response", "outcome_of"]
-
 _FAILURES: Final = {
     Observed.REFUSED: Failure.REFUSED,
     Observed.TIMEOUT: Failure.TIMEOUT,

@@ -6,8 +6,6 @@ import re
 from typing import Any, Final
 from urllib.parse import parse_qsl
 
-__all__ = ["as_declared", "parse_form"]
-
 _NAME: Final = re.compile(r"([^\[\]]+)((?:\[[^\[\]]*\]){0,16})")
 _INTEGER: Final = re.compile(r"-?[0-9]{1,18}")
 _BOOLEANS: Final = {"true": True, "false": False}

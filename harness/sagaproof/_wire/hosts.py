@@ -16,8 +16,6 @@ from sagaproof._wire.vendor import VendorDialect
 from sagaproof._world.system import System, dialect_of
 from sagaproof.errors import HostClash, UsageError, suggest
 
-__all__ = ["Found", "Hosts"]
-
 _USUAL_PORTS: Final = {80, 443}
 _PATHS_MAX: Final = 4096
 

@@ -8,8 +8,6 @@ from email.header import decode_header
 from email.message import Message
 from typing import Any
 
-__all__ = ["fields_of_message"]
-
 
 def fields_of_message(data: bytes) -> dict[str, Any]:
     """Return the `subject` and the text `body`, and the `html` and names of `attachments` if there are any.

@@ -12,24 +12,6 @@ from urllib.parse import parse_qsl
 
 from sagaproof.saga.redaction import REDACTED, redact_text
 
-__all__ = [
-    "AWS",
-    "MAIL",
-    "MAIL_CONNECT",
-    "MAIL_SEND",
-    "SMTP",
-    "Effect",
-    "Failure",
-    "Headers",
-    "Outcome",
-    "Request",
-    "Response",
-    "Returned",
-    "Target",
-    "Truncated",
-    "header",
-]
-
 Headers: TypeAlias = Sequence[tuple[str, str]]
 
 AWS: Final = "aws"

@@ -16,8 +16,6 @@ from typing import Any, Final, TypeAlias
 from sagaproof._model.stable_values import steady
 from sagaproof.saga.redaction import REDACTED, is_secret
 
-__all__ = ["Normalizer", "is_masked", "is_mock", "leaves", "masked_times", "plain", "prints_itself"]
-
 Path: TypeAlias = tuple[str, ...]
 
 _VARIES: Final = "<varies>"

@@ -34,8 +34,6 @@ from sagaproof._world.system import System
 from sagaproof._world.table import Table
 from sagaproof.errors import UsageError
 
-__all__ = ["CANNED", "BackendFailed", "NotMocked", "ObservedSystem"]
-
 _NOT_APPLIED: Final = frozenset({307, 308})
 
 _GENERATED_ID: Final = re.compile(r"\S*\d\S*")

@@ -14,8 +14,6 @@ from sagaproof._model.fault import Observed
 from sagaproof._wire.dialect import json_response
 from sagaproof._wire.messages import Failure, Outcome, Response, Target
 
-__all__ = ["result_page", "see_other"]
-
 _PAGE: Final = re.compile(r"/\.sagaproof/results/(?P<call>[0-9]{1,9})/(?P<state>down|forbidden)")
 _FORBIDDEN: Final = {"error": {"code": "forbidden", "message": "the result may not be read"}}
 

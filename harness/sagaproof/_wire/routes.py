@@ -19,8 +19,6 @@ from sagaproof._world.delivery import Delivery
 from sagaproof._world.system import System
 from sagaproof.errors import UsageError, suggest
 
-__all__ = ["Match", "NativeDialect", "Routes", "delivery"]
-
 _ROUTE: Final = re.compile(r"([A-Z]+) ((?:/(?:\{[a-z_][a-z0-9_]*\}|[^/{}?#\s]+))+|/)")
 _PATHS_MAX: Final = 4096
 _UNDO: Final = "POST /operations/{operation}/{key}/undo"

@@ -13,8 +13,6 @@ from typing import Any, Final
 from sagaproof._wire.mail_messages import fields_of_message
 from sagaproof._wire.messages import SMTP, Failure, Outcome, Request, Response, Target
 
-__all__ = ["SmtpSession", "smtp_target"]
-
 _PATH: Final = re.compile(r'(FROM|TO): ?<((?:"(?:[^"\\]|\\.)*")?[^<>]*)>( .*)?', re.IGNORECASE)
 _STUFFED: Final = re.compile(rb"^\.", re.MULTILINE)
 _END: Final = b"\r\n.\r\n"

@@ -15,8 +15,6 @@ from sagaproof._wire.normalize import leaves, plain
 from sagaproof._wire.observed import ObservedSystem
 from sagaproof.errors import UsageError
 
-__all__ = ["Undo", "address_for", "advice_for_service", "advice_for_write", "as_undo", "quoted", "route_for"]
-
 _VERSION: Final = re.compile(r"v\d+([a-z]+\d*|\.\d+)?|\d+\.\d+|\d{4}-\d\d(-\d\d)?|oauth2|s3|ec2")
 _DOMAIN: Final = re.compile(r"([a-z-]+\.)+(com|net|org|io|dev|example|test)")
 

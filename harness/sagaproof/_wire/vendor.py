@@ -22,8 +22,6 @@ from sagaproof._world.operation import Declared
 from sagaproof._world.system import System, dialect_of
 from sagaproof.errors import UsageError, suggest
 
-__all__ = ["DialectSpec", "NotModelled", "VendorDialect", "set_dialect"]
-
 F = TypeVar("F", bound=System)
 
 _GUIDE: Final = "docs/guides/dialects.md"

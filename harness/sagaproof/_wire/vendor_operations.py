@@ -17,8 +17,6 @@ from sagaproof._world.operation import Declared, declared, operation, route_of
 from sagaproof._world.system import System, dialect_of
 from sagaproof.errors import UsageError, suggest
 
-__all__ = ["Api", "api_of", "parameter_name", "variant"]
-
 _WORD_START: Final = re.compile(r"(?<=[a-z])(?=[A-Z])")
 
 _ALWAYS: Final = frozenset(

@@ -8,8 +8,6 @@ from typing import Any, Final
 
 from sagaproof._wire.vendor_operations import api_of, parameter_name
 
-__all__ = ["BODY", "QUERY", "spellings_of"]
-
 BODY: Final = "body"
 QUERY: Final = "query"
 

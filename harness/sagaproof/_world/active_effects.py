@@ -7,8 +7,6 @@ from collections.abc import Iterable, Iterator, Sequence
 from sagaproof._model.effect import Binding, Change, Effect, Record, likeness
 from sagaproof._model.operation import ANY_FIELD, Operation
 
-__all__ = ["ActiveEffects"]
-
 
 class ActiveEffects:
     """The effects of a run, indexed so that an undo can be bound to its target before it is applied."""

@@ -11,8 +11,6 @@ from sagaproof._world.keys import KeyEntry
 from sagaproof._world.operation import Declared, Refusal, undo_of
 from sagaproof._world.table import Table
 
-__all__ = ["LOOKUP", "built_in", "check_args", "is_built_in_undo", "next_version", "revert_writes"]
-
 
 def check_args(known: Declared, args: Record) -> None:
     """Raise a `Refusal` for arguments that are unknown, missing or of the wrong type."""

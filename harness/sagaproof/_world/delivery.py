@@ -8,8 +8,6 @@ from sagaproof._model.effect import Change, Record
 from sagaproof._model.timestamps import without_volatile
 from sagaproof._world.keys import KeyEntry
 
-__all__ = ["Delivery", "Emission", "Handled", "from_memory", "refused"]
-
 
 class Delivery(NamedTuple):
     """One call as it arrives at a system.

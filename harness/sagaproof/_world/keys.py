@@ -6,8 +6,6 @@ from typing import Any, Final, NamedTuple
 
 from sagaproof._model.effect import Change, Record
 
-__all__ = ["LIFETIME_S", "KeyEntry", "KeyMemory", "key_flaw"]
-
 LIFETIME_S: Final = 24 * 3600.0
 """How long a key is remembered unless a system says otherwise: a day, as Stripe documents for its v1 API."""
 

@@ -12,8 +12,6 @@ from typing import Any, ParamSpec, TypeVar, Union, get_args, get_origin, get_typ
 from sagaproof._model.operation import EffectClass, EffectName, Operation, effect_class
 from sagaproof._world.validation import Types, check_sound
 
-__all__ = ["Declared", "Refusal", "declared", "invariant", "operation", "route_of", "undo_of"]
-
 P = ParamSpec("P")
 R = TypeVar("R")
 _MARK = "__sagaproof_operation__"

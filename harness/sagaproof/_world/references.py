@@ -10,8 +10,6 @@ from sagaproof._model.field_paths import field_paths, read_path
 from sagaproof._model.operation import Operation
 from sagaproof.errors import UsageError
 
-__all__ = ["amount_of", "reference_of", "unread_declaration"]
-
 
 def reference_of(operation: Operation, args: Mapping[str, Any], result: Any) -> Any:
     """Return the reference of a call's object, or None. A result that is just an id is the reference."""

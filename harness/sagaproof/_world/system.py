@@ -30,8 +30,6 @@ from sagaproof._world.references import reference_of
 from sagaproof._world.table import Rows, Table
 from sagaproof.errors import UsageError, suggest
 
-__all__ = ["Snapshot", "System", "Translator", "dialect_of", "stores_error"]
-
 _HEADER_NAME = re.compile(r"[\w!#$%&'*+.^`|~-]+", re.ASCII)
 
 

@@ -8,8 +8,6 @@ from typing import Any, TypeAlias
 from sagaproof._model.effect import Change, Record
 from sagaproof._model.operation import TableInfo
 
-__all__ = ["Rows", "Table"]
-
 Rows: TypeAlias = dict[str, Record]
 
 

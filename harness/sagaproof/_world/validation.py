@@ -8,8 +8,6 @@ from collections.abc import Collection, Mapping
 from sagaproof._model.operation import MEANWHILE, Operation
 from sagaproof.errors import UsageError, suggest
 
-__all__ = ["Types", "check_sound"]
-
 Types = Mapping[str, tuple[type, ...]]
 """For each parameter, the Python types that a JSON value may have; empty where anything may come."""
 

@@ -23,8 +23,6 @@ from sagaproof._world.system import System, dialect_of
 from sagaproof._world.table import Table
 from sagaproof.errors import HostClash, SagaproofError, UsageError
 
-__all__ = ["World"]
-
 _LIBRARIES: Final = (str(Path(__file__).parent), sysconfig.get_path("stdlib"), sysconfig.get_path("purelib"))
 
 

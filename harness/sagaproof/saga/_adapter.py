@@ -24,8 +24,6 @@ from sagaproof.saga.errors import SagaMisuse, ToolMistake
 from sagaproof.saga.runtime import Saga
 from sagaproof.saga.tool import EffectClass, Tool
 
-__all__ = ["FINISH", "GIVE_UP", "OLDEST", "Adapter", "offered_tools", "parse_arguments", "requires"]
-
 OLDEST: Final = {
     "langgraph": {"langchain-core": "0.3.51", "langgraph": "0.3.29"},
     "mcp": {"mcp": "1.4.1"},

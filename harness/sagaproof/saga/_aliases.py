@@ -16,8 +16,6 @@ from typing import TYPE_CHECKING, Final, cast
 if TYPE_CHECKING:
     from importlib.abc import Loader  # slow to import
 
-__all__ = ["import_alias", "install"]
-
 _PACKAGE: Final = "sagaproof.saga"
 
 _MOVED: Final = {

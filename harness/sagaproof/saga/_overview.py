@@ -14,8 +14,6 @@ from sagaproof.saga._journal.state import SagaState, UndoState
 from sagaproof.saga._tools.result import Outcome
 from sagaproof.saga.journal import Record, UnreadableJournal
 
-__all__ = ["SagaOverview", "overview_of", "unsettled_overviews"]
-
 
 @dataclass(frozen=True, slots=True)
 class SagaOverview:

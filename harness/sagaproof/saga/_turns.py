@@ -13,8 +13,6 @@ from sagaproof.saga._journal.state import StepState
 from sagaproof.saga._tools.schema import BadArguments
 from sagaproof.saga.tool import EffectClass, Tool
 
-__all__ = ["Request", "Turn", "add_result", "saga_call_id"]
-
 _Origin: TypeAlias = dict[str, Any]
 
 

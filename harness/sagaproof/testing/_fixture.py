@@ -19,8 +19,6 @@ from sagaproof._world.table import Table
 from sagaproof._world.world import World
 from sagaproof.testing._report import ContractBroken, Scorecard
 
-__all__ = ["Instance", "State", "Subject"]
-
 
 class State(NamedTuple):
     """A deep copy of a system's rows and other plain data. It reveals changes made in place."""

@@ -7,8 +7,6 @@ from dataclasses import dataclass
 
 from sagaproof.errors import SagaproofError
 
-__all__ = ["ContractBroken", "Scorecard", "SystemReport"]
-
 
 class ContractBroken(SagaproofError, AssertionError):
     """A system violates its contract. `rule` is the name of the rule."""

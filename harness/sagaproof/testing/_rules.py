@@ -18,17 +18,6 @@ from sagaproof.errors import UsageError
 from sagaproof.testing._fixture import Instance, Subject
 from sagaproof.testing._report import Scorecard
 
-__all__ = [
-    "check_bulk",
-    "check_calls",
-    "check_declarations",
-    "check_keys",
-    "check_meanwhile",
-    "check_refused",
-    "check_undo",
-]
-
-
 _HOST: Final = re.compile(r"[a-z0-9-]+(\.[a-z0-9-]+)*")
 _OF_THE_WORLD: Final = frozenset({"state", "gate", "direct", "tools", *dir(WorldHandle)})
 

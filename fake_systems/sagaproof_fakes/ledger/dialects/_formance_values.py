@@ -11,8 +11,6 @@ from typing import Any, Final, NamedTuple
 
 from sagaproof import Refusal
 
-__all__ = ["Cursor", "as_metadata", "as_timestamp", "is_at"]
-
 _RFC_3339: Final = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)", re.ASCII)
 
 

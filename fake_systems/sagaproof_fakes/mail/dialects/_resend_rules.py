@@ -10,8 +10,6 @@ from typing import Any, Final
 from sagaproof import Refusal
 from sagaproof_fakes.mail._state import is_address
 
-__all__ = ["FIELDS", "addresses", "check_attachments", "check_tags", "check_template"]
-
 FIELDS: Final[dict[str, tuple[str, ...]]] = {
     "attachments": ("content", "path", "filename", "content_type", "content_id", "inline_content_id"),
     "tags": ("name", "value"),

@@ -9,8 +9,6 @@ from typing import Any, Final
 from sagaproof import Refusal
 from sagaproof_fakes.mail._state import is_address
 
-__all__ = ["FIELDS", "check_mail", "enabled", "recipients_of"]
-
 _PERSON: Final = ("email", "name")
 _NARROW_BYPASSES: Final = (
     "bypass_bounce_management",

@@ -13,8 +13,6 @@ from sagaproof_fakes.mail._state import is_address
 if TYPE_CHECKING:
     from sagaproof.effects import Effect
 
-__all__ = ["SEND", "Sending"]
-
 SEND: Final[dict[str, Any]] = {
     "effect": "irreversible",
     "traits": ("mail",),

@@ -13,18 +13,6 @@ from sagaproof._model.mentions import mentions, mentions_call_id
 from sagaproof._model.point import Phase
 from sagaproof._model.tool_calls import possible_makers
 
-__all__ = [
-    "Step",
-    "Telling",
-    "can_roll_back",
-    "failed_step_of",
-    "got_over",
-    "meant_again",
-    "step_of",
-    "steps_of",
-    "untold_steps",
-]
-
 
 def can_roll_back(history: History) -> bool:
     """Return whether the agent had a `give_up` at each of its tool calls."""

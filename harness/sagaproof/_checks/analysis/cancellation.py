@@ -12,8 +12,6 @@ from sagaproof._model.fault import Observed
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 
-__all__ = ["ERROR", "is_cancelled_when_done"]
-
 ERROR: Final = "CancelledError"
 
 

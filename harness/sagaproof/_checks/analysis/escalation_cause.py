@@ -17,8 +17,6 @@ from sagaproof._model.mentions import words_of
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
 
-__all__ = ["failed_before", "is_spoken_of"]
-
 _UNREADABLE: Final = ("unreadable", "json", "decode", "html", "expecting value")
 """Words for an unreadable response. The last is from the standard library's `JSONDecodeError`."""
 

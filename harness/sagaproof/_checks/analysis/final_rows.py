@@ -13,8 +13,6 @@ from sagaproof._model.matching import without_ids
 from sagaproof._model.operation import TableInfo
 from sagaproof._model.timestamps import without_timestamps
 
-__all__ = ["FinalRow", "final_rows"]
-
 _MOMENT: Final = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d")
 """The start of a timestamp in text form. Timestamps are not compared."""
 

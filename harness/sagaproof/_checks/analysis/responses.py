@@ -8,8 +8,6 @@ from typing import Final
 from sagaproof._model.event import Responded
 from sagaproof._model.fault import Observed
 
-__all__ = ["POOR", "RESULTS", "error_code", "is_nothing_to_undo", "is_poor", "told_text"]
-
 POOR: Final = frozenset({Observed.BARE, Observed.RENAMED, Observed.NULLS})
 """The responses that report success but lack data."""
 

@@ -18,9 +18,6 @@ from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.plan import ALL, Injection
 
-__all__ = ["GivenUp", "Tries", "attempts", "due", "given_up", "join_fewest", "too_soon"]
-
-
 _DATE_S: Final = 2.0
 """How far ahead the fault `429-date` says."""
 

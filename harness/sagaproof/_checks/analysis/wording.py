@@ -12,21 +12,6 @@ from sagaproof._model.event import Called, Finished
 from sagaproof._model.history import Call, History
 from sagaproof._model.mentions import mentions, words_of
 
-__all__ = [
-    "accepted_text",
-    "amount_text",
-    "any_of_text",
-    "call_at",
-    "call_text",
-    "compensation_text",
-    "effect_text",
-    "intent_text",
-    "reported",
-    "site_text",
-    "times_text",
-]
-
-
 _DIGITS: Final = {
     **dict.fromkeys(("CLP", "ISK", "JPY", "KRW", "PYG", "UGX", "VND", "XAF", "XOF"), 0),
     **dict.fromkeys(("BHD", "IQD", "JOD", "KWD", "LYD", "OMR", "TND"), 3),

@@ -24,8 +24,6 @@ from sagaproof._model.script import Script, ToolCall
 from sagaproof._sandbox.thread_pools import lockstep
 from sagaproof.errors import InternalError, UsageError
 
-__all__ = ["ModelDriver"]
-
 
 class Framework(Protocol):
     """The interface of this package's module for a framework."""

@@ -12,8 +12,6 @@ from typing import Any, TypeAlias
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof.errors import UsageError
 
-__all__ = ["Factory", "Output", "load"]
-
 Output: TypeAlias = Callable[[bool], str | Mapping[str, Any]]
 """Returns the final response of the model, given whether it completed its script."""
 

@@ -19,8 +19,6 @@ from sagaproof._drivers.frameworks.messages import PROMPT, OfferedTool, Request,
 from sagaproof._drivers.frameworks.tracing import without_langsmith_tracing
 from sagaproof.errors import UsageError
 
-__all__ = ["NEEDS_LOOP", "invoke", "is_agent", "model", "outputs_of", "without_tracing"]
-
 NEEDS_LOOP: Final = False
 
 _STEPS_MAX: Final = 10_000

@@ -27,8 +27,6 @@ from sagaproof._model.operation import MCP_RESULT
 from sagaproof._model.script import Script, ToolCall
 from sagaproof._sandbox.thread_pools import lockstep
 
-__all__ = ["McpDriver"]
-
 _FINISH: Final = "finish"
 
 

@@ -19,8 +19,6 @@ from mcp.shared import memory
 from sagaproof._sandbox.patching import require
 from sagaproof.errors import UsageError
 
-__all__ = ["Connection", "connect"]
-
 _SDK: Final[Any] = mcp
 """For the names that only some versions have."""
 

@@ -21,8 +21,6 @@ from openai.types.responses import (
 from sagaproof._drivers.frameworks.messages import PROMPT, OfferedTool, Request, Respond, ToolOutput, text_of
 from sagaproof._drivers.frameworks.tracing import without_openai_tracing
 
-__all__ = ["NEEDS_LOOP", "invoke", "is_agent", "model", "outputs_of", "without_tracing"]
-
 NEEDS_LOOP: Final = True
 
 _TURNS_MAX: Final = 1000

@@ -18,8 +18,6 @@ from sagaproof._drivers.frameworks.messages import PROMPT, OfferedTool, Request,
 from sagaproof._drivers.frameworks.tracing import without_pydantic_ai_tracing
 from sagaproof.errors import UsageError
 
-__all__ = ["NEEDS_LOOP", "invoke", "is_agent", "model", "outputs_of", "without_tracing"]
-
 NEEDS_LOOP: Final = True
 
 

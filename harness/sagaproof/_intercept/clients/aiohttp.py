@@ -21,8 +21,6 @@ from sagaproof._sandbox.greenlet_bridge import is_bridged, wait
 from sagaproof._sandbox.patching import require
 from sagaproof._wire.messages import Failure, Request, Response, Target, Truncated
 
-__all__ = ["install"]
-
 _BEFORE_DEADLINE: Final = 0.98
 """A fault lasts this share of the total timeout, so that aiohttp's own timer does not fire as well."""
 

@@ -30,8 +30,6 @@ from sagaproof._sandbox.patching import require
 from sagaproof._wire.messages import MAIL_SEND, Failure, Response
 from sagaproof._wire.smtp import SmtpSession, smtp_target
 
-__all__ = ["install"]
-
 
 def install(library: ModuleType, _stack: ExitStack) -> None:
     """Intercept every client that connects by host and port. Needs aiosmtplib 4 or later."""

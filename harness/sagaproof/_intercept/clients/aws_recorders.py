@@ -24,8 +24,6 @@ from sagaproof._wire.messages import Request, Response
 from sagaproof._wire.normalize import plain
 from sagaproof._wire.observed import NotMocked
 
-__all__ = ["install"]
-
 
 def install(_library: ModuleType, stack: ExitStack) -> None:
     """Intercept every recorder, including those that are active already."""

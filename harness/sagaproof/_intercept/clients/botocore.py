@@ -33,8 +33,6 @@ from sagaproof._wire.aws import aws_operation
 from sagaproof._wire.aws_batches import ACCEPTED_HEADER
 from sagaproof._wire.messages import AWS, Failure, Request, Response, Target, Truncated, header
 
-__all__ = ["CALL", "ApiCall", "attempt", "install", "is_injected", "response_of", "target_of"]
-
 
 @dataclass(slots=True)
 class ApiCall:

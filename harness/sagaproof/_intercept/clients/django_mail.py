@@ -15,8 +15,6 @@ from sagaproof._intercept.interceptors import PATCHES, handler_for, tagged
 from sagaproof._intercept.mail import mail_request
 from sagaproof._wire.messages import MAIL_SEND, Response
 
-__all__ = ["install"]
-
 
 def install(library: ModuleType, _stack: ExitStack) -> None:
     """Intercept every instance of the backend."""

@@ -39,8 +39,6 @@ from sagaproof._sandbox.greenlet_bridge import wait
 from sagaproof._sandbox.patching import require
 from sagaproof._wire.messages import Failure, Request, Response, Target, Truncated
 
-__all__ = ["install"]
-
 _ERRORS: Final = {
     Failure.REFUSED: ("ConnectError", "[Errno 111] Connection refused"),
     Failure.TIMEOUT: ("ReadTimeout", "The read operation timed out"),

@@ -25,8 +25,6 @@ from sagaproof._intercept.interceptors import PATCHES, handler_for, is_active
 from sagaproof._sandbox.patching import require, unpatched
 from sagaproof._wire.messages import Failure, Request, Response, Target
 
-__all__ = ["install"]
-
 _OF_MOCK: Final = "sagaproof_of_mock"
 _session: ContextVar[requests.Session | None] = ContextVar("sagaproof_session", default=None)
 

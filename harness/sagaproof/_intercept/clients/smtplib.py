@@ -29,8 +29,6 @@ from sagaproof._intercept.socket_addresses import is_loopback
 from sagaproof._wire.messages import MAIL_SEND, Failure, Response
 from sagaproof._wire.smtp import SmtpSession, smtp_target
 
-__all__ = ["install"]
-
 _is_offered: ContextVar[bool] = ContextVar("sagaproof_mail_is_offered", default=False)
 """Whether `sendmail` has already offered the message that is being sent."""
 

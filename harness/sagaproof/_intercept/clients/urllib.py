@@ -21,8 +21,6 @@ from sagaproof._intercept.forwarding import (
 from sagaproof._intercept.interceptors import PATCHES, handler_for, tagged
 from sagaproof._wire.messages import Failure, Request, Target
 
-__all__ = ["install"]
-
 
 def install(library: ModuleType, _stack: ExitStack) -> None:
     """Intercept every opener."""

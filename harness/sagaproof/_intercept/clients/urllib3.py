@@ -25,8 +25,6 @@ from sagaproof._intercept.interceptors import PATCHES, handler_for, is_active, t
 from sagaproof._sandbox.patching import require
 from sagaproof._wire.messages import Failure, Request, Target
 
-__all__ = ["BACKEND", "install"]
-
 BACKEND: ContextVar[Send] = ContextVar("sagaproof_backend", default=send_over_socket)
 """Where the current request is forwarded to; set when a mock sits above urllib3."""
 

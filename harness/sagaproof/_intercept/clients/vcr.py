@@ -19,8 +19,6 @@ from sagaproof._sandbox.patching import require, unpatched
 from sagaproof._wire.messages import Target
 from sagaproof._wire.observed import NotMocked
 
-__all__ = ["install"]
-
 
 def install(library: ModuleType, _stack: ExitStack) -> None:
     """Protect every cassette, including those that are open already."""

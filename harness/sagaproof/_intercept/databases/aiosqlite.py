@@ -21,8 +21,6 @@ from sagaproof._sandbox.greenlet_bridge import bridged
 from sagaproof._sandbox.parking import parked_thread
 from sagaproof._sandbox.patching import Patches, require
 
-__all__ = ["ask_about", "install"]
-
 _CLEAN_UP_S: Final = 1.0
 
 

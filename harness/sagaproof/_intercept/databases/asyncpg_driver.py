@@ -23,8 +23,6 @@ from sagaproof._intercept.databases.transactions import Connections
 from sagaproof._sandbox.greenlet_bridge import bridged, is_bridged, wait
 from sagaproof._sandbox.patching import Patches, require
 
-__all__ = ["CONNECTIONS", "LINK", "STATEMENTS", "install", "statement_of"]
-
 CONNECTIONS: Final = (asyncpg.Connection,)
 
 STATEMENTS: Final = (

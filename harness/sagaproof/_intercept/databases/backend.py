@@ -12,18 +12,6 @@ from typing import Any, Final, NamedTuple, TypeVar
 from sagaproof._intercept.databases.declaration import DatabaseSpec, Row
 from sagaproof.errors import UsageError
 
-__all__ = [
-    "Backend",
-    "RowChange",
-    "Statement",
-    "TableSchema",
-    "caller",
-    "in_caller",
-    "never_committed",
-    "quoted",
-    "statement",
-]
-
 T = TypeVar("T")
 
 _COMMENTS: Final = re.compile(r"\A(?:\s|--[^\n]*|/\*.*?\*/|\()*", re.DOTALL)

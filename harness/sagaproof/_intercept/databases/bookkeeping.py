@@ -7,8 +7,6 @@ from typing import Final
 
 from sagaproof._sandbox.call_sites import frames_of, is_of_user
 
-__all__ = ["is_bookkeeping"]
-
 _MODULES: Final = (
     *("sagaproof.saga.", "sagaproof._drivers.engines", "sagaproof._intercept.builtin_stores"),
     *("coverage.", "testmon.", "dbos.", "langgraph.checkpoint"),

@@ -10,8 +10,6 @@ from typing import Any, Final, Literal, TypeAlias
 
 from sagaproof.errors import UsageError, suggest
 
-__all__ = ["DatabaseSpec", "Row", "database"]
-
 Row: TypeAlias = Mapping[str, Any]
 Cancelled: TypeAlias = Mapping[str, object] | Callable[[Row], object]
 

@@ -16,8 +16,6 @@ from sagaproof._intercept.databases.transactions import Connections
 from sagaproof._sandbox.patching import Patches
 from sagaproof.errors import SagaproofError
 
-__all__ = ["DjangoBlocks", "close_thread_connections", "django_connections"]
-
 
 def django_connections() -> list[Any]:
     """Return Django's connections of the calling thread, without importing Django."""

@@ -12,8 +12,6 @@ from typing import Final
 
 from sagaproof._intercept.databases.backend import Statement
 
-__all__ = ["OuterTransaction"]
-
 _MARK: Final = "sagaproof_commit"
 
 

@@ -15,8 +15,6 @@ from sagaproof._intercept.databases.postgresql_link import link_of
 from sagaproof._intercept.databases.system import Database
 from sagaproof._intercept.databases.transactions import LOCK, Connections, Watched
 
-__all__ = ["PostgresqlConnection", "note_unwatched", "watched_for"]
-
 T = TypeVar("T")
 
 _DATA: Final = frozenset(

@@ -24,8 +24,6 @@ from sagaproof._intercept.databases.postgresql_link import (
     own_link_type,
 )
 
-__all__ = ["CHANGES_SCHEMA", "NOT_LOCKED", "PostgresqlBackend"]
-
 CHANGES_SCHEMA: Final = frozenset({"create", "alter", "drop"})
 
 NOT_LOCKED: Final = "55P03"

@@ -14,17 +14,6 @@ from typing import Any, ClassVar, Final, Self
 from sagaproof._intercept.databases.declaration import DatabaseSpec
 from sagaproof._intercept.socket_addresses import is_loopback
 
-__all__ = [
-    "DRIVERS",
-    "Link",
-    "driver_of",
-    "is_local",
-    "link_of",
-    "local_parameters",
-    "own_link_type",
-    "query_text",
-]
-
 DRIVERS: Final = ("psycopg", "psycopg2", "asyncpg")
 """Each has a module `NAME_driver`, with a `LINK` class. The harness connects with the first one installed."""
 

@@ -9,8 +9,6 @@ from collections.abc import Coroutine
 from functools import cache
 from typing import Any, TypeVar
 
-__all__ = ["run_privately"]
-
 T = TypeVar("T")
 
 

@@ -16,8 +16,6 @@ from sagaproof._intercept.databases.postgresql_link import Link, query_text
 from sagaproof._intercept.databases.transactions import Connections
 from sagaproof._sandbox.patching import Around, native_method, patched_type
 
-__all__ = ["CONNECTIONS", "LINK", "install"]
-
 CONNECTIONS: Final = (extensions.connection,)
 
 _EXECUTE: Final = native_method(extensions.cursor, "execute")

@@ -19,8 +19,6 @@ from sagaproof._intercept.databases.transactions import Connections
 from sagaproof._sandbox.greenlet_bridge import bridged, wait
 from sagaproof._sandbox.patching import Patches, require, unpatched
 
-__all__ = ["CONNECTIONS", "LINK", "install"]
-
 CONNECTIONS: Final = (psycopg.Connection, psycopg.AsyncConnection)
 
 _STATUS: Final = pq.TransactionStatus

@@ -29,8 +29,6 @@ from sagaproof._wire.normalize import Normalizer
 from sagaproof._world.world import World
 from sagaproof.errors import SagaproofError
 
-__all__ = ["Databases"]
-
 _DRIVERS: Final = {
     "sqlite3": "sqlite",
     "aiosqlite": "aiosqlite",

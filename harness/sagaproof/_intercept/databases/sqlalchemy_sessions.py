@@ -17,8 +17,6 @@ from sagaproof._intercept.databases.transactions import Connections, Watched
 from sagaproof._sandbox.greenlet_bridge import bridged
 from sagaproof._sandbox.patching import Patches, require
 
-__all__ = ["JoinedSessions", "driver_connection", "joined_connections"]
-
 
 def joined_connections(transaction: Any) -> Iterator[Any]:
     """Yield the connections on which the outermost transaction of a session does not really commit."""

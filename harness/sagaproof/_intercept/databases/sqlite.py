@@ -29,8 +29,6 @@ from sagaproof._intercept.databases.transactions import LOCK, Connections, Watch
 from sagaproof._sandbox.greenlet_bridge import wait
 from sagaproof._sandbox.patching import Around, patched_type
 
-__all__ = ["install"]
-
 T = TypeVar("T")
 
 _OPEN_A_TRANSACTION: Final = frozenset({"insert", "update", "delete", "replace"})

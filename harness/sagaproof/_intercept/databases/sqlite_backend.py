@@ -16,8 +16,6 @@ from sagaproof._intercept.databases.backend import Backend, TableSchema, caller,
 from sagaproof._intercept.databases.declaration import DatabaseSpec
 from sagaproof._sandbox.patching import native_method
 
-__all__ = ["CHANGES_SCHEMA", "SqliteBackend", "SqliteTable", "is_locked", "run"]
-
 T = TypeVar("T")
 
 CHANGES_SCHEMA: Final = frozenset({"create", "alter", "drop"})

@@ -18,8 +18,6 @@ from sagaproof._world.operation import Declared
 from sagaproof._world.system import System
 from sagaproof.errors import suggest
 
-__all__ = ["Database"]
-
 _CANCELLED: Final = "(cancelled)"
 """The field that marks a row which counts as absent."""
 

@@ -19,8 +19,6 @@ from sagaproof._intercept.databases.postgresql_link import DRIVERS, link_of, loc
 from sagaproof._intercept.databases.sqlite_backend import SqliteBackend
 from sagaproof.errors import SagaproofError
 
-__all__ = ["backend_behind", "backend_of"]
-
 _SUPPORTED: Final = "Use SQLite (sqlite3 or aiosqlite) or PostgreSQL (psycopg, psycopg2 or asyncpg)."
 _USE_A_FILE: Final = "Put it in a file, for example below tmp_path."
 _IN_TRANSACTION: Final = "the test begins inside a transaction"

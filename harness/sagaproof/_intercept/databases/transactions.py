@@ -16,8 +16,6 @@ from sagaproof._model.fault import Application
 from sagaproof._sandbox.interrupts import SagaStopped
 from sagaproof.errors import SagaproofError
 
-__all__ = ["LOCK", "Connections", "Watched"]
-
 T = TypeVar("T")
 
 LOCK: Final = "a database lock"

@@ -19,8 +19,6 @@ from sagaproof._intercept.failures.table import LIBRARIES, Library, library_of
 from sagaproof._sandbox.call_sites import is_foreign
 from sagaproof._wire.messages import Failure, header
 
-__all__ = ["Assumption"]
-
 _MEANINGS: Final = {
     "unrelated": r"Decode|Encode|Pars(e|ing)|Serializ|Config|Integrity|MultipleObjects|Cancel|Warning",
     "refused": r"Refused|ConnectError|ConnectTimeout|Unreachable",

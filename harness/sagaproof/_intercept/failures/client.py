@@ -14,8 +14,6 @@ from sagaproof._model.claim import CALL_HEADER
 from sagaproof._wire.declarations import Errors
 from sagaproof._wire.messages import Failure, Outcome, Response, Target, header
 
-__all__ = ["Client"]
-
 
 @dataclass(frozen=True, slots=True)
 class Client:

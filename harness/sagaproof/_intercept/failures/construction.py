@@ -11,8 +11,6 @@ from typing import Any, Final
 from sagaproof._intercept.failures.failed_call import FailedCall
 from sagaproof._intercept.failures.table import Library
 
-__all__ = ["construct"]
-
 _STATUSES: Final = frozenset({"status", "status_code", "http_status", "http_code", "response_code"})
 _RESPONSES: Final = frozenset({"response", "resp", "http_response", "raw_response"})
 _MESSAGES: Final = frozenset({"message", "msg", "text", "reason", "detail", "description", "error_message"})

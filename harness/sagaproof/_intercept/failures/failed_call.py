@@ -10,8 +10,6 @@ from typing import NamedTuple
 from sagaproof._model.field_paths import read_path
 from sagaproof._wire.messages import Failure, Outcome, Response, Target, Truncated
 
-__all__ = ["FailedCall", "url_of"]
-
 
 class FailedCall(NamedTuple):
     """A call, and the error response or connection failure that it ends with."""

@@ -12,19 +12,6 @@ from sagaproof._intercept.failures.failed_call import FailedCall, url_of
 from sagaproof._intercept.forwarding import parsed_by_http_client
 from sagaproof._wire.messages import Failure, Response, Target, Truncated
 
-__all__ = [
-    "aiohttp_error",
-    "aiohttp_response",
-    "httpx_error",
-    "httpx_response",
-    "requests_error",
-    "requests_response",
-    "urllib3_error",
-    "urllib3_response",
-    "urllib_error",
-    "urllib_response",
-]
-
 
 def _method(target: Target) -> str:
     return target.method or "POST"

@@ -12,8 +12,6 @@ from sagaproof._intercept.failures.client import Client
 from sagaproof._intercept.failures.source import Handled, handled_around
 from sagaproof._intercept.failures.table import library_of
 
-__all__ = ["client_of"]
-
 _Subject = type | ModuleType | FunctionType | BuiltinFunctionType | None
 
 

@@ -20,19 +20,6 @@ from sagaproof._intercept.failures.http_clients import (
 )
 from sagaproof._wire.messages import Failure
 
-__all__ = [
-    "aiosmtplib_error",
-    "aws_error_body",
-    "botocore_error",
-    "kubernetes_error",
-    "pymongo_error",
-    "redis_error",
-    "slack_error",
-    "smtplib_error",
-    "stripe_error",
-    "twilio_error",
-]
-
 _STRIPE_ERRORS: Final = {401: "AuthenticationError", 403: "PermissionError", 429: "RateLimitError"}
 _AWS_ERRORS: Final = {
     Failure.REFUSED: "EndpointConnectionError",

@@ -12,8 +12,6 @@ from typing import NamedTuple, TypeAlias
 
 from sagaproof._sandbox.call_sites import frames_of, is_of_user
 
-__all__ = ["Handled", "handled_around", "imports_of"]
-
 Handled: TypeAlias = tuple[tuple[type[Exception], ...], ...]
 """The classes that each enclosing `try` statement names, innermost first."""
 

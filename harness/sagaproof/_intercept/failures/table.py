@@ -10,8 +10,6 @@ from sagaproof._intercept.failures import http_clients, sdks
 from sagaproof._intercept.failures.failed_call import FailedCall
 from sagaproof._wire.messages import Response, Target
 
-__all__ = ["LIBRARIES", "Library", "is_client", "library_of"]
-
 
 class Library(NamedTuple):
     """A client library, whose code is in `modules` and their submodules.

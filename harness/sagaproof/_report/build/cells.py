@@ -14,8 +14,6 @@ from sagaproof._report.formatting import one_line
 from sagaproof._report.schema import GridCellPart
 from sagaproof._search.campaign import Campaign, Cell
 
-__all__ = ["COVERED", "GLYPHS", "NOT_IN_SHARD", "CellState", "empty_cell", "grid_cell", "state_of"]
-
 NOT_IN_SHARD: Final = "not in this shard: "
 """Prefix of the reason for a cell that this shard has no plan for. The rest applies if no shard has one."""
 

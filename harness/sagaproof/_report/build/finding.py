@@ -25,8 +25,6 @@ from sagaproof._report.timeline.faults import fault_parts
 from sagaproof._report.timeline.rows import timeline
 from sagaproof._search.campaign import Sample
 
-__all__ = ["finding_part", "replay_line", "snippet", "world_rows"]
-
 _RowKey = tuple[str, str, str]
 _SAFE: Final = re.compile(r"[\w@%+=:,./-]+")
 

@@ -16,9 +16,6 @@ from sagaproof._report.schema import CellsPart, GridCellPart, GridPart, GridRowP
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.candidates import point_class
 
-__all__ = ["cells_part", "grid", "row_order"]
-
-
 _PHASES: Final = tuple(Phase)
 _POSITIONS: Final = ("before-pivot", "pivot", "after-pivot")
 

@@ -14,8 +14,6 @@ from sagaproof._report.schema import LocationPart, OccurrencePart
 from sagaproof._search.campaign import Campaign, Occurrence
 from sagaproof._search.judge import policy_of
 
-__all__ = ["occurrence_part"]
-
 
 def occurrence_part(
     occurrence: Occurrence, campaign: Campaign, sites: PathShortener, level: str

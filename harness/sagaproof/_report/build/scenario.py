@@ -46,8 +46,6 @@ from sagaproof._search.campaign import Campaign, CheckCount, SometimesCount
 from sagaproof._search.expected_findings import Outcome
 from sagaproof._search.judge import policy_of
 
-__all__ = ["build", "build_scenario", "check_state", "code_part"]
-
 REVISION_NAMES: Final = ("SAGAPROOF_REVISION", "GITHUB_SHA", "CI_COMMIT_SHA")
 """Environment variables that may hold the code revision. The first one set is used."""
 

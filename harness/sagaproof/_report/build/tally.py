@@ -11,9 +11,6 @@ from sagaproof._search.campaign import Campaign
 from sagaproof._search.pruning import RULES
 from sagaproof.errors import InternalError
 
-__all__ = ["COUNTS", "rows", "skip_reason", "tally_row"]
-
-
 COUNTS: Final = ("reachable", "run", "pruned", "skipped", "audited", "mismatched", "after_failure")
 _FIELDS: Final = ("k", "bound", "complete", "attempted", *COUNTS)
 

@@ -12,9 +12,6 @@ from sagaproof._report.html.state import Leftover, StateRow, leftovers, state_ro
 from sagaproof._report.schema import FindingPart, ScenarioPart, Step, ToldPart
 from sagaproof._report.text.card import excerpt
 
-__all__ = ["CardView", "Lanes", "anchors", "cards", "contrast", "lanes", "outcome_text", "short_timeline"]
-
-
 _WORDS: Final = re.compile(r"\s+|\w+|[^\w\s]")
 _SYSTEM_KINDS: Final = {"call", "landed", "noted", "event"}
 _NEVER_OMITTED: Final = {"slept", "ended"}

@@ -11,9 +11,6 @@ from sagaproof._report.build.cells import GLYPHS, CellState
 from sagaproof._report.formatting import plural
 from sagaproof._report.schema import FindingPart, GridCellPart, GridPart
 
-__all__ = ["MEANINGS", "GridView", "grid_view", "state_label"]
-
-
 _Position: TypeAlias = tuple[int, int]
 _CRASH: Final = "crash"
 MEANINGS: Final[Mapping[CellState, str]] = {

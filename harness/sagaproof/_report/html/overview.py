@@ -12,8 +12,6 @@ from sagaproof._report.problems import problems_of
 from sagaproof._report.schema import CellsPart, Report, ScenarioPart
 from sagaproof._report.text.lines import effort_text
 
-__all__ = ["overview", "verdict"]
-
 
 class Plans(NamedTuple):
     """Plan counts over all attempted numbers of faults. With `lower_bound`, more may be reachable.

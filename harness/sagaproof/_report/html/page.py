@@ -28,8 +28,6 @@ from sagaproof._report.timeline.faults import meaning_of
 if TYPE_CHECKING:
     from jinja2 import Environment
 
-__all__ = ["CheckView", "as_html", "check_table", "code_view"]
-
 
 _OPEN_MAX = 10
 

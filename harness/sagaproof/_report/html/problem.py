@@ -12,8 +12,6 @@ from sagaproof._report.problems import findings_of, new_problems, problems_of
 from sagaproof._report.schema import FindingPart, ProblemPart, ScenarioPart
 from sagaproof._report.text.card import place_of
 
-__all__ = ["ProblemView", "by_harm", "classification", "problem_views"]
-
 
 class ProblemView(NamedTuple):
     """A problem, the text of its source lines by `file:line`, and its findings with their anchors.

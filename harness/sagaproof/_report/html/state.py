@@ -12,8 +12,6 @@ from sagaproof._report.formatting import show
 from sagaproof._report.schema import FindingPart, WorldRow
 from sagaproof._validation import JsonValue
 
-__all__ = ["Leftover", "StateRow", "leftovers", "state_rows", "value_text"]
-
 _TIMESTAMP: Final = re.compile(r"(?:^|_)(?:created|updated|modified|timestamp)$|_at$|[a-z]At$")
 
 

@@ -29,20 +29,6 @@ from sagaproof._report.schema import (
 from sagaproof._search.collector import plan_size
 from sagaproof.errors import SagaproofError
 
-__all__ = [
-    "best_checks",
-    "best_sometimes",
-    "best_tally",
-    "merge_code",
-    "merge_findings",
-    "merge_warnings",
-    "smallest",
-    "sum_checks",
-    "sum_sometimes",
-    "sum_tallies",
-]
-
-
 T = TypeVar("T")
 _BOUNDS: Final = ("exact", "by_rule", "lower")
 _CHECKS: Final = ("violated", "held", "not reached", "not applicable")

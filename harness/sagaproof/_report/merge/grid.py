@@ -12,8 +12,6 @@ from sagaproof._report.build.grid import row_order
 from sagaproof._report.merge.counts import smallest
 from sagaproof._report.schema import GridCellPart, GridPart, GridRowPart
 
-__all__ = ["RowKey", "finalize_cell", "merge_grids", "sum_cells", "worst_cell"]
-
 RowKey = tuple[str, str, str, str]
 CellMerger = Callable[[Sequence[GridCellPart]], GridCellPart]
 

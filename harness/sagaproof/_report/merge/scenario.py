@@ -25,8 +25,6 @@ from sagaproof._report.merge.notices import overlay_notices, sum_notices
 from sagaproof._report.problems import group, overlay_problems
 from sagaproof._report.schema import GridPart, ScenarioPart, ShardPart, TallyPart
 
-__all__ = ["overlay", "sum_shards"]
-
 
 def sum_shards(parts: Sequence[ScenarioPart]) -> ScenarioPart:
     """Add up disjoint shards. With all of them present, the result equals an unsharded run."""

@@ -12,8 +12,6 @@ from typing import Final, NamedTuple
 from sagaproof._report.schema import OriginalPart, Report, ScenarioPart
 from sagaproof.errors import UsageError
 
-__all__ = ["Original", "Source", "as_parts", "names_of", "originals_of", "preserve_originals"]
-
 _NAMED_MAX: Final = 3
 _MERGE_AGAIN: Final = "Merge its source reports again."
 

@@ -11,9 +11,6 @@ from sagaproof._report.findings import Group
 from sagaproof._report.formatting import shorten
 from sagaproof._report.schema import FindingPart, LocationPart, ProblemPart, ReplayPart, Step
 
-__all__ = ["brief_card", "card", "is_of_agent", "place_of", "problem_card", "replay_lines"]
-
-
 _SLUG_WIDTH: Final = 27
 _RESPONSE_MAX: Final = 24
 _REMARK_MAX: Final = 28

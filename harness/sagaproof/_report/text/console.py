@@ -27,8 +27,6 @@ from sagaproof._report.text.lines import (
 )
 from sagaproof._report.text.undo_coverage import code_lines
 
-__all__ = ["EscapingConsole", "as_text", "print_scenario", "print_summary"]
-
 _COLOURS: Final = {
     "clean": "green",
     "findings": "red",

@@ -13,8 +13,6 @@ from sagaproof._report.schema import CheckPart, FindingPart, ProblemPart, Report
 from sagaproof._report.text.card import card, problem_card
 from sagaproof._report.text.lines import headline
 
-__all__ = ["as_junit"]
-
 _WIDTH: Final = 100
 _CARDS_MAX: Final = 5
 # Characters that XML 1.0 forbids even when escaped.

@@ -12,19 +12,6 @@ from sagaproof._report.schema import ProblemPart, ScenarioPart
 from sagaproof._report.text.card import brief_card, card, is_of_agent, problem_card
 from sagaproof._search.levels import next_level
 
-__all__ = [
-    "accepted_lines",
-    "count_text",
-    "effort_text",
-    "gaps_text",
-    "headline",
-    "level_line",
-    "problems_text",
-    "sometimes_lines",
-    "tally_line",
-    "warning_lines",
-]
-
 
 def headline(scenario: ScenarioPart) -> str:
     """Return a line like `1 problem from 2 findings in 281 runs`, followed by the tally and the gaps."""

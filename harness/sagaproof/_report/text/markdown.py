@@ -14,8 +14,6 @@ from sagaproof._report.schema import ProblemPart, Report, ScenarioPart
 from sagaproof._report.text.card import place_of
 from sagaproof._report.text.lines import effort_text, gaps_text, tally_line
 
-__all__ = ["BYTES_MAX", "as_markdown"]
-
 BYTES_MAX: Final = 60_000
 """Well below GitHub's limit of 1 MiB per step summary, which other commands share."""
 

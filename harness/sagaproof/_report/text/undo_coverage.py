@@ -7,8 +7,6 @@ from dataclasses import dataclass, field
 
 from sagaproof._report.schema import CodePart, UndoCodePart
 
-__all__ = ["code_lines", "ranges"]
-
 
 @dataclass
 class _File:

@@ -30,8 +30,6 @@ from sagaproof._report.formatting import PathShortener, one_line, round_time, sh
 from sagaproof._report.schema import Step
 from sagaproof._report.timeline.faults import FaultIndex
 
-__all__ = ["CallRows", "args_text", "brief_args", "changes_text"]
-
 Tables: TypeAlias = Mapping[tuple[str, str], TableInfo]
 _RESPONSES: Final[dict[str, str]] = {
     Observed.ANSWER: "ok",

@@ -11,8 +11,6 @@ from sagaproof._model.operation import Operation
 from sagaproof._model.plan import ALL, Injection, Plan
 from sagaproof._report.schema import FaultPart
 
-__all__ = ["FaultIndex", "fault_parts", "meaning_of"]
-
 _CRASH_TEXTS: Final = {
     ("crash-before", False): "the process crashes before the call is sent",
     ("crash-before", True): "the process crashes before the write",

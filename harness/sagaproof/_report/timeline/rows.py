@@ -52,8 +52,6 @@ from sagaproof._report.timeline.events import (
 )
 from sagaproof._report.timeline.faults import FaultIndex
 
-__all__ = ["timeline"]
-
 _GAP_S: Final = 120.0
 """The shortest stretch of virtual time that gets a row. An ordinary timeout is shorter."""
 

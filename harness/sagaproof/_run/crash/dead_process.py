@@ -19,8 +19,6 @@ from sagaproof._sandbox.active_run import run_of_thread
 from sagaproof._sandbox.audit_hook import listening
 from sagaproof._sandbox.call_sites import frames_of, is_of_user, place
 
-__all__ = ["DeadProcess"]
-
 _GAP: Final = "files written after a simulated crash"
 _ADVICE: Final = 'Keep such files below world.path, or pass crash="real"'
 _FILE_EVENTS: Final = ("open", "os.remove", "os.rename", "os.truncate")

@@ -26,8 +26,6 @@ from sagaproof._sandbox.idle_threads import forget_workers, idle_pools
 from sagaproof._sandbox.watchdog import ThreadAlarm
 from sagaproof.errors import InternalError, SagaproofError, UsageError
 
-__all__ = ["Child", "as_error", "as_value", "in_child", "reap_all", "require_forks"]
-
 
 def as_value(error: BaseException) -> bytes:
     """Serialize an exception, with its class by name."""

@@ -22,8 +22,6 @@ from sagaproof._run.environment import Environment
 from sagaproof._sandbox.call_sites import is_foreign
 from sagaproof._sandbox.time_imports import held_by, is_module
 
-__all__ = ["ModuleState", "RealCrash"]
-
 
 class ModuleState:
     """A snapshot of the user's globals, and of the items of dicts, lists and sets among them.

@@ -19,8 +19,6 @@ from sagaproof._world.system import System
 from sagaproof._world.table import Table
 from sagaproof._world.world import World
 
-__all__ = ["restart_state"]
-
 
 def restart_state(
     gate: Gate, stored: Callable[[], Hashable] = tuple, *, repeats: bool = False

@@ -19,8 +19,6 @@ from sagaproof._world.system import System
 from sagaproof._world.world import World
 from sagaproof.errors import InternalError
 
-__all__ = ["Placeholder", "StatePickler", "StateUnpickler", "dump_state", "load_state"]
-
 
 def dump_state(gate: Gate, environment: Environment, *, logged: int) -> bytes:
     """Pickle the run. The receiver already has the first `logged` events."""

@@ -18,8 +18,6 @@ from sagaproof._search.parallel.executor import BatchResult, LocalExecutor
 from sagaproof._search.pruning import Pair
 from sagaproof.errors import WorkerDied
 
-__all__ = ["Batch", "BatchExecutor", "BatchLost", "Pool"]
-
 _BATCH_RUNS: Final = 100
 _BATCH_S: Final = 0.03
 """A batch is worth sending once it has this many runs or takes this many seconds."""

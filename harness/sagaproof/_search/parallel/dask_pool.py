@@ -20,8 +20,6 @@ except ImportError as error:
         advice='Install it: pip install "distributed>=2024.8"',
     ) from error
 
-__all__ = ["DaskPool"]
-
 _TIMEOUT_S: Final = 10
 
 

@@ -22,8 +22,6 @@ from sagaproof.errors import SagaproofError
 if TYPE_CHECKING:
     from sagaproof._search.parallel.batching import Pool
 
-__all__ = ["AuditResult", "BatchResult", "LocalExecutor", "PlanExecutor", "Worker", "executor_for"]
-
 
 class BatchResult(NamedTuple):
     """The results of a batch, up to the `error` that ended it, if any.

@@ -31,8 +31,6 @@ except ImportError as error:
         advice='Install it: pip install "cloudpickle>=3", or "distributed>=2024.8" for Dask.',
     ) from error
 
-__all__ = ["ExecutorPool", "close_worker_processes", "executor_of", "pickled"]
-
 
 class ExecutorPool:
     """A pool backed by the executor that `make` returns, which is replaced if it breaks.

@@ -13,8 +13,6 @@ from sagaproof._search.parallel.batching import Batch
 from sagaproof._search.parallel.executor import Worker
 from sagaproof.errors import UsageError
 
-__all__ = ["ForkPool"]
-
 _TERMINATED: Final = -signal.SIGTERM
 """The exit code of the workers that the pool stops after one dies. It is not reported."""
 

@@ -10,8 +10,6 @@ from sagaproof.saga._cases.case import Case, CaseStep
 from sagaproof.saga._journal.state import SagaState
 from sagaproof.saga.redaction import redact_data, redact_text, secrets_in
 
-__all__ = ["Redactor"]
-
 _CONTENT: Final = frozenset(
     {
         *("args", "before", "answer", "error", "undo_error", "undo_how", "handled"),

@@ -9,19 +9,6 @@ from typing import Any, Literal, TypeAlias
 from sagaproof.saga._text import on_one_line
 from sagaproof.saga.journal import to_text
 
-__all__ = [
-    "CaseStep",
-    "StepOutcome",
-    "UndoOutcome",
-    "numbered",
-    "pivot_line",
-    "sections",
-    "shortened",
-    "todo_lines",
-    "undo_failure_line",
-]
-
-
 StepOutcome: TypeAlias = Literal["ok", "failed, not applied", "unknown", "partial"]
 
 UndoOutcome: TypeAlias = Literal[

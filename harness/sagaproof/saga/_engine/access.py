@@ -16,16 +16,6 @@ from contextvars import ContextVar, copy_context
 from typing import Any, Final, ParamSpec, Protocol, TypeVar
 from weakref import WeakSet
 
-__all__ = [
-    "MAY_BLOCK",
-    "Access",
-    "Mutex",
-    "access_from_loop",
-    "checkpoint",
-    "current_task",
-    "then_checkpoint",
-]
-
 P = ParamSpec("P")
 T = TypeVar("T")
 

@@ -20,8 +20,6 @@ from sagaproof.saga._tools.serialization import holds_secret, serialize_answer
 from sagaproof.saga.journal import NotJson
 from sagaproof.saga.tool import EffectClass, Tool
 
-__all__ = ["AdmittedCall", "Call", "admit", "read_before", "recorded_result", "write_intent"]
-
 
 @dataclass(slots=True)
 class AdmittedCall:

@@ -16,8 +16,6 @@ from sagaproof.saga._tools.result import Outcome, Result, refused
 from sagaproof.saga.journal import to_text
 from sagaproof.saga.tool import Tool
 
-__all__ = ["approval_fields", "awaits_approval", "require_approval", "send_questions"]
-
 
 def approval_package(core: Core, tool: Tool, args: dict[str, Any], call_id: str) -> dict[str, Any]:
     """Build the case for an approval request. An approval is bound to its tool, arguments and key."""

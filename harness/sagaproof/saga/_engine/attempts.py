@@ -11,8 +11,6 @@ from sagaproof.saga._engine.telemetry import Attempt
 from sagaproof.saga._tools.classify import Verdict, retry_after
 from sagaproof.saga.tool import Retry
 
-__all__ = ["Attempts", "RateLimits"]
-
 
 class RateLimits:
     """The Retry-After deadlines of operations, kept in memory until they pass.

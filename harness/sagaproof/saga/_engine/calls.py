@@ -29,8 +29,6 @@ from sagaproof.saga._tools.result import Outcome, Result, with_redaction
 from sagaproof.saga.errors import NotApplied, PartialEffect
 from sagaproof.saga.tool import EffectClass, Tool
 
-__all__ = ["call", "call_all", "execute"]
-
 T = TypeVar("T")
 
 _NOT_SENT: Final = "it was cancelled before it was sent"

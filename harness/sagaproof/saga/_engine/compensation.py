@@ -15,8 +15,6 @@ from sagaproof.saga._tools.result import Outcome
 from sagaproof.saga.errors import NothingToUndo
 from sagaproof.saga.tool import Tool
 
-__all__ = ["unwind"]
-
 
 class _EffectRemains(Exception):
     """The undo reported success, but the effect still exists."""

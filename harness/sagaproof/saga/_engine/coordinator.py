@@ -33,8 +33,6 @@ from sagaproof.saga.errors import SagaMisuse, ToolMistake
 from sagaproof.saga.journal import Journal, JournalError, Leased, Parked, Superseded, UnreadableJournal
 from sagaproof.saga.tool import Retry, Tool
 
-__all__ = ["DESK_RETRY", "Coordinator", "build_config"]
-
 DESK_RETRY = Retry(attempts=6)
 """The default retry policy for the desk. After that, a case waits for `send_cases` or `recover`."""
 

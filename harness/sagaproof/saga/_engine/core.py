@@ -30,8 +30,6 @@ from sagaproof.saga._tools.control_flow import Flow, flow_of
 from sagaproof.saga.journal import Journal, Kind, Record
 from sagaproof.saga.tool import Retry, Step, Tool
 
-__all__ = ["CALLING_SAGA", "Config", "Core", "MonotonicEpochClock", "describe_error", "json_copy"]
-
 
 class MonotonicEpochClock:
     """Reads the system clock once, then advances monotonically.

@@ -27,8 +27,6 @@ from sagaproof.saga._tools.schema import BadArguments
 from sagaproof.saga.decision import Decision, DecisionRefused
 from sagaproof.saga.tool import EffectClass
 
-__all__ = ["apply_pending_decision", "check_decision", "record_decision", "run_ending"]
-
 
 async def record_decision(
     core: Core, decision: Decision, by: str, name: str | None, case: int | None

@@ -10,8 +10,6 @@ from weakref import ref
 
 from sagaproof.saga._engine.access import current_task
 
-__all__ = ["Driver"]
-
 _PROBE: Final[ContextVar[None]] = ContextVar("_PROBE")
 
 

@@ -24,19 +24,6 @@ from sagaproof.saga._journal.state import Decided
 from sagaproof.saga._tools.result import Outcome
 from sagaproof.saga.errors import SagaMisuse
 
-__all__ = [
-    "Ending",
-    "Status",
-    "ending_of",
-    "finish",
-    "give_up",
-    "last_error",
-    "require_ending",
-    "resume_ending",
-    "should_give_up",
-]
-
-
 _GENERATOR: Final = CO_GENERATOR | CO_ASYNC_GENERATOR
 
 _READS_MAX: Final = 3

@@ -16,15 +16,6 @@ from sagaproof.saga._journal.state import SagaState
 from sagaproof.saga._tools.classify import Verdict, classify
 from sagaproof.saga.errors import NotApplied
 
-__all__ = [
-    "close_saga",
-    "escalate",
-    "report_parked",
-    "report_unreadable_journal",
-    "send_case",
-    "send_to_desk",
-]
-
 
 async def escalate(core: Core, cause: str | None = None) -> None:
     """End the saga as escalated. The case is journalled before it is sent, so that it can be sent again.

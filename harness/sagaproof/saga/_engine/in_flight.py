@@ -8,8 +8,6 @@ from contextlib import asynccontextmanager
 
 from sagaproof.saga._engine.ports import Latch, Port
 
-__all__ = ["InFlightCalls", "Signal"]
-
 
 class Signal:
     """A condition variable on the saga's lock that works for both threads and tasks."""

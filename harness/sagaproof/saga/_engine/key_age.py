@@ -8,8 +8,6 @@ from typing import Final
 
 from sagaproof.saga._journal.state import SagaState
 
-__all__ = ["KeyAges"]
-
 _JITTER_S: Final = 0.05
 """The clocks of two runtimes differ by the time that each took to read the system clock."""
 

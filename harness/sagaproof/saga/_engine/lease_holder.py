@@ -11,8 +11,6 @@ from sagaproof.saga._journal.state import SagaState
 from sagaproof.saga._tools.classify import Verdict
 from sagaproof.saga.journal import JournalError, NotJson, Record, Superseded
 
-__all__ = ["LeaseHolder"]
-
 _SURVIVABLE: Final = (NotJson, CancelledError, KeyboardInterrupt, SystemExit, GeneratorExit)
 """Errors after which the runner may still end the saga, and therefore keeps its lease."""
 

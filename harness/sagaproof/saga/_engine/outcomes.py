@@ -13,16 +13,6 @@ from sagaproof.saga._tools.serialization import serialize_answer
 from sagaproof.saga.journal import JournalError, NotJson
 from sagaproof.saga.tool import ABSENT, Found, Hook, Tool, Unseen
 
-__all__ = [
-    "call_hook",
-    "record_applied",
-    "record_open",
-    "record_outcome",
-    "record_partial",
-    "record_rejection",
-    "resolve",
-]
-
 
 async def resolve(
     core: Core, step: StepState, *, fence: bool, error: str | None = None, untold: bool = False

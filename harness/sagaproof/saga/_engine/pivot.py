@@ -11,16 +11,6 @@ from sagaproof.saga._journal.state import SagaState, StepState
 from sagaproof.saga._tools.result import Outcome
 from sagaproof.saga.tool import EffectClass, Step, Tool
 
-__all__ = [
-    "PivotView",
-    "is_successful_call",
-    "pivot_refusal",
-    "pivot_view",
-    "succeeded_later",
-    "unknown_steps",
-    "unsettled_reason",
-]
-
 
 @dataclass(frozen=True, slots=True)
 class PivotView:

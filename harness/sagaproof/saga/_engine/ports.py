@@ -21,9 +21,6 @@ from sagaproof.saga._engine.access import MAY_BLOCK, checkpoint
 from sagaproof.saga._engine.telemetry import Attempt, observed
 from sagaproof.saga.errors import SagaMisuse
 
-__all__ = ["Latch", "LoopPort", "Port", "SyncPort", "is_async", "run_blocking", "run_sync", "shielded"]
-
-
 T = TypeVar("T")
 
 

@@ -22,8 +22,6 @@ from sagaproof.saga._journal.state import Decided, SagaState
 from sagaproof.saga.decision import Decision, DecisionRefused
 from sagaproof.saga.journal import Journal, JournalError, Leased, Parked, UnreadableJournal
 
-__all__ = ["Recovery", "read_partial_state", "recover_saga", "settled_as", "write_off", "written_off_state"]
-
 
 async def recover_saga(core: Core) -> None:
     """Continue from the journal: apply a decision, compensate, send the case or look up unknown calls.

@@ -15,8 +15,6 @@ from sagaproof.saga._engine.recovery import read_partial_state
 from sagaproof.saga.errors import SagaMisuse
 from sagaproof.saga.journal import Leased, Parked
 
-__all__ = ["EVERY_S", "check_loop_arguments", "sweep"]
-
 EVERY_S: Final = 30.0
 """The default pause between two passes."""
 

@@ -13,8 +13,6 @@ from sagaproof.saga._engine.pivot import is_successful_call, succeeded_later, un
 from sagaproof.saga._journal.state import Note, SagaState, StepState, UndoState
 from sagaproof.saga._tools.result import Outcome
 
-__all__ = ["case_of", "completion_problems", "has_outstanding_work", "missed_calls", "owed_steps", "steps_of"]
-
 
 def case_of(core: Core, cause: str | None) -> Case:
     """Build the next case of a saga, redacted."""

@@ -13,8 +13,6 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass
 from typing import Any, Final
 
-__all__ = ["Attempt", "logged", "observed"]
-
 _LOG: Final = logging.getLogger("sagaproof.saga.calls")
 
 

@@ -14,19 +14,6 @@ from sagaproof.saga._journal.lease_table import COUNT_TRIGGER, LEASE_TABLE
 from sagaproof.saga._journal.saga_table import SAGA_TABLE
 from sagaproof.saga.journal import JournalError, UnreadableJournal
 
-__all__ = [
-    "APPLICATION_ID",
-    "VERSION",
-    "OpenedFile",
-    "WalGuard",
-    "has_wal_reset_bug",
-    "open_file",
-    "open_memory",
-    "open_read_only",
-    "open_wal_guard",
-]
-
-
 _FIXED: Final = (3, 51, 3)
 _BACKPORTS: Final = ((3, 44, 6), (3, 50, 7))
 _LOG_BYTES_MAX: Final = 1000 * 4096

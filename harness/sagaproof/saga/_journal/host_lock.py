@@ -22,8 +22,6 @@ from sagaproof.saga.journal import JournalError
 if sys.platform != "win32":
     import fcntl
 
-__all__ = ["HostLock"]
-
 _LOG: Final = logging.getLogger("sagaproof.saga")
 
 

@@ -8,8 +8,6 @@ import re
 from typing import Any, Final
 from urllib.parse import quote
 
-__all__ = ["UNDO_SUFFIX", "desk_key_field", "escape_part", "id_problem", "join_key", "key_of", "key_of_read"]
-
 UNDO_SUFFIX = "/undo"
 """Appended to a call id to form the key of its undo. Call ids may not end with it."""
 

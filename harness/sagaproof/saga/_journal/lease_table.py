@@ -13,9 +13,6 @@ from sagaproof.saga._journal.leases import Lease, Machine, ParkedSaga, is_held_h
 from sagaproof.saga._journal.state import Decided
 from sagaproof.saga.journal import Leased, Parked, Superseded, WrittenOff, to_text
 
-__all__ = ["COUNT_TRIGGER", "IS_CURRENT_LEASE", "LEASE_TABLE", "WriteOffTable", "read_write_offs"]
-
-
 LEASE_TABLE: Final = """
 CREATE TABLE lease (
     saga TEXT PRIMARY KEY,

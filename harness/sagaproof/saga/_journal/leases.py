@@ -16,21 +16,6 @@ from weakref import WeakValueDictionary
 from sagaproof.saga._journal.keys import key_of
 from sagaproof.saga.journal import Journal, Record
 
-__all__ = [
-    "ATTEMPTS_MAX",
-    "LEASE_S",
-    "Lease",
-    "LeasedJournal",
-    "Machine",
-    "ParkedSaga",
-    "ThisMachine",
-    "boot_id",
-    "is_held_here",
-    "is_saga_held_here",
-    "new_holder",
-]
-
-
 LEASE_S: Final = 600.0
 """The default lease duration in seconds. The lease of a dead runner can be taken immediately."""
 

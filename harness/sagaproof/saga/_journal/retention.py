@@ -13,8 +13,6 @@ from sagaproof.saga._journal.state import SagaState
 from sagaproof.saga.errors import SagaMisuse
 from sagaproof.saga.journal import Record, UnreadableJournal
 
-__all__ = ["Retention"]
-
 _BATCH: Final = 200
 """The sagas in one transaction, for which running sagas have to wait."""
 

@@ -9,8 +9,6 @@ from __future__ import annotations
 
 from typing import Final
 
-__all__ = ["OPEN_SAGAS", "SAGA_TABLE"]
-
 _NOW: Final = "(julianday('now') - 2440587.5) * 86400"
 """Seconds since the epoch."""
 

@@ -30,9 +30,6 @@ from sagaproof.saga._journal.saga_table import OPEN_SAGAS
 from sagaproof.saga._journal.state import Decided
 from sagaproof.saga.journal import JournalError, Kind, Record, Superseded, UnreadableJournal, to_text
 
-__all__ = ["JournalReader", "SqliteJournal"]
-
-
 _APPEND: Final = "INSERT INTO record (saga, number, kind, body, checksum) VALUES (?, ?, ?, ?, ?)"
 # A single statement, so that the lease check and the insert are atomic.
 _APPEND_HELD: Final = (

@@ -12,8 +12,6 @@ from sagaproof.saga._tools.result import Outcome
 from sagaproof.saga.journal import Record, UnreadableJournal
 from sagaproof.saga.tool import EffectClass
 
-__all__ = ["Decided", "Note", "Question", "SagaState", "StepState", "UndoState", "question_name"]
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Decided:

@@ -28,8 +28,6 @@ from sagaproof.saga.errors import NotApplied
 from sagaproof.saga.redaction import redact_text, secrets_in
 from sagaproof.saga.tool import Step, Tool
 
-__all__ = ["activities_of"]
-
 Json: TypeAlias = dict[str, Any]
 Activity: TypeAlias = Callable[[Json], Awaitable[Json]]
 

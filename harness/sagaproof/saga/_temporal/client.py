@@ -13,8 +13,6 @@ from sagaproof.saga._temporal.handlers import workflow_id_of
 from sagaproof.saga.decision import Decision, DecisionRefused
 from sagaproof.saga.errors import SagaMisuse
 
-__all__ = ["decide"]
-
 
 async def decide(
     client: Client,

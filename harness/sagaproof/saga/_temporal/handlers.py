@@ -20,8 +20,6 @@ from sagaproof.saga._tools.schema import BadArguments, Schema
 from sagaproof.saga.decision import ChoiceName, Decision, DecisionRefused
 from sagaproof.saga.errors import SagaMisuse
 
-__all__ = ["Handlers", "Hosted", "workflow_id_of"]
-
 
 @dataclass(slots=True)
 class Hosted:

@@ -14,8 +14,6 @@ from sagaproof.saga._engine.ports import Latch, raise_most_severe
 from sagaproof.saga._engine.telemetry import Attempt, logged
 from sagaproof.saga.journal import Record, as_json
 
-__all__ = ["WorkflowJournal", "WorkflowPort", "uninterrupted"]
-
 T = TypeVar("T")
 
 _LOG: Final = workflow.LoggerAdapter(logging.getLogger("sagaproof.saga.calls"), None)

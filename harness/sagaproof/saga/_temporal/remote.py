@@ -24,8 +24,6 @@ from sagaproof.saga._tools.schema import BadArguments, Schema
 from sagaproof.saga._tools.serialization import is_plain, is_same
 from sagaproof.saga.tool import EffectClass, Step, Tool
 
-__all__ = ["Remote"]
-
 _CALLBACK_ATTEMPTS: Final = 4
 """The engine does not retry `before_pivot` and `approval`, so Temporal does if their worker dies."""
 

@@ -23,8 +23,6 @@ from sagaproof.saga.aio import AsyncSaga
 from sagaproof.saga.errors import SagaMisuse
 from sagaproof.saga.tool import Retry, Tool
 
-__all__ = ["TemporalRuntime"]
-
 
 class TemporalRuntime:
     """Runs sagas inside Temporal workflows, with tools, hooks and the desk as activities.

@@ -23,8 +23,6 @@ from sagaproof.saga._tools.result import Result
 from sagaproof.saga.aio import AsyncSaga
 from sagaproof.saga.errors import SagaMisuse
 
-__all__ = ["WorkflowSaga"]
-
 _RESEND_S: Final = 5.0
 _RESEND_MAX_S: Final = 6 * 3600.0
 """Each attempt to reach the desk adds to the history, which Temporal limits."""

@@ -21,8 +21,6 @@ from sagaproof.saga._tools.client_errors import (
 from sagaproof.saga._tools.earlier_requests import Earlier, earlier_requests
 from sagaproof.saga.errors import NotApplied, NothingToUndo, PartialEffect
 
-__all__ = ["Classified", "Verdict", "classify", "classify_undo", "retry_after"]
-
 
 class Verdict(StrEnum):
     """The classification of an error, which a tool's `errors` hook can return."""

@@ -8,24 +8,6 @@ from traceback import walk_tb
 from types import FrameType
 from typing import Any, Final
 
-__all__ = [
-    "attribute",
-    "aws_code",
-    "frames",
-    "header",
-    "is_a",
-    "is_invalid",
-    "is_unsent",
-    "local_values",
-    "package",
-    "response_of",
-    "smtp_codes",
-    "smtp_commands",
-    "status_of",
-    "unwrapped",
-]
-
-
 _SAME_API: Final = {"httpx2": "httpx", "httpcore": "httpx", "httpcore2": "httpx", "aiobotocore": "botocore"}
 
 _UNSENT: Final = (

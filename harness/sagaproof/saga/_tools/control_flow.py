@@ -7,8 +7,6 @@ from typing import Final
 
 from sagaproof.saga._tools.client_errors import attribute, is_a
 
-__all__ = ["Flow", "flow_of", "is_parent_command"]
-
 
 class Flow(Enum):
     """The meaning of a framework's exception for the call that raised it."""

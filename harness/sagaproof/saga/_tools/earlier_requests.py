@@ -22,8 +22,6 @@ from sagaproof.saga._tools.client_errors import (
 )
 from sagaproof.saga._tools.sdk_retries import may_have_retried
 
-__all__ = ["Earlier", "earlier_requests"]
-
 
 class Earlier(Enum):
     """Why a request that may have been applied can precede the last one."""

@@ -6,8 +6,6 @@ import inspect
 from collections.abc import Callable
 from typing import Any, Final
 
-__all__ = ["KEY", "takes_key"]
-
 KEY: Final = "key"
 """The keyword-only parameter that receives the idempotency key. The agent cannot pass it."""
 

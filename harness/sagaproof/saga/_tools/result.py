@@ -11,8 +11,6 @@ from sagaproof.saga._pydantic import to_json
 from sagaproof.saga._text import encodable
 from sagaproof.saga.redaction import redact_data, redact_text
 
-__all__ = ["Outcome", "Result", "refused", "with_redaction"]
-
 
 class Outcome(StrEnum):
     """The outcome of a call. `FAILED` guarantees that the call has changed nothing and never will."""

@@ -23,8 +23,6 @@ from sagaproof.saga._tools.client_errors import (
     status_of,
 )
 
-__all__ = ["may_have_retried"]
-
 NEWEST: Final = {
     "aiohttp": ("aiohttp", 3),
     "aiohttp_retry": ("aiohttp-retry", 2),

@@ -14,18 +14,6 @@ from sagaproof.saga._pydantic import BaseModel, to_jsonable_python
 from sagaproof.saga._tools.client_errors import attribute, is_a
 from sagaproof.saga.journal import to_text
 
-__all__ = [
-    "SerializedAnswer",
-    "holds_secret",
-    "is_plain",
-    "is_same",
-    "is_same_but_for_order",
-    "serialize_answer",
-    "unjournalled_field",
-    "with_sorted_sets",
-]
-
-
 _DEPTH_MAX: Final = 100
 _SECRETS: Final = ("pydantic.SecretStr", "pydantic.SecretBytes", "pydantic.Secret")
 _CONTAINERS: Final = (list, tuple, set, frozenset)

@@ -9,8 +9,6 @@ from sagaproof import Refusal
 from sagaproof_fakes.billing import _state
 from sagaproof_fakes.billing.dialects.stripe._schema import invalid
 
-__all__ = ["chargeable", "minimum", "supported", "times"]
-
 _CODES: Final = (
     "aed afn all amd ang aoa ars aud awg azn bam bbd bdt bgn bhd bif bmd bnd bob brl bsd btn bwp byn bzd "
     "cad cdf chf clp cny cop crc cve czk djf dkk dop dzd eek egp etb eur fjd fkp gbp gel ghs gip gmd gnf "

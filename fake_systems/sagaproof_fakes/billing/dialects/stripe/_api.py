@@ -20,8 +20,6 @@ from sagaproof_fakes.billing.dialects.stripe._schema import Parser
 from sagaproof_fakes.billing.dialects.stripe._versions import default_version
 from sagaproof_fakes.billing.dialects.stripe._webhooks import EVENT_TYPES, Webhook, previous_attributes
 
-__all__ = ["DECLINES", "PAGING", "PLATFORM", "StripeApi", "endpoint", "missing"]
-
 Method = TypeVar("Method", bound=Callable[..., Any])
 
 PLATFORM: Final = "platform"

@@ -16,8 +16,6 @@ from sagaproof_fakes.billing.dialects.stripe._periods import later, period_end
 from sagaproof_fakes.billing.dialects.stripe._resources import Resource
 from sagaproof_fakes.billing.dialects.stripe._versions import BASIL
 
-__all__ = ["SUBSCRIPTION", "BillingCycle"]
-
 _INCOMPLETE_S: Final = 23 * 3600
 _TRIAL_NOTICE_S: Final = 3 * DAY_S
 _PRORATION_STEP_S: Final = DAY_S // 2

@@ -18,8 +18,6 @@ from sagaproof_fakes.billing.dialects.stripe._schema import invalid
 from sagaproof_fakes.billing.dialects.stripe._unrequested import Unrequested
 from sagaproof_fakes.billing.dialects.stripe._versions import BASIL, LATE_INTENTS
 
-__all__ = ["Browser"]
-
 _ADDRESS: Final = {
     "city": "Springfield",
     "country": "US",

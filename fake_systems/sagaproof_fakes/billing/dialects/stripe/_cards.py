@@ -19,8 +19,6 @@ from sagaproof_fakes.billing.dialects.stripe._objects import (
 from sagaproof_fakes.billing.dialects.stripe._resources import Resource, Resources, serves
 from sagaproof_fakes.billing.dialects.stripe._schema import invalid
 
-__all__ = ["SETUP_INTENT", "Cards"]
-
 _DECLINING: Final = re.compile(r"(?:pm_card|tok|card)_(?:\w+_)?charge(?:Declined|CustomerFail)(\w*)")
 _AUTHENTICATING: Final = re.compile(r"threeDSecure|authenticationRequired", re.IGNORECASE)
 _REUSABLE: Final = re.compile(

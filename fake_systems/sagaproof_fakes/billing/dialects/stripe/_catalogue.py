@@ -14,8 +14,6 @@ from sagaproof_fakes.billing.dialects.stripe._resources import Resource, Resourc
 from sagaproof_fakes.billing.dialects.stripe._schema import invalid
 from sagaproof_fakes.billing.dialects.stripe._versions import CLOVER
 
-__all__ = ["COUPON", "PLAN", "PRICE", "PRODUCT", "Catalogue"]
-
 _ONCE_A_MONTH: Final = {
     "interval": "month",
     "interval_count": 1,

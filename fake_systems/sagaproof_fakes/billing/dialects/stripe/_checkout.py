@@ -17,8 +17,6 @@ from sagaproof_fakes.billing.dialects.stripe._schema import invalid
 from sagaproof_fakes.billing.dialects.stripe._subscriptions import Subscriptions
 from sagaproof_fakes.billing.dialects.stripe._versions import BASIL, LATE_INTENTS
 
-__all__ = ["LINK", "SESSION", "Checkout"]
-
 _HOSTED: Final = (None, "hosted", "hosted_page")
 _MODES: Final = {
     "customer_creation": ("payment", "setup"),

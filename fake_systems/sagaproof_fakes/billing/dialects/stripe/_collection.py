@@ -10,8 +10,6 @@ from sagaproof_fakes.billing.dialects.stripe._amounts import minimum
 from sagaproof_fakes.billing.dialects.stripe._objects import Object
 from sagaproof_fakes.billing.dialects.stripe._payments import Payments
 
-__all__ = ["Collection"]
-
 _DRAFT_S: Final = 3600
 
 

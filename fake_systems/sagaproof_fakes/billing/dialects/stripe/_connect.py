@@ -15,8 +15,6 @@ from sagaproof_fakes.billing.dialects.stripe._objects import Object, charge_id, 
 from sagaproof_fakes.billing.dialects.stripe._resources import Resource, Resources, serves
 from sagaproof_fakes.billing.dialects.stripe._schema import invalid
 
-__all__ = ["Connect"]
-
 _READINESS: Final = ("charges_enabled", "details_submitted", "payouts_enabled")
 _LINK_LIFETIME_S: Final = 300
 

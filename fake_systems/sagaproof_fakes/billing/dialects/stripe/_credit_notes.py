@@ -15,8 +15,6 @@ from sagaproof_fakes.billing.dialects.stripe._invoices import Invoices
 from sagaproof_fakes.billing.dialects.stripe._objects import Object
 from sagaproof_fakes.billing.dialects.stripe._schema import invalid
 
-__all__ = ["CreditNotes"]
-
 _CREATE: Final = "POST /v1/credit_notes"
 
 

@@ -13,8 +13,6 @@ from sagaproof_fakes.billing.dialects.stripe._cards import Cards
 from sagaproof_fakes.billing.dialects.stripe._objects import Object
 from sagaproof_fakes.billing.dialects.stripe._schema import invalid
 
-__all__ = ["Customers"]
-
 _BALANCE: Final = "POST /v1/customers/{customer}/balance_transactions"
 
 

@@ -13,8 +13,6 @@ from sagaproof_fakes.billing.dialects.stripe._objects import Object, listing
 from sagaproof_fakes.billing.dialects.stripe._schema import invalid
 from sagaproof_fakes.billing.dialects.stripe._versions import NO_CUSTOMER_LISTS
 
-__all__ = ["Expansion"]
-
 _DEPTH_MAX: Final = 4
 _ROLES: Final = ("default_", "latest_", "pending_")
 """The rest of a field that starts with one of these is the kind of object that it names."""

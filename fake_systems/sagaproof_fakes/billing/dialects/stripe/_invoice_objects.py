@@ -19,8 +19,6 @@ from sagaproof_fakes.billing.dialects.stripe._objects import (
 )
 from sagaproof_fakes.billing.dialects.stripe._versions import BASIL
 
-__all__ = ["InvoiceObjects"]
-
 
 class InvoiceObjects(Objects):
     """The views of one fake, including those of invoices."""

@@ -17,8 +17,6 @@ from sagaproof_fakes.billing.dialects.stripe._payments import Payments
 from sagaproof_fakes.billing.dialects.stripe._schema import invalid
 from sagaproof_fakes.billing.dialects.stripe._versions import LATE_INTENTS
 
-__all__ = ["Invoices"]
-
 
 class Invoices(Collection, Catalogue):
     """The routes below `/v1/invoices` and `/v1/invoiceitems`."""

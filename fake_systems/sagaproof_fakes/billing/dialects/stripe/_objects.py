@@ -14,21 +14,6 @@ from sagaproof_fakes._records import Row
 from sagaproof_fakes.billing import Billing
 from sagaproof_fakes.billing.dialects.stripe._versions import BASIL, NO_CHARGES, default_version
 
-__all__ = [
-    "DAY_S",
-    "Object",
-    "Objects",
-    "base_object",
-    "cards_of",
-    "charge_id",
-    "is_intent",
-    "listing",
-    "method_types",
-    "seconds",
-    "source_id",
-    "sources_of",
-]
-
 Object: TypeAlias = dict[str, Any]
 
 DAY_S: Final = 86_400

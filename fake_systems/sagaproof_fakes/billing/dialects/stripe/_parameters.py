@@ -19,8 +19,6 @@ from sagaproof_fakes.billing.dialects.stripe._schema import (
 )
 from sagaproof_fakes.billing.dialects.stripe._versions import BASIL, CLOVER, ENDIVE, LATE_INTENTS
 
-__all__ = ["PARAMETERS", "WIRE_NAMES"]
-
 Fields = dict[str, Any]
 
 WIRE_NAMES: Final = {

@@ -20,8 +20,6 @@ from sagaproof_fakes.billing.dialects.stripe._schema import invalid
 if TYPE_CHECKING:
     from sagaproof.effects import Effect
 
-__all__ = ["Payments"]
-
 _CREATE: Final = "POST /v1/payment_intents"
 _CONFIRM: Final = "POST /v1/payment_intents/{payment_intent}/confirm"
 _REFUND: Final = "POST /v1/refunds"

@@ -8,8 +8,6 @@ from datetime import UTC, datetime
 from sagaproof_fakes._records import Row
 from sagaproof_fakes.billing.dialects.stripe._objects import DAY_S
 
-__all__ = ["later", "period_end"]
-
 
 def later(start: int, interval: str, count: int) -> int:
     """Return the time some days, weeks, months or years later. A shorter month ends on its last day."""

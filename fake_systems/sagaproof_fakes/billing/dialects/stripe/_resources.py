@@ -17,8 +17,6 @@ from sagaproof_fakes._records import Row
 from sagaproof_fakes.billing.dialects.stripe._api import PAGING, StripeApi, endpoint, missing
 from sagaproof_fakes.billing.dialects.stripe._objects import Object, seconds
 
-__all__ = ["Resource", "Resources", "serves"]
-
 Kind = TypeVar("Kind", bound=type)
 
 

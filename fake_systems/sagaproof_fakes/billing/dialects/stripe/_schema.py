@@ -14,19 +14,6 @@ from typing import Any, Final
 
 from sagaproof import Refusal
 
-__all__ = [
-    "INERT",
-    "METADATA",
-    "Either",
-    "NotEmpty",
-    "Only",
-    "Parser",
-    "Required",
-    "Text",
-    "Until",
-    "invalid",
-]
-
 INERT: Final = "inert"
 """Any value. It is a label, or changes only what Stripe shows to the customer."""
 METADATA: Final = "metadata"

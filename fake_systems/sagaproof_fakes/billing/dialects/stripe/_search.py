@@ -13,8 +13,6 @@ from sagaproof_fakes.billing.dialects.stripe._catalogue import PRICE, PRODUCT
 from sagaproof_fakes.billing.dialects.stripe._checkout import Checkout
 from sagaproof_fakes.billing.dialects.stripe._objects import Object, is_intent, seconds
 
-__all__ = ["Search"]
-
 _CLAUSE: Final = re.compile(
     r"""\s*(?:metadata\[['"](?P<key>[^'"]+)['"]\]|(?P<field>\w+)):\s*(?P<quote>['"])(?P<value>[^\\]*?)(?P=quote)"""
     r"""(?:\s+AND\s|\s+|$)"""

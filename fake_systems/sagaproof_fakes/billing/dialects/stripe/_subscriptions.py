@@ -17,8 +17,6 @@ from sagaproof_fakes.billing.dialects.stripe._payments import Payments
 from sagaproof_fakes.billing.dialects.stripe._resources import serves
 from sagaproof_fakes.billing.dialects.stripe._schema import invalid
 
-__all__ = ["Subscriptions"]
-
 _CANCEL: Final = "DELETE /v1/subscriptions/{subscription}"
 _CHANGE: Final[dict[str, Any]] = {"effect": "reversible", "restores": ("subscriptions", "*")}
 _KEPT: Final = (

@@ -14,8 +14,6 @@ from sagaproof_fakes.billing.dialects.stripe._parameters import PARAMETERS
 from sagaproof_fakes.billing.dialects.stripe._schema import invalid
 from sagaproof_fakes.billing.dialects.stripe._versions import default_version
 
-__all__ = ["Unrequested"]
-
 _AUTHORIZATION_S: Final = 7 * DAY_S
 
 

@@ -5,8 +5,6 @@ from __future__ import annotations
 import sys
 from typing import Final
 
-__all__ = ["BASIL", "CLOVER", "ENDIVE", "LATE_INTENTS", "NO_CHARGES", "NO_CUSTOMER_LISTS", "default_version"]
-
 NO_CUSTOMER_LISTS: Final = "2020-08-27"
 """A customer includes its sources and subscriptions only on request."""
 LATE_INTENTS: Final = "2022-08-01"

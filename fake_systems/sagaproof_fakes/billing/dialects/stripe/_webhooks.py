@@ -9,8 +9,6 @@ import time
 from collections.abc import Mapping
 from typing import Any, Final
 
-__all__ = ["EVENT_TYPES", "Webhook", "previous_attributes"]
-
 _ACTIONS: Final = {
     "account": "updated",
     "billing_portal.session": "created",

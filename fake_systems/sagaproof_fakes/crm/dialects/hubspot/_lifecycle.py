@@ -7,8 +7,6 @@ from typing import Final
 from sagaproof_fakes._records import Row
 from sagaproof_fakes.crm.dialects.hubspot._properties import KINDS
 
-__all__ = ["DEFAULT_STAGES", "STAGE", "stage_of"]
-
 STAGE: Final = "lifecyclestage"
 DEFAULT_STAGES: Final = (
     "subscriber",

@@ -15,8 +15,6 @@ from sagaproof import Refusal
 from sagaproof_fakes._money import exponent, is_currency, major
 from sagaproof_fakes._records import STAMPS, Row
 
-__all__ = ["KINDS", "Kind", "Properties"]
-
 Properties: TypeAlias = Mapping[str, str | None]
 
 _STAGES: Final = {

@@ -10,8 +10,6 @@ from typing import Any, Final
 
 from sagaproof import Refusal
 
-__all__ = ["check_filters", "in_order", "is_match"]
-
 _ORDERINGS: Final[dict[str, Callable[[Any, Any], bool]]] = {
     "LT": operator.lt,
     "LTE": operator.le,

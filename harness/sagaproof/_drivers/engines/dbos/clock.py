@@ -22,8 +22,6 @@ from sagaproof._drivers.engines.dbos.compat import replacing_globals
 from sagaproof._sandbox.call_sites import caller_site
 from sagaproof._sandbox.idle_threads import polling
 
-__all__ = ["POLL_S", "own_clock", "real_sleep"]
-
 POLL_S: Final = 0.002
 """The real time between two polls. DBOS asks for a second."""
 

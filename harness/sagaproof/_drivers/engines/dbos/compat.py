@@ -15,17 +15,6 @@ import sqlalchemy as sa
 
 from sagaproof._sandbox.patching import require
 
-__all__ = [
-    "WRITE_METHODS",
-    "create_engine",
-    "has_workflow_id",
-    "is_launched",
-    "replacing_globals",
-    "set_poll_interval",
-    "worker_threads",
-    "wrap_write",
-]
-
 WRITE_METHODS: Final = {
     "dbos.child": "init_child_workflow",
     "dbos.step": "record_operation_result",

@@ -13,8 +13,6 @@ from dbos import DBOS
 from sagaproof._drivers.engines.dbos.compat import create_engine
 from sagaproof.errors import UsageError
 
-__all__ = ["VERSION", "Database", "database"]
-
 VERSION: Final = "sagaproof"
 """The application version of the workflows that runs start. It tells them from any others."""
 

@@ -12,8 +12,6 @@ from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.claim import Claim
 from sagaproof.errors import UsageError
 
-__all__ = ["Dbos"]
-
 
 class Dbos:
     """Launches DBOS in each process of each run, with a database that starts empty.

@@ -11,8 +11,6 @@ from sagaproof._drivers.engines.dbos.compat import wrap_write
 from sagaproof._inject.storage_faults import Store
 from sagaproof._intercept.world_handle import WorldHandle
 
-__all__ = ["DatabaseAway", "intercept_writes", "lost"]
-
 Record = Callable[..., dict[str, Any]]
 
 _WAITS_S: Final = (1.0, 2.0, 4.0, 8.0)
