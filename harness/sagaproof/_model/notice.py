@@ -16,7 +16,9 @@ GapKind: TypeAlias = Literal[
 ]
 """Something that no run reached. Another shard may reach it, so only the whole campaign can decide."""
 
-NoticeKind: TypeAlias = Literal["note", "unchecked", "incomplete", "interrupted", "skipped", "error", GapKind]
+NoticeKind: TypeAlias = Literal[
+    "note", "detail", "unchecked", "incomplete", "interrupted", "skipped", "error", GapKind
+]
 
 _GAP_KINDS: Final = frozenset(get_args(GapKind))
 
@@ -49,8 +51,13 @@ class Notice(NamedTuple):
 
 
 def note(text: str) -> Notice:
-    """Return a notice that is only information."""
+    """Return a notice that the user should read, although it fails nothing. It is shown as a warning."""
     return Notice("note", "", text)
+
+
+def detail(text: str) -> Notice:
+    """Return a notice that calls for no action. It is shown only with -v."""
+    return Notice("detail", "", text)
 
 
 def incomplete(reason: str) -> Notice:
