@@ -40,7 +40,7 @@ def test_guesses_declarations(example: Any) -> None:
     source = explored_source(example(SHOP), "test_orders.py::test_checkout")
 
     assert HOLD in source
-    assert 'write("POST /parcels", irreversible=True)' in source
+    assert 'write("POST /parcels", effect="irreversible")' in source
     assert 'key="Idempotency-Key",  # guess' in source
     assert "canned=True,  # guess" in source
     assert "saga=checkout,  # guess" in source
@@ -232,7 +232,7 @@ def test_writes_nothing_if_the_generated_test_does_not_run(example: Any, init: A
             3,
             ["saga=book,", '"POST /hotels", ref="id", undo="POST /hotels/{hotel_id}/'],
         ),
-        (projects.MOTO, 2, ['"s3.PutObject", ref="Key", undo="s3.DeleteObject", by="Key", upsert=True']),
+        (projects.MOTO, 2, ['"s3.PutObject", ref="Key", undo="s3.DeleteObject", by="Key", idempotent=True']),
         (projects.FLASK, 2, ['saga="POST /carts/{cart_id}/checkout"', 'result.json.get("status") ==', HOLD]),
         (projects.FASTAPI, 2, ["from web import checkout", HOLD]),
         (projects.DJANGO, 2, ["saga=Checkout.post,", HOLD]),

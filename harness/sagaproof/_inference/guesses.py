@@ -47,7 +47,7 @@ class ServiceGuess:
         write = self.write_of(call)
         if write is None or self.key or call.request.target.method in {"PUT", "DELETE"}:
             return False
-        return write.options.keys().isdisjoint({"key", "upsert"})
+        return write.options.keys().isdisjoint({"key", "idempotent"})
 
     def declared(self, address: str, name: str) -> ObservedService:
         """Return the declaration."""

@@ -121,7 +121,7 @@ class Inference:
                     continue
                 if write.is_undo_unseen and problem.id not in _NOT_ABOUT_UNDOS:
                     yield f"{write.options['undo']} should undo {route}: {write.comment}"
-                if "irreversible" in write.options and problem.id in _ABOUT_PIVOTS:
+                if write.options.get("effect") == "irreversible" and problem.id in _ABOUT_PIVOTS:
                     yield f"{route} is irreversible: {write.comment}"
                 if problem.id == Mistake.DUPLICATE_WRITE:
                     yield f"the real service applies {route} again if it is repeated"

@@ -58,8 +58,8 @@ def _allow_usual_repeats(calls: Sequence[Call], services: dict[str, ServiceGuess
     for call, request in zip(calls, requests, strict=True):
         write = services[call.address].write_of(call) if call.address in services else None
         if write is not None and (not call.is_write or requests.count(request) > 1):
-            write.is_usually_repeated |= call.is_write and "upsert" not in write.options
-            write.options["upsert"] = True
+            write.is_usually_repeated |= call.is_write and "idempotent" not in write.options
+            write.options["idempotent"] = True
     for service in services.values():
         service.reads = [route for route in service.reads if route not in service.writes]
 
@@ -114,7 +114,7 @@ def _guess_repeats(call: Call, service: ServiceGuess, write: WriteGuess) -> None
     else:
         is_upsert = _is_update(call) and target.method not in {"PUT", "DELETE"}  # for those it is the default
     if is_upsert:
-        write.options["upsert"] = True
+        write.options["idempotent"] = True
 
 
 def _is_update(call: Call) -> bool:
@@ -138,12 +138,12 @@ def _guess_other(call: Call, earlier: Sequence[Call], service: ServiceGuess) -> 
 
 def _guess_pivot(call: Call, write: WriteGuess, *, is_last: bool) -> None:
     if _is_update(call):
-        write.comment = "an update, and no undo was seen; add undo= or irreversible=True if one applies"
+        write.comment = 'an update, and no undo was seen; add undo= or effect="irreversible" if one applies'
     elif _MESSAGE.search(" ".join(call.endpoint)) or is_message(call.path):
-        write.options["irreversible"] = True
+        write.options["effect"] = "irreversible"
         write.comment = "a message cannot be undone"
     elif is_last:
-        write.options["irreversible"] = True
+        write.options["effect"] = "irreversible"
         write.comment = "the last write, and no undo was seen"
     else:
-        write.comment = "no undo was seen; add undo= or irreversible=True if one applies"
+        write.comment = 'no undo was seen; add undo= or effect="irreversible" if one applies'

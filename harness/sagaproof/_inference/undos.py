@@ -121,7 +121,7 @@ def guess_missing_undo(recording: Recording, index: int, service: ServiceGuess) 
         _set_undo(write, {"undo": undo}, f"the saga calls {undo} itself when nothing fails")
         return
     if (
-        "upsert" in write.options
+        "idempotent" in write.options
         or "key" in write.options
         or service.key
         or _is_looked_up(call, calls[:index])

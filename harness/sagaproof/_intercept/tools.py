@@ -7,7 +7,7 @@ import inspect
 from collections import OrderedDict, deque
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, replace
-from typing import Any, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 from sagaproof._inject.gate import Gate
 from sagaproof._inject.reply import Admission
@@ -39,6 +39,13 @@ class ToolSpec:
     errors: ErrorFor | None = None
     sink: bool = False
     can_fail: bool = True
+    key: str | Literal[False] | None = None
+
+    def has_key(self, args: Mapping[str, Any]) -> bool:
+        """Return whether a call with these arguments carries an idempotency key."""
+        if self.key is None:
+            return has_key(args)
+        return self.key is not False and bool(args.get(self.key))
 
 
 class Tools(System):
@@ -54,7 +61,7 @@ class Tools(System):
         super().__init__()
         self._declared = {}
         self._functions: dict[str, Callable[..., Any]] = {}
-        self._undos: dict[str, str | Callable[..., Any] | None] = {}
+        self.specs: dict[str, ToolSpec] = {}
         self._wrapped_in: dict[str, int] = {}
         self.outcomes: deque[_Outcome] = deque()
 
@@ -63,7 +70,7 @@ class Tools(System):
         super().reset()
         self._declared = {}
         self._functions.clear()
-        self._undos.clear()
+        self.specs.clear()
         self._wrapped_in.clear()
         self.outcomes.clear()
 
@@ -88,7 +95,12 @@ class Tools(System):
             traits=frozenset(traits),
             params=tuple(inspect.signature(fn).parameters),
         )
-        self._undos[spec.name] = spec.undo
+        if spec.key and spec.key not in described.params:
+            raise UsageError(
+                f"tool {spec.name!r} has key={spec.key!r}, which is not one of its parameters",
+                advice=f"Name one of ({', '.join(described.params)}), or pass key=False.",
+            )
+        self.specs[spec.name] = spec
         self._wrapped_in[spec.name] = process
         self._declare(described, fn)
         self._link_undoes()
@@ -104,8 +116,8 @@ class Tools(System):
 
     def _link_undoes(self) -> None:
         """Link each undo to the tools that it compensates, in whichever order they were wrapped."""
-        for forward, undo in self._undos.items():
-            known = self._declared.get(self._name_of(undo))
+        for forward, spec in self.specs.items():
+            known = self._declared.get(self._name_of(spec.undo))
             if known is None or forward in known.operation.undoes:
                 continue
             ref, params = known.operation.ref, known.operation.params
@@ -116,9 +128,9 @@ class Tools(System):
 
     def require_undos(self) -> None:
         """Raise `UsageError` if an `undo=` names no tool, since it would silently count as missing."""
-        for forward, undo in self._undos.items():
-            if undo is not None and self._name_of(undo) not in self._declared:
-                name = self._name_of(undo) or repr(undo)
+        for forward, spec in self.specs.items():
+            if spec.undo is not None and self._name_of(spec.undo) not in self._declared:
+                name = self._name_of(spec.undo) or repr(spec.undo)
                 raise UsageError(
                     f"tool {forward!r} has undo={name!r}, which is not a tool",
                     advice=suggest(name, self._declared) or "Wrap it with world.tool too.",
@@ -186,7 +198,7 @@ def _run_tool(
         return result
     ref = reference_of(described, args, result)
     is_repeatable = "idempotent" in described.traits or (
-        "may-be-keyed" in described.traits and ref is not None and has_key(args)
+        "may-be-keyed" in described.traits and ref is not None and tools.specs[described.name].has_key(args)
     )
     row = {"tool": described.name, "ref": ref, "args": dict(args)}
     for key, known in list(tools.effects.rows.items()):

@@ -6,7 +6,7 @@ import tempfile
 import zlib
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, Literal
 
 from sagaproof._inject.events import Handler
 from sagaproof._inject.gate import Gate
@@ -147,29 +147,37 @@ class WorldHandle:
         fn: Callable[..., Any],
         *,
         effect: EffectName | EffectClass | None = None,
-        cls: int | None = None,
         undo: str | Callable[..., Any] | None = None,
         ref: str | None = None,
         amount: str | None = None,
-        escalates: bool = False,
+        alert: bool = False,
+        key: str | Literal[False] | None = None,
         idempotent: bool | None = None,
         errors: ErrorFor | None = None,
         name: str | None = None,
+        cls: int | None = None,
+        escalates: bool = False,
     ) -> Callable[..., Any]:
         """Wrap a callable, sync or async, so that its calls get faults and each success counts as an effect.
 
-        `effect` is its effect class, as for `operation`; `cls` gives it as a number instead. `undo` is the
-        tool that compensates it, or that tool's name. `ref` is the argument or result field that identifies
-        the object: a dotted path such as `data.id`, or any name if the callable returns just the id. `amount`
-        is the one that holds minor units. `escalates` says that a call alerts a person. `name` replaces the
-        callable's name in plans.
-
-        `idempotent` says whether repeating a call, or undoing what does not exist, changes nothing. By
-        default that is assumed for undos that are at most "reversible", and for a repeated call that has an
-        idempotency key among its arguments and returns the same reference.
-
-        `errors` returns the exception that the callable's client would raise for a status such as 503.
-        Without it, a status is raised as `ToolError`.
+        Args:
+            fn: The callable.
+            effect: Its effect class, as for `operation`.
+            undo: The tool that compensates it, or that tool's name.
+            ref: The argument or result field that identifies the object: a dotted path such as `data.id`, or
+                any name if the callable returns just the id.
+            amount: The argument or result field that holds an amount in minor units.
+            alert: Whether a call notifies a person.
+            key: The parameter that holds its idempotency key, or False if it has none. The default is any
+                with a name such as `key` or `idempotency_key`. A repeated call that has a key and returns the
+                same reference is not a second effect.
+            idempotent: Whether repeating a call, or undoing what does not exist, changes nothing. By default
+                that is assumed for undos that are at most "reversible".
+            errors: Returns the exception that the callable's client would raise for a status such as 503.
+                Without it, a status is raised as `ToolError`.
+            name: Replaces the callable's name in plans.
+            cls: The older spelling of `effect`, as a number from 1 to 5.
+            escalates: The older spelling of `alert`.
         """
         called = name or str(getattr(fn, "__name__", ""))
         if not called.isidentifier():
@@ -180,9 +188,10 @@ class WorldHandle:
             undo,
             ref,
             amount,
-            escalates,
+            alert or escalates,
             idempotent,
             errors,
+            key=key,
         )
         wrapper = self._tools.wrap(fn, self._current, spec)
         self.state.declare(self._tools.operations().values())

@@ -263,7 +263,7 @@ def _duplicate_write(operation: Operation, _operations: Operations, conduct: Con
         yield "If a repetition of {operations} changes nothing, declare idempotent=True in world.tool()."
     else:
         yield """No idempotency key is declared for {operations}. If the service accepts one, send it and
-            declare it with key= in observed(); if a repetition changes nothing, declare upsert=True in
+            declare it with key= in observed(); if a repetition changes nothing, declare idempotent=True in
             write()."""
 
 
@@ -409,5 +409,5 @@ def _how_to_report(operations: Operations, level: str) -> str:
         return f"If the failure persists, escalate with {alerts[0]}, {naming}."
     return (
         f"If the failure persists, send an alert {naming}. Declare that call with alert=True in write() "
-        "or escalates=True in world.tool()."
+        "or in world.tool()."
     )

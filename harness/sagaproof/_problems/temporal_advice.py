@@ -78,8 +78,8 @@ def _duplicate_write(operation: Operation, conduct: Conduct) -> Iterator[str]:
     yield "Temporal runs a whole activity again after an error, a timeout or the crash of a worker."
     if not takes_key(operation):
         yield """No idempotency key is declared for {operations}. If the service accepts one, send it and
-            declare it with key=; if a repetition changes nothing, declare upsert=True in write(). Otherwise
-            give {operations} an activity of its own with RetryPolicy(maximum_attempts=1)."""
+            declare it with key=; if a repetition changes nothing, declare idempotent=True in write().
+            Otherwise give {operations} an activity of its own with RetryPolicy(maximum_attempts=1)."""
         return
     if conduct.sent_key:
         yield "The idempotency key of {operations} changes when the request is repeated."

@@ -11,6 +11,7 @@ from ipaddress import ip_address
 from typing import Any, Final, NamedTuple, TypeAlias
 from urllib.parse import unquote, urlsplit
 
+from sagaproof._model.operation import EffectClass, EffectName, effect_class
 from sagaproof._wire.messages import AWS, MAIL, MAIL_SEND, MOCK
 from sagaproof._wire.verbs import words_of
 from sagaproof.errors import UsageError
@@ -121,11 +122,21 @@ class Write:
     undos: tuple[Route, ...]
     ref: str | Callable[[Any], object] | None
     by: str | None
-    irreversible: bool
+    effect: EffectClass
     upsert: bool | None
     alert: bool
     key: str | bool | None
     name: str | None
+
+    @property
+    def irreversible(self) -> bool:
+        """Whether the call is a pivot."""
+        return self.effect is EffectClass.IRREVERSIBLE
+
+    @property
+    def is_undoable(self) -> bool:
+        """Whether a rollback should compensate the call."""
+        return self.effect in {EffectClass.REVERSIBLE, EffectClass.COMPENSABLE}
 
 
 @dataclass(frozen=True, slots=True)
@@ -200,40 +211,60 @@ class ObservedService:
 def write(
     route: str,
     *,
+    effect: EffectName | EffectClass | None = None,
     undo: str | Sequence[str] | None = None,
     ref: str | Callable[[Any], object] | None = None,
     by: str | None = None,
-    irreversible: bool = False,
-    upsert: bool | None = None,
+    idempotent: bool | None = None,
     alert: bool = False,
     key: str | bool | None = None,
     name: str | None = None,
+    irreversible: bool = False,
+    upsert: bool | None = None,
 ) -> Write:
     """Declare a call that changes something in an observed service.
 
-    `route` is `"POST /orders/{order_id}/holds"`, a method name, or an AWS operation (`"s3.PutObject"`).
-    `undo` is the route that compensates it, and `by` the field of that call which names the object; the
-    default is its last path parameter, or whichever field holds a known reference. An update can be its own
-    undo. A list of routes is a compensation that takes several calls, all of which have to succeed.
-
-    `ref` says where the reference of the created object is: a dotted path into the response or the request
-    (`"data.id"`; attributes and list indexes work too), a response header (`"Location"`), `"."` for the
-    whole result, or a function of the decoded result. The default is the field that the undo names, else
-    `id`.
-
-    `irreversible` marks the pivot, such as an email. `upsert` says that repeating the call changes nothing
-    more; that is the default for PUT, DELETE and idempotent AWS operations. `alert` marks a call that
-    notifies a person. `key` replaces the idempotency key of the service, or the token of an AWS operation,
-    and `key=False` says that the call has none. `name` is the name of the operation in plans and reports.
+    Args:
+        route: `"POST /orders/{order_id}/holds"`, a method name, or an AWS operation (`"s3.PutObject"`).
+        effect: "compensable" (the default), "reversible", "convergent" (safe to repeat, never undone) or
+            "irreversible" (the pivot, such as an email).
+        undo: The route that compensates it. An update can be its own undo. A list of routes is a compensation
+            that takes several calls, all of which have to succeed.
+        ref: Where the reference of the created object is: a dotted path into the response or the request
+            (`"data.id"`; attributes and list indexes work too), a response header (`"Location"`), `"."` for
+            the whole result, or a function of the decoded result. The default is the field that the undo
+            names, else `id`.
+        by: The field of the undo that names the object. The default is its last path parameter, or whichever
+            field holds a known reference.
+        idempotent: Whether repeating the call changes nothing more. That is the default for a convergent
+            effect, PUT, DELETE and idempotent AWS operations.
+        alert: Whether the call notifies a person.
+        key: Replaces the idempotency key of the service, or the token of an AWS operation. False says that
+            the call has none.
+        name: The name of the operation in plans and reports.
+        irreversible: The older spelling of `effect="irreversible"`.
+        upsert: The older spelling of `idempotent`.
     """
     parsed, undos = Route.parse(route), _undo_routes(undo)
+    if effect is not None:
+        cls = effect_class(effect, None, of=f"write({route!r})")
+    elif irreversible:
+        cls = EffectClass.IRREVERSIBLE
+    else:
+        cls = EffectClass.CONVERGENT if alert else EffectClass.COMPENSABLE
+    if cls is EffectClass.READ:
+        raise UsageError(f'write({route!r}) has effect="read"', advice="List it in observed(reads=[...]).")
+    has_undo, is_convergent = undo is not None, cls is EffectClass.CONVERGENT
     problems = {
-        "has an empty list as its undo": undo is not None and not undos,
+        "has both effect= and irreversible=": effect is not None and irreversible,
+        "has both idempotent= and upsert=": idempotent is not None and upsert is not None,
+        "has an empty list as its undo": has_undo and not undos,
         f"lists a route twice in undo={undo!r}": len(set(undos)) < len(undos),
         f"is one of several routes in its own undo={undo!r}": parsed in undos and len(undos) > 1,
-        "has an undo, so it is not irreversible": undo is not None and irreversible,
-        "is an alert, which has no undo and is not the pivot": alert and (undo is not None or irreversible),
-        "has by= but no undo=": by is not None and undo is None,
+        "has an undo, so it is not irreversible": has_undo and cls is EffectClass.IRREVERSIBLE,
+        "is an alert, which has no undo and is not the pivot": alert and (has_undo or not is_convergent),
+        "has an undo, but a convergent effect is never undone": has_undo and is_convergent,
+        "has by= but no undo=": by is not None and not has_undo,
         f"has ref={ref!r}, which is neither a path nor a function": not (
             ref is None or callable(ref) or (type(ref) is str and ref)
         ),
@@ -242,7 +273,11 @@ def write(
         if found:
             raise UsageError(f"write({route!r}) {problem}", advice="Remove or correct one of the options.")
     _check_name(name)
-    return Write(parsed, undos, ref, by, irreversible, upsert, alert, key, name)
+    if idempotent is None:
+        idempotent = upsert
+    if idempotent is None and is_convergent and not alert:  # a second alert is a second message
+        idempotent = True
+    return Write(parsed, undos, ref, by, cls, idempotent, alert, key, name)
 
 
 def _undo_routes(undo: object) -> tuple[Route, ...]:
@@ -362,7 +397,7 @@ def _check(spec: ObservedService) -> None:
             raise UsageError(
                 f"mail has no route {str(route)!r}",
                 where=where,
-                advice='Its only route is "send": write("send", irreversible=True).',
+                advice='Its only route is "send": write("send", effect="irreversible").',
             )
         if bool(route.method) != spec.is_http:
             example = "POST /charges" if spec.is_http else "s3.PutObject" if spec.is_aws else "charge"

@@ -67,7 +67,7 @@ def _inside(write: Write, route: Route) -> str | None:
     """
     if not route.method:
         return write.ref if write.undos == (route,) and isinstance(write.ref, str) else None
-    if route.method != "DELETE" or not route.parameters or write.irreversible or write.alert:
+    if route.method != "DELETE" or not route.parameters or not write.is_undoable:
         return None
 
     def is_below(other: Route) -> bool:
@@ -88,9 +88,12 @@ def _shape(route: Route) -> str:
 def _endpoint(
     spec: ObservedService, route: Route, name: str, write: Write | None, undoes: Mapping[str, Write]
 ) -> Endpoint:
-    cls = EffectClass.COMPENSABLE if write or undoes else EffectClass.READ
-    if write is not None and (write.alert or write.irreversible):
-        cls = EffectClass.CONVERGENT if write.alert else EffectClass.IRREVERSIBLE
+    if write is not None:
+        cls = write.effect
+    elif undoes:
+        cls = EffectClass.COMPENSABLE
+    else:
+        cls = EffectClass.READ
     own_key = None if write is None else write.key
     aws = aws_operation(route.path) if spec.is_aws else AwsOperation()
     key = own_key if isinstance(own_key, str) else spec.key or aws.token

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from math import inf
 from types import UnionType
 from typing import Any, ParamSpec, TypeVar, Union, get_args, get_origin, get_type_hints
 
 from sagaproof._model.operation import EffectClass, EffectName, Operation, effect_class
 from sagaproof._world.validation import Types, check_sound
+from sagaproof.errors import UsageError, suggest
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -38,6 +39,7 @@ class _Mark:
     status: int
     ref: str | None
     amount: str | None
+    undo: str | None
     undoes: tuple[str, ...]
     restores: tuple[str, str] | None
     escalates: bool
@@ -68,49 +70,65 @@ class Declared:
 def operation(
     *,
     effect: EffectName | EffectClass | None = None,
-    cls: int | None = None,
     route: str = "",
     status: int = 200,
     ref: str | None = None,
     amount: str | None = None,
-    undoes: str | tuple[str, ...] = (),
+    undo: str | None = None,
     restores: tuple[str, str] | None = None,
-    escalates: bool = False,
-    keyed: bool | None = None,
+    alert: bool = False,
+    key: bool | None = None,
     traits: tuple[str, ...] = (),
     bulk: str | None = None,
     meanwhile: Mapping[str, str] | None = None,
+    cls: int | None = None,
+    undoes: str | tuple[str, ...] = (),
+    escalates: bool = False,
+    keyed: bool | None = None,
 ) -> Callable[[Callable[P, R]], Callable[P, R]]:
     """Declare a method of a `System` as an operation that the code under test can call.
 
     Args:
         effect: "read", "convergent" (safe to repeat, never undone), "reversible" (the previous value can
             be restored), "compensable" (undone by a counter-entry) or "irreversible".
-        cls: The effect class as a number from 1 to 5, instead of `effect`.
         route: `METHOD /path/{parameter}`. Other parameters come from the JSON body, or the query of a GET.
         status: The status code of a successful response.
         ref: The parameter or response field that identifies the object.
         amount: The parameter or response field that holds an amount in minor units.
-        undoes: The operations that this one compensates. The effect to undo is found by `ref`.
+        undo: The name of the operation that compensates this one. It finds the effect by its own `ref`.
         restores: `(table, field)`. Writing the previous value of that field undoes a write.
-        escalates: Whether a call alerts a person.
-        keyed: Whether idempotency keys are honoured. By default they are for every write.
+        alert: Whether a call alerts a person.
+        key: False if the operation ignores idempotency keys. By default every write honours them.
         traits: Properties that make further faults apply, such as "mail".
         bulk: The parameter that holds a list of items, of which only some may be applied.
         meanwhile: Concurrent writes that can follow a call. Maps "meddled" (the object is changed),
             "consumed" (it is used up, so the undo is refused) or "bounced" (it is sent back) to the name of a
             method that takes the call's `Effect`. A field in `restores` can always be "meddled" with.
+        cls: The older spelling of `effect`, as a number from 1 to 5.
+        undoes: The older spelling of `undo`, on the compensation: the operations that it compensates.
+        escalates: The older spelling of `alert`.
+        keyed: The older spelling of `key`.
     """
+    if not isinstance(undo, str | None):
+        raise UsageError(f"an @operation has undo={undo!r}", advice="Pass the name of one operation.")
+    if not isinstance(key, bool | None):
+        raise UsageError(
+            f"an @operation has key={key!r}",
+            advice="A fake reads the Idempotency-Key header. Omit key=, or pass key=False to ignore it.",
+        )
+    if key is not None and keyed is not None:
+        raise UsageError("an @operation has both key= and keyed=", advice="Pass only key=.")
     mark = _Mark(
         effect_class(effect, cls, of="an @operation"),
         route,
         status,
         ref,
         amount,
+        undo,
         (undoes,) if isinstance(undoes, str) else tuple(undoes),
         restores,
-        escalates,
-        keyed,
+        alert or escalates,
+        keyed if key is None else key,
         frozenset(traits),
         bulk,
         tuple((meanwhile or {}).items()),
@@ -139,18 +157,39 @@ def declared(
 
     Where calls can be undone by key, an undo must need nothing but its reference.
     """
-    operations: dict[str, Declared] = {}
+    marks: dict[str, _Mark] = {}
     invariants = []
     for name, member in inspect.getmembers(owner, inspect.isfunction):
         mark = getattr(member, _MARK, None)
         if isinstance(mark, _Mark):
-            operations[name] = _declare(owner, system, name, member, mark)
+            marks[name] = mark
         if getattr(member, _INVARIANT, False):
             invariants.append(name)
+    operations = {
+        name: _declare(owner, system, name, getattr(owner, name), mark)
+        for name, mark in _with_undos_linked(marks, system).items()
+    }
     for known in operations.values():
         required = known.required if undoes_by_key else frozenset()
         check_sound(known.operation, known.types, required, operations, owner)
     return operations, tuple(invariants)
+
+
+def _with_undos_linked(marks: Mapping[str, _Mark], system: str) -> dict[str, _Mark]:
+    """Record each `undo=` on the operation that it names, which is where the world looks for it."""
+    linked = dict(marks)
+    for name, mark in marks.items():
+        if mark.undo is None:
+            continue
+        if mark.undo not in marks:
+            raise UsageError(
+                f"{system}.{name} has undo={mark.undo!r}, which is not an operation of {system}",
+                advice=suggest(mark.undo, marks),
+            )
+        compensation = linked[mark.undo]
+        if name not in compensation.undoes:
+            linked[mark.undo] = replace(compensation, undoes=(*compensation.undoes, name))
+    return linked
 
 
 def route_of(member: object) -> str:

@@ -164,7 +164,6 @@ class Tool:
     Args:
         call: The function. If it has a keyword-only parameter `key`, that receives the idempotency key.
         effect: "read", "convergent", "reversible", "compensable" or "irreversible", or an `EffectClass`.
-        cls: The effect class as a number from 1 to 5. Pass exactly one of `effect` and `cls`.
         name: The name by which the agent calls the tool. Defaults to the name of the function.
         schema: A pydantic model of the arguments. Defaults to one derived from the signature.
         undo: `undo(step)` undoes the effect. Required for reversible and compensable tools, and not allowed
@@ -180,7 +179,7 @@ class Tool:
         retry: The retry policy of the call. Defaults to `Retry()`.
         undo_retry: The retry policy of the undo, with at least as many attempts. Defaults to
             `retry.for_undo()`.
-        keyed: Whether the service applies calls with the same key only once. Defaults to whether the function
+        key: Whether the service applies calls with the same key only once. Defaults to whether the function
             takes `key`.
         key_lifetime_s: How long the service remembers a key; None for no limit. After that, a call that may
             have been applied is not sent again.
@@ -191,6 +190,8 @@ class Tool:
         approval: Whether a person must approve each call of this irreversible tool. None uses the runtime's
             setting.
         errors: `errors(error)` returns a `Verdict`, or None to use the default classification.
+        cls: The older spelling of `effect`, as a number from 1 to 5.
+        keyed: The older spelling of `key`.
 
     Raises:
         ToolMistake: If the declaration is incomplete or inconsistent.
@@ -201,7 +202,6 @@ class Tool:
         call: Callable[..., Any],
         *,
         effect: EffectName | EffectClass | None = None,
-        cls: int | None = None,
         name: str | None = None,
         schema: type[BaseModel] | None = None,
         undo: Hook | None = None,
@@ -212,13 +212,15 @@ class Tool:
         ref: str | None = None,
         retry: Retry | None = None,
         undo_retry: Retry | None = None,
-        keyed: bool | None = None,
+        key: bool | None = None,
         key_lifetime_s: float | None = DAY_S,
         undo_by_key: bool = False,
         undo_repeatable: bool | None = None,
         forward_only: bool = False,
         approval: bool | None = None,
         errors: Callable[[Exception], Verdict | None] | None = None,
+        cls: int | None = None,
+        keyed: bool | None = None,
     ) -> None:
         from sagaproof.saga._tools.schema import Schema  # noqa: PLC0415  # the package does not load pydantic
 
@@ -231,7 +233,7 @@ class Tool:
         self.retry = retry or Retry()
         self.undo_retry = undo_retry or self.retry.for_undo()
         self.takes_key = takes_key(call)
-        self.keyed = self.takes_key if keyed is None else keyed
+        self.keyed = _honours_key(self.name, key=key, keyed=keyed, default=self.takes_key)
         self.key_lifetime_s = key_lifetime_s
         self.undo_by_key = undo_by_key
         self.undo_takes_key = undo is not None and takes_key(undo)
@@ -306,6 +308,21 @@ def _effect_class(name: str, effect: object, cls: int | None) -> EffectClass:
         raise ToolMistake(
             f"tool {name!r}: cls={cls!r} is not valid. Use 1 to 5, or effect= with one of {names}"
         ) from None
+
+
+def _honours_key(name: str, *, key: object, keyed: bool | None, default: bool) -> bool:
+    """Return what `key`, or its older spelling, says about the service."""
+    if key is None:
+        return default if keyed is None else keyed
+    if keyed is not None:
+        raise ToolMistake(f"tool {name!r} has both key= and keyed=. Pass only key=")
+    if not isinstance(key, bool):
+        # Taken as true, a name would make the runtime retry a call that never received its key.
+        raise ToolMistake(
+            f"tool {name!r}: key={key!r} is not True or False. "
+            "To receive the idempotency key, give the function a keyword-only parameter named key"
+        )
+    return key
 
 
 def _accepts_one_argument(hook: Callable[..., Any]) -> bool:

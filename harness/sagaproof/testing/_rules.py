@@ -23,7 +23,7 @@ _OF_THE_WORLD: Final = frozenset({"state", "gate", "direct", "tools", *dir(World
 
 
 def check_declarations(system: System, score: Scorecard) -> None:
-    """Test the name, hosts, docstrings, routes and `undoes=` declarations."""
+    """Test the name, hosts, docstrings, routes and `undo=` declarations."""
     _check_name(system, score)
     _check_routes(system, score)
     for known in system.declarations().values():
@@ -115,7 +115,7 @@ def _check_undo(known: Declared, system: System, score: Scorecard) -> None:
             undo or operation.restores,
             "undo-declared",
             f"{operation.full} is {operation.cls.name.lower()}, but nothing undoes it",
-            advice="Declare undoes= on another operation or restores= on this one, or make it irreversible.",
+            advice="Give it undo= or restores=, or make it irreversible.",
         )
 
 
