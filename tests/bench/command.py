@@ -46,7 +46,7 @@ def main():
     parser = argparse.ArgumentParser(prog="./dev bench", description="The benchmarks of sagaproof.")
     parser.add_argument("--json", action="store_true", help="print one JSON object, nothing else")
     parser.add_argument("--quick", action="store_true", help="one short round: shows that all of it runs")
-    parser.add_argument("--keep", action="store_true", help="store the figures and update the manual")
+    parser.add_argument("--keep", action="store_true", help="store the figures and update the results page")
     options = parser.parse_args()
     effort = (
         {"rounds": 1, "runs": 20, "steps": 2} if options.quick else {"rounds": 9, "runs": 150, "steps": 4}

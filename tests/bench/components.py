@@ -75,7 +75,7 @@ def table(seconds):
 def main():
     parser = argparse.ArgumentParser(description="The share of each component in the time of a run.")
     parser.add_argument("seconds", nargs="?", type=float, default=15, help="CPU seconds for each column")
-    parser.add_argument("--keep", action="store_true", help="update the manual")
+    parser.add_argument("--keep", action="store_true", help="update the results page")
     options = parser.parse_args()
     text = table(options.seconds)
     if options.keep:

@@ -137,19 +137,19 @@ def filled(page, found):
     small, large = (found["capture"][str(size)] for size in SIZES)
     sizes = f"{SIZES[1]:,} rows against {SIZES[0]:,}"
     compared = [
-        (f"Two commits with capture, {sizes}", large["saga"], small["saga"], "about 1"),
-        (f"The whole run with its reset, {sizes}", large["run"], small["run"], "-"),
+        (f"Two commits with capture, {sizes}", large["saga"], small["saga"]),
+        (f"The whole run with its reset, {sizes}", large["run"], small["run"]),
         *(
-            (f"Interleaved run against a serial one, {kind}", one["interleaved"], one["serial"], "3")
+            (f"Interleaved run against a serial one, {kind}", one["interleaved"], one["serial"])
             for kind, one in found["interleaving"].items()
         ),
     ]
     rows = [
-        [what, f"{cost * 1000:.2f}", f"{base * 1000:.2f}", f"**{cost / base:.2f}**", target]
-        for what, cost, base, target in compared
+        [what, f"{cost * 1000:.2f}", f"{base * 1000:.2f}", f"**{cost / base:.2f}**"]
+        for what, cost, base in compared
     ]
     return with_part(
-        page, "databases", table_of(["comparison", "ms", "against, ms", "ratio", "target"], rows)
+        page, "databases", table_of(["comparison", "ms", "against, ms", "ratio"], rows)
     )
 
 

@@ -264,13 +264,12 @@ def vendors_table(found):
             f"{vendor}, canned by {label}",
             *(f"{one[name] * 1000:.2f}" for name in ("judged", canned)),
             f"**{one['judged'] / one[canned]:.2f}**",
-            "1.5",
         ]
         for vendor, one in found.items()
         for canned, label in LABELS.items()
         if canned in one
     ]
-    return table_of(["SDK", "judged run, ms", "canned, ms", "ratio", "target"], rows)
+    return table_of(["SDK", "judged run, ms", "canned, ms", "ratio"], rows)
 
 
 def _against(seconds, baseline):

@@ -1,12 +1,12 @@
-"""Render the growth table and plot of docs/internals/benchmarks.md."""
+"""Render the growth table and plot of results/README.md."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from pathlib import Path
 from typing import Any, Final
 
+from tests.bench.markdown import PAGE
 from tests.bench.loglog import Line, chart
 
 __all__ = ["PAGE", "PLOT", "filled", "plot"]
@@ -14,7 +14,6 @@ __all__ = ["PAGE", "PLOT", "filled", "plot"]
 Found = Mapping[str, Sequence[Mapping[str, Any]]]
 """By series, each point: its shape, and what was counted and timed."""
 
-PAGE: Final = Path(__file__).parents[2] / "docs" / "internals" / "benchmarks.md"
 PLOT: Final = PAGE.with_name("growth.svg")
 
 _PART: Final = re.compile(r"(<!-- growth: (?P<name>.*?) -->\n).*?(<!-- end -->)", re.DOTALL)

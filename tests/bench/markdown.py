@@ -1,11 +1,11 @@
-"""Write generated tables into docs/internals/benchmarks.md."""
+"""Write generated tables into results/README.md."""
 
 from __future__ import annotations
 
 import re
 from pathlib import Path
 
-PAGE = Path(__file__).parents[2] / "docs" / "internals" / "benchmarks.md"
+PAGE = Path(__file__).with_name("results") / "README.md"
 
 
 def table_of(head, rows):

@@ -1,7 +1,6 @@
 """Count the problems of each planted bug at each level: `python -m tests.bench.problems [BUG ...]`.
 
-It updates the results, the benchmark page and the README. Without names it explores all bugs, which takes
-half an hour.
+Without names it explores all bugs, which takes half an hour.
 """
 
 from __future__ import annotations
@@ -13,7 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from tests.bench.markdown import PAGE, with_part
-from tests.bench.provenance import REPO, stamp
+from tests.bench.provenance import stamp
 
 from sagaproof._api.options import Options, merge_settings
 from sagaproof._api.subjects import subject_of_scenario
@@ -25,7 +24,6 @@ from sagaproof._selfcheck.comparison import shows_in_a_run
 from sagaproof._selfcheck.trials import settings_of
 from sagaproof_scenarios.planted import PLANTED
 
-README = REPO / "README.md"
 RESULTS = Path(__file__).with_name("results") / "problems.json"
 BUGS = {
     one.id: one
@@ -66,16 +64,6 @@ def table(found):
     return "\n".join(lines)
 
 
-def sentence(found):
-    """Return the summary for the README."""
-    basic, standard, strict = (sum(bool(levels[level]) for levels in found.values()) for level in LEVELS)
-    single = sum(len(levels["strict"]) == 1 for levels in found.values())
-    return (
-        f"Level `basic` finds {basic} of {len(found)} planted bugs, `standard` {standard} and `strict` "
-        f"{strict}; at `strict`, {single} are exactly one problem."
-    )
-
-
 def main(names):
     chosen = sorted(names or BUGS)
     with ProcessPoolExecutor() as pool:
@@ -84,9 +72,8 @@ def main(names):
     rows = ",\n".join(f" {json.dumps(name)}: {json.dumps(levels)}" for name, levels in found.items())
     sys.stdout.write(f"{table(found)}\n")
     RESULTS.write_text(f"{{\n{rows}\n}}\n", encoding="utf-8")
-    for path, text in ((PAGE, table(found)), (README, sentence(found))):
-        path.write_text(with_part(path.read_text(encoding="utf-8"), "problems", text), encoding="utf-8")
-        stamp(path, "problems", partly=bool(names))
+    PAGE.write_text(with_part(PAGE.read_text(encoding="utf-8"), "problems", table(found)), encoding="utf-8")
+    stamp(PAGE, "problems", partly=bool(names))
 
 
 if __name__ == "__main__":

@@ -36,7 +36,7 @@ def test_the_comparison_of_strategies_replaces_its_own_part():
     assert "old" not in filled
 
 
-def test_the_table_and_the_readme_count_bugs_and_their_problems():
+def test_the_table_counts_bugs_and_their_problems():
     found = {
         "single": {"basic": ["a"], "standard": ["a"], "strict": ["a"]},
         "split": {"basic": [], "standard": ["a"], "strict": ["a", "b"]},
@@ -48,7 +48,3 @@ def test_the_table_and_the_readme_count_bugs_and_their_problems():
         "| standard | 2 of 3 | 2 |  |",
         "| strict | 2 of 3 | 1 | split (2) |",
     ]
-    assert problems.sentence(found) == (
-        "Level `basic` finds 1 of 3 planted bugs, `standard` 2 and `strict` 2; "
-        "at `strict`, 1 are exactly one problem."
-    )

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import re
 import sys
-import textwrap
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final
@@ -28,7 +27,6 @@ from sagaproof._selfcheck.text_output import (
 
 REPO: Final = Path(__file__).parents[2]
 PAGE: Final = REPO / "tests" / "bench" / "results" / "strategies.md"
-README: Final = REPO / "README.md"
 
 PART: Final = re.compile(
     r"(?P<begin>^ *<!-- compared -->\n)(?P<text>.*?)(?P<end>^ *<!-- end -->)", re.DOTALL | re.MULTILINE
@@ -40,12 +38,6 @@ def with_table(text: str, result: Comparison) -> str:
     table = _table(comparison_header(result), [*comparison_rows(result), _bold(comparison_totals(result))])
     *_, controls = comparison_summary(result)
     return _filled(text, f"\n**{sentence(result)}**\n\n{table}\n\n{controls[0].upper()}{controls[1:]}.\n\n")
-
-
-def with_sentence(text: str, result: Comparison) -> str:
-    """The text of the README with the figures alone."""
-    lines = textwrap.wrap(sentence(result), 108)
-    return _filled(text, "\n".join(lines) + "\n")
 
 
 def sentence(result: Comparison) -> str:
@@ -74,7 +66,6 @@ def _table(first: Sequence[str], lines: Iterable[Sequence[str]]) -> str:
 if __name__ == "__main__":
     output = Output(as_json=True)
     measured = compare_methods(run_selfcheck((), output, with_ablation=False), EXAMPLES, SEEDS, output)
-    for path, fill in ((PAGE, with_table), (README, with_sentence)):
-        path.write_text(fill(path.read_text(encoding="utf-8"), measured), encoding="utf-8")
-        stamp(path, "compared")
-        sys.stdout.write(f"{path} is up to date again\n")
+    PAGE.write_text(with_table(PAGE.read_text(encoding="utf-8"), measured), encoding="utf-8")
+    stamp(PAGE, "compared")
+    sys.stdout.write(f"{PAGE} is up to date again\n")

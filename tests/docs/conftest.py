@@ -1,8 +1,8 @@
 """Run the examples of a Markdown page.
 
 A block whose first line is `# NAME` is written to that file, or applied to it if it is a `diff` block. The
-pytest commands in a `console` block are run, and must print what follows them. In that output, `...` matches
-any text, or any lines if it stands alone, and `<n>` matches a count.
+`pytest` and `sagaproof init` commands in a `console` block are run, and must print what follows them. In that
+output, `...` matches any text, or any lines if it stands alone, and `<n>` matches a count.
 """
 
 from __future__ import annotations
@@ -97,6 +97,15 @@ class Walk:
             if name == "pytest":
                 self.transcript.append(f"$ {command}")
                 self.check(shown, self.pytest(*args), command)
+            elif command.startswith("sagaproof init"):
+                self.transcript.append(f"$ {command}")
+                self.check(shown, self._sagaproof(*args), command)
+
+    def _sagaproof(self, *args: str) -> str:
+        with pytest.MonkeyPatch.context() as patch:
+            # The command starts pytest itself, and the walk turns off the loading of installed plugins.
+            patch.setenv("PYTEST_PLUGINS", "_sagaproof_pytest,respx.plugin")
+            return str(self.pytester.run(sys.executable, "-m", "sagaproof", *args).stdout)
 
     def pytest(self, *args: str) -> str:
         """Run pytest in this process, with only the sagaproof and respx plugins."""

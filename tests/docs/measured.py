@@ -1,4 +1,4 @@
-"""Update the self-check results in the manual: `./dev exec python tests/docs/measured.py`.
+"""Update the self-check results: `./dev exec python tests/docs/measured.py`.
 
 This takes minutes, so it is not part of `generate.py`.
 """
@@ -9,10 +9,10 @@ import re
 import sys
 from collections.abc import Iterable, Sequence
 from pathlib import Path
-from typing import Final
 
 sys.path.insert(0, str(Path(__file__).parents[2]))
 
+from tests.bench.markdown import PAGE
 from tests.bench.provenance import stamp
 
 from sagaproof._cli.common import Output
@@ -20,7 +20,6 @@ from sagaproof._cli.selfcheck import run_selfcheck
 from sagaproof._selfcheck.text_output import summary
 from sagaproof._selfcheck.trials import SelfCheck, TrialStatus
 
-PAGE: Final = Path(__file__).parents[2] / "docs" / "internals" / "benchmarks.md"
 
 _PART = re.compile(r"(<!-- selfcheck -->\n).*?(<!-- end -->)", re.DOTALL)
 

@@ -1,6 +1,6 @@
-"""Take the README's picture of the HTML report: `./dev exec python tests/docs/screenshot.py`.
+"""Take the manual's picture of the HTML report: `./dev exec python tests/docs/screenshot.py`.
 
-The report is that of the tutorial's explored test. Chromium is needed; `./dev tools` installs it.
+The report is that of the tutorial's audit. Chromium is needed; `./dev tools` installs it.
 """
 
 import re
@@ -19,10 +19,10 @@ PICTURE = REPO / "docs" / "report.png"
 def write_report(folder: Path) -> Path:
     """Explore the tutorial's first checkout in `folder` and return the path of the HTML report."""
     text = (REPO / "docs/tutorial.md").read_text(encoding="utf-8")
-    for name, version in (("checkout.py", 0), ("test_checkout.py", -1)):
-        source = re.findall(rf"^```python\n(# {name}\n.*?)^```$", text, re.DOTALL | re.MULTILINE)[version]
+    for name in ("checkout.py", "test_checkout.py"):
+        source = re.search(rf"^```python\n(# {name}\n.*?)^```$", text, re.DOTALL | re.MULTILINE)[1]
         (folder / name).write_text(source, encoding="utf-8")
-    command = [sys.executable, "-m", "pytest", "--saga-report=report", "--saga-stable"]
+    command = [sys.executable, "-m", "pytest", "--saga-audit", "--saga-report=report", "--saga-stable"]
     subprocess.run(command, cwd=folder, stdout=subprocess.DEVNULL, check=False)  # it has findings
     return folder / "report" / "report.html"
 

@@ -4,7 +4,6 @@ import io
 import json
 import re
 import runpy
-import sys
 from contextlib import redirect_stdout
 from pathlib import Path
 
@@ -58,24 +57,14 @@ def test_transcripts_and_their_run_counts(page, walk, name):
     require_kept(f"docs/{name}", "\n".join(walk.transcript))
 
 
-def test_readme(page, walk):
-    walk.write(page("docs/tutorial.md").of("python")[0])
-    walk.take(page("README.md"))
-    assert walk.transcript[0] == "$ pytest --saga-audit"
-
-
 @integration
-def test_tutorial_keeps_the_problem_as_a_test(page, walk):
-    tutorial = page("docs/tutorial.md")
-    for block in tutorial.of("python")[:2]:
-        walk.write(block)
-    command, _, shown = tutorial.of("text")[0].text.partition("\n")
-    with pytest.MonkeyPatch.context() as patch:
-        # The command starts pytest itself, and the walk turns off the loading of installed plugins.
-        patch.setenv("PYTEST_PLUGINS", "_sagaproof_pytest,respx.plugin")
-        result = walk.pytester.run(sys.executable, "-m", *command.split()[1:])
-    walk.check(shown, str(result.stdout), command)
-    assert "[unknown-outcome]" in walk.pytest("test_checkout_saga_checkout.py")
+def test_readme_alone_leads_from_an_audit_to_a_passing_suite(page, walk):
+    readme = page("README.md")
+    walk.take(readme)
+    assert " 2 passed" in walk.pytest()
+
+    walk.write(last_version(readme, "checkout.py"))
+    assert "[unknown-outcome]" in walk.pytest()
 
 
 def test_every_python_block_of_a_guide_is_a_file(page):

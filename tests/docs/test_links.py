@@ -1,4 +1,4 @@
-"""Relative links and anchors in Markdown files resolve, and the README leads to every page."""
+"""Relative links and anchors in Markdown files resolve, and the manual's index leads to every page."""
 
 import re
 from pathlib import Path
@@ -50,10 +50,19 @@ def test_broken_links_are_detected(tmp_path):
     assert broken_links(page) == ["#three", "gone.md#"]
 
 
-@pytest.mark.parametrize("folder", ["", "guides", "runtime", "reference", "internals"])
-def test_readme_lists_every_page(folder):
-    linked = {REPO / path for path, _ in LINK.findall(prose(README))}
-    assert set((REPO / "docs" / folder).glob("*.md")) <= linked
+def linked_from(page):
+    return {page.parent / path for path, _ in LINK.findall(prose(page)) if path}
+
+
+@pytest.mark.parametrize("folder", ["", "api", "guides", "runtime", "reference", "internals"])
+def test_index_lists_every_page(folder):
+    index = REPO / "docs" / "README.md"
+    assert set((REPO / "docs" / folder).glob("*.md")) - {index} <= linked_from(index)
+
+
+def test_readme_links_to_at_most_twelve_pages():
+    assert REPO / "docs" / "README.md" in linked_from(README)
+    assert len(linked_from(README)) <= 12
 
 
 def test_readme_is_short():

@@ -1,17 +1,16 @@
-"""Render the comparison with other tools in docs/internals/benchmarks.md."""
+"""Render the comparison with other tools in results/README.md."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from pathlib import Path
 from typing import Any, Final
 
+from tests.bench.markdown import PAGE
 from tests.bench.peers.toy import BUGS, Saga
 
 __all__ = ["PAGE", "filled"]
 
-PAGE: Final = Path(__file__).parents[3] / "docs" / "internals" / "benchmarks.md"
 
 _PART: Final = re.compile(r"(<!-- peers: (?P<name>\w+) -->\n).*?(<!-- end -->)", re.DOTALL)
 

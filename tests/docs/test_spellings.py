@@ -1,0 +1,48 @@
+"""Pages use one spelling for each fact, and nothing tells a user to install sagaproof from an index."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+REPO = Path(__file__).parents[2]
+ROOTS = ("docs", "harness", "fake_systems", "scenarios")
+PAGES = [*REPO.glob("*.md"), *(path for root in ROOTS for path in (REPO / root).rglob("*.md"))]
+SOURCES = [path for root in ROOTS for path in (REPO / root).rglob("*.py")]
+VERSIONS = REPO / "docs" / "reference" / "versions.md"
+
+OLDER = re.compile(r"\b(?:irreversible|cls|undoes|keyed|escalates|upsert)=|`(?:undoes|keyed|escalates|upsert)`")
+BY_NAME = re.compile(
+    r"""(?<![\w./])sagaproof\[|\b(?:pip[3x]?|uv|poetry|pdm|conda) (?:install|add)\s+(?:-\S+\s+)*["']?"""
+    r"sagaproof(?![\w/-]| ?@)"
+)
+
+
+def test_older_spellings_occur_only_in_their_table():
+    texts = {path: path.read_text("utf-8") for path in (*PAGES, *(REPO / "docs").rglob("*.py"))}
+    table = re.search(r"## Older spellings\n[^|]*((?:\|.*\n)+)", texts[VERSIONS])[1]
+    texts[VERSIONS] = texts[VERSIONS].replace(table, "")
+
+    assert len(set(OLDER.findall(table))) == 6
+    assert {str(path): OLDER.findall(text) for path, text in texts.items() if OLDER.search(text)} == {}
+
+
+def test_nothing_installs_sagaproof_by_name():
+    """The name is on no index, so it would install nothing, or someone else's package."""
+    assert [str(path) for path in (*PAGES, *SOURCES) if BY_NAME.search(path.read_text("utf-8"))] == []
+
+
+@pytest.mark.parametrize(
+    ("text", "is_by_name"),
+    [
+        ("pip install sagaproof", True),
+        ("pip install -U 'sagaproof>=0.2'", True),
+        ("uv add --dev sagaproof", True),
+        ("the extra `sagaproof[mcp]`", True),
+        ("pip install '.[mcp]'", False),
+        ("pip install --no-deps dist/sagaproof-*.whl", False),
+        ("report.sagaproof[name]", False),
+    ],
+)
+def test_an_install_by_name_is_recognized(text, is_by_name):
+    assert bool(BY_NAME.search(text)) == is_by_name
