@@ -48,11 +48,13 @@ plugins:
             allow_inspection: false
             docstring_section_style: list
             docstring_options: { warn_missing_types: false }
+            extensions: ["tests/docs/site_hooks.py:Doctests"]
             filters: ["!^_"]
             line_length: 88
             merge_init_into_class: true
             separate_signature: true
             show_if_no_docstring: true
+            show_overloads: false
             show_root_heading: true
             show_signature_annotations: true
             show_source: false

@@ -148,9 +148,7 @@ def filled(page, found):
         [what, f"{cost * 1000:.2f}", f"{base * 1000:.2f}", f"**{cost / base:.2f}**"]
         for what, cost, base in compared
     ]
-    return with_part(
-        page, "databases", table_of(["comparison", "ms", "against, ms", "ratio"], rows)
-    )
+    return with_part(page, "databases", table_of(["comparison", "ms", "against, ms", "ratio"], rows))
 
 
 if __name__ == "__main__":

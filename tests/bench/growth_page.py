@@ -6,8 +6,8 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
-from tests.bench.markdown import PAGE
 from tests.bench.loglog import Line, chart
+from tests.bench.markdown import PAGE
 
 __all__ = ["PAGE", "PLOT", "filled", "plot"]
 

@@ -88,8 +88,8 @@ def speed():
         row = max(audit.rows, key=lambda row, column=column: int(row[column].replace(",", "")))
         label = f"An audit of {row['tests']} generated tests with {row['call sites']} call sites"
         figures.append((label, f"{row['audit, s']} s (plain pytest: {row['plain, s']} s)", audit))
-    for start in ("Runs per second", "Speed-up", "Time that the plugin", "Overhead", "The same with the j"):
-        figures.append((*bench.row(start).values(), bench))
+    labels = ("Runs per second", "Speed-up", "Time that the plugin", "Overhead", "The same with the journal")
+    figures.extend((*bench.row(label).values(), bench) for label in labels)
     return table_of(["", "result", "commit"], [(what, value, of.commit) for what, value, of in figures])
 
 

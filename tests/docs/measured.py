@@ -20,7 +20,6 @@ from sagaproof._cli.selfcheck import run_selfcheck
 from sagaproof._selfcheck.text_output import summary
 from sagaproof._selfcheck.trials import SelfCheck, TrialStatus
 
-
 _PART = re.compile(r"(<!-- selfcheck -->\n).*?(<!-- end -->)", re.DOTALL)
 
 

@@ -9,6 +9,7 @@ import posixpath
 import re
 from pathlib import Path
 
+import griffe
 from mkdocs.structure.files import File
 
 REPO = Path(__file__).resolve().parents[2]
@@ -28,6 +29,14 @@ CODE_OR_LINK = re.compile(
 )
 
 log = logging.getLogger("mkdocs.hooks")
+
+
+class Doctests(griffe.Extension):
+    """Show doctests as code. Griffe recognizes them only under the heading `Examples`, in the plural."""
+
+    def on_instance(self, *, obj, **_):
+        if obj.docstring and ">>>" in obj.docstring.value:
+            obj.docstring.value = obj.docstring.value.replace("\nExample:\n", "\nExamples:\n")
 
 
 def on_files(files, config):

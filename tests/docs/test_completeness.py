@@ -2,6 +2,8 @@
 
 import inspect
 import re
+from importlib import import_module
+from pkgutil import iter_modules
 
 import pytest
 
@@ -65,7 +67,9 @@ def test_options_of_explore_and_their_defaults(page, generate):
 @pytest.mark.parametrize("function", [observed, write])
 def test_options_of_declarations(page, function):
     _, *options = inspect.signature(function).parameters
-    assert set(options) - {"irreversible", "upsert"} <= set(first_column(page("docs/reference/observed.md").text))
+    assert set(options) - {"irreversible", "upsert"} <= set(
+        first_column(page("docs/reference/observed.md").text)
+    )
 
 
 def test_stores(page):
@@ -117,3 +121,12 @@ def test_runtime_reference(page):
     words = set(re.findall(r"[\w-]+", " ".join(re.findall(r"`[^`]+`", prose))))
     assert [name for name in (*saga.__all__, *KINDS, *saga.Verdict.__members__) if name not in words] == []
     assert [word for word in (*saga.Outcome, *saga.Status) if f"| `{word}` |" not in prose] == []
+
+
+def test_api_pages_cover_the_public_modules(page):
+    text = "".join(page(f"docs/api/{name}.md").text for name in ("testing", "runtime"))
+    listed = re.findall(r"^::: (\S+)$", text, re.MULTILINE)
+    for package in map(import_module, ("sagaproof", "sagaproof.saga")):
+        for module in iter_modules(package.__path__, f"{package.__name__}."):
+            if "._" not in module.name and module.name not in listed:
+                assert set(import_module(module.name).__all__) <= set(package.__all__), module.name

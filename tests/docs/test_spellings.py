@@ -11,7 +11,9 @@ PAGES = [*REPO.glob("*.md"), *(path for root in ROOTS for path in (REPO / root).
 SOURCES = [path for root in ROOTS for path in (REPO / root).rglob("*.py")]
 VERSIONS = REPO / "docs" / "reference" / "versions.md"
 
-OLDER = re.compile(r"\b(?:irreversible|cls|undoes|keyed|escalates|upsert)=|`(?:undoes|keyed|escalates|upsert)`")
+OLDER = re.compile(
+    r"\b(?:irreversible|cls|undoes|keyed|escalates|upsert)=|`(?:undoes|keyed|escalates|upsert)`"
+)
 BY_NAME = re.compile(
     r"""(?<![\w./])sagaproof\[|\b(?:pip[3x]?|uv|poetry|pdm|conda) (?:install|add)\s+(?:-\S+\s+)*["']?"""
     r"sagaproof(?![\w/-]| ?@)"
