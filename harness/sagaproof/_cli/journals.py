@@ -33,7 +33,8 @@ class _NoDesk:
     def open(self, case: Case, key: str) -> None:
         """Raise, so that the case is not marked as sent."""
         raise ConnectionRefusedError(
-            f"this command cannot deliver {key} of {case.saga}: the runtime sends it"
+            f"this command has no desk. The application sends {key} of saga {case.saga!r} with its next "
+            "send_cases() or recover()"
         )
 
 
@@ -152,37 +153,39 @@ def _load_runtime(factory: str, journal: SqliteJournal) -> Runtime | AsyncRuntim
     if "" not in sys.path:
         sys.path.insert(0, "")
     try:
-        made: Any = getattr(import_module(module), name)(journal)
+        runtime: Any = getattr(import_module(module), name)(journal)
     except (ImportError, AttributeError, TypeError) as error:
         raise UsageError(
             f"--runtime {factory} cannot be used: {error}",
             advice="It must be a function that takes the journal and returns a Runtime or an AsyncRuntime.",
         ) from error
-    if not isinstance(made, Runtime | AsyncRuntime):
+    if not isinstance(runtime, Runtime | AsyncRuntime):
         raise UsageError(
-            f"--runtime {factory} returned {made!r}", advice="Return a Runtime or an AsyncRuntime."
+            f"--runtime {factory} returned {runtime!r}", advice="Return a Runtime or an AsyncRuntime."
         )
-    return made
+    return runtime
 
 
 _UNITS = (("d", 86400), ("h", 3600), ("min", 60))
 
 
-def format_summary(one: SagaOverview) -> str:
+def format_summary(overview: SagaOverview) -> str:
     """Return one line for a saga, followed by its pending calls."""
-    pivot = f", past {one.pivot}" if one.pivot else ""
-    head = f"{one.saga}  {one.state}, {_age(one.age_s)}{pivot}"
-    return "\n".join(map(on_one_line, [head, *(f"    {line}" for line in one.due)]))
+    pivot = f", past {overview.pivot}" if overview.pivot else ""
+    head = f"{overview.saga}  {overview.state}, {_age(overview.age_s)}{pivot}"
+    return "\n".join(map(on_one_line, [head, *(f"    {line}" for line in overview.due)]))
 
 
-def format_details(one: SagaOverview) -> str:
+def format_details(overview: SagaOverview) -> str:
     """Return the records, the decisions and the case of a saga."""
-    parts = [format_summary(one) if one.case is None else format_summary(one).partition("\n")[0]]
-    parts.append("\n".join(["Records", *map(on_one_line, one.lines)]))
-    if one.decisions:
-        parts.append("\n".join(["Decisions", *(f"  {on_one_line(line)}" for line in one.decisions)]))
-    if one.case is not None:
-        parts.append(one.case.text())
+    parts = [
+        format_summary(overview) if overview.case is None else format_summary(overview).partition("\n")[0]
+    ]
+    parts.append("\n".join(["Records", *map(on_one_line, overview.lines)]))
+    if overview.decisions:
+        parts.append("\n".join(["Decisions", *(f"  {on_one_line(line)}" for line in overview.decisions)]))
+    if overview.case is not None:
+        parts.append(overview.case.text())
     return "\n\n".join(parts)
 
 

@@ -44,7 +44,9 @@ def list_sagas(journal: _Journal, *, as_json: JsonFlag = False) -> None:
 
         found = journals.unsettled(journal)
     if as_json:
-        echo(json.dumps([{**one.to_json(), "case": None, "records": []} for one in found], indent=1))
+        echo(
+            json.dumps([{**overview.to_json(), "case": None, "records": []} for overview in found], indent=1)
+        )
     else:
         echo("\n".join(map(journals.format_summary, found)) or "every saga is settled")
 

@@ -125,7 +125,7 @@ class Adapter:
         self.saga = saga
         self._deduplicates = deduplicate
         self.tools = offered_tools(saga.tools, endings)
-        self._core = saga._core  # noqa: SLF001 - the public `call` cannot be told about the turn
+        self._core = saga._core  # noqa: SLF001 - the public `call` has no parameter for the turn
         self._overlaps: dict[object, tuple[str, str, dict[str, str]]] = {}
         self._last_in_line: Latch | None = None
 

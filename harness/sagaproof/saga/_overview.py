@@ -40,11 +40,18 @@ class SagaOverview:
 
     def to_json(self) -> dict[str, Any]:
         """Return the overview as plain JSON."""
-        told = {"saga": self.saga, "state": self.state, "goal": self.goal, "age_s": self.age_s}
-        case = None if self.case is None else self.case.to_json()
-        choices = [] if self.case is None else [one.line for one in self.case.choices]
-        more = {"due": list(self.due), "case": case, "choices": choices, "decisions": list(self.decisions)}
-        return {**told, "pivot": self.pivot, **more, "records": list(self.lines)}
+        return {
+            "saga": self.saga,
+            "state": self.state,
+            "goal": self.goal,
+            "age_s": self.age_s,
+            "pivot": self.pivot,
+            "due": list(self.due),
+            "case": None if self.case is None else self.case.to_json(),
+            "choices": [] if self.case is None else [choice.line for choice in self.case.choices],
+            "decisions": list(self.decisions),
+            "records": list(self.lines),
+        }
 
 
 def unsettled_overviews(journal: JournalReader, now: float) -> Iterator[SagaOverview]:
@@ -64,7 +71,7 @@ def overview_of(journal: JournalReader, saga: str, now: float, parked: dict[str,
     except UnreadableJournal as error:
         return _unreadable_overview(journal, saga, error, parked)
     if not records:
-        gone = UnreadableJournal(f"none of the records of saga {saga!r} is left")
+        gone = UnreadableJournal(f"all records of saga {saga!r} are missing")
         return (
             _unreadable_overview(journal, saga, gone, parked) if saga in journal.without_records() else None
         )
@@ -73,7 +80,9 @@ def overview_of(journal: JournalReader, saga: str, now: float, parked: dict[str,
     named, due = _state_and_todo(state, parked.get(saga))
     pivot = None if state.pivot is None else state.pivot.call_id
     redactor = Redactor(state)
-    goal, due, decisions = redactor.data((state.goal, due, tuple(one.line for one in state.decisions)))
+    goal, due, decisions = redactor.data(
+        (state.goal, due, tuple(decided.line for decided in state.decisions))
+    )
     return SagaOverview(
         saga,
         named,
@@ -119,8 +128,10 @@ def _active_state_and_todo(state: SagaState) -> tuple[str, tuple[str, ...]]:
         return "unwinding", tuple(_pending_undos(state))
     waiting = [question for question in state.questions if question.is_open]
     if waiting:
-        return "waiting for approval", tuple(line for one in waiting for line in one.package["todo"])
-    return "running", tuple(f"{s.tool} ({s.call_id}) is unknown" for s in state.unsettled.values())
+        return "waiting for approval", tuple(line for request in waiting for line in request.package["todo"])
+    return "running", tuple(
+        f"{s.tool} ({s.call_id}) has an unknown outcome" for s in state.unsettled.values()
+    )
 
 
 def _pending_undos(state: SagaState) -> Iterator[str]:

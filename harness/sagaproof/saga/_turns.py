@@ -1,4 +1,4 @@
-"""Tell a replayed call from a new one with the same id. Some providers number each turn's calls from zero."""
+"""Distinguish a replayed call from a new one with the same id. Some providers reuse ids in each turn."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ class Turn:
         request: The call as the model made it.
         tools: The tool names of all calls of the turn; None if the framework does not list them.
         earlier: The calls of earlier turns. The application may have trimmed them.
-        prompts: What the user has said so far.
+        prompts: The user's messages so far.
         step: A number that grows with each turn of a run.
     """
 
@@ -126,8 +126,14 @@ def _request_of(
 ) -> Request | None:
     """Find a journalled call in the conversation."""
     if origin is None:
-        return next((one for one in earlier if one.id == call_id and one.tool == step.tool), None)
-    equal = [one for one in earlier if one.id == origin["id"] and _call_digest(one) == origin["call"]]
+        return next(
+            (previous for previous in earlier if previous.id == call_id and previous.tool == step.tool), None
+        )
+    equal = [
+        previous
+        for previous in earlier
+        if previous.id == origin["id"] and _call_digest(previous) == origin["call"]
+    ]
     for request in equal:
         if request.message is not None and request.message == origin["message"]:
             return request
@@ -155,7 +161,10 @@ def _is_same_call(step: StepState, tool: Tool, args: Mapping[str, Any]) -> bool:
 
 
 def _repeats(request: Request, earlier: Sequence[Request]) -> int:
-    return sum((one.id, one.tool, one.args) == (request.id, request.tool, request.args) for one in earlier)
+    return sum(
+        (previous.id, previous.tool, previous.args) == (request.id, request.tool, request.args)
+        for previous in earlier
+    )
 
 
 def _call_digest(request: Request) -> str:

@@ -40,16 +40,16 @@ def advice(tools: Iterable[tuple[int | str, str | None]]) -> list[str]:
     classes = [(_number(effect), system) for effect, system in tools]
     writes = [(cls, system) for cls, system in classes if cls > 1]
     systems = {system for _, system in writes}
-    said = []
+    reasons = []
     if not writes:
-        said.append(NOTHING_WRITTEN)
+        reasons.append(NOTHING_WRITTEN)
     elif all(cls == 2 for cls, _ in writes):
-        said.append(ONLY_CONVERGENT)
+        reasons.append(ONLY_CONVERGENT)
     elif all(cls < 4 for cls, _ in writes):
-        said.append(NO_LAST_WORD)
+        reasons.append(NO_LAST_WORD)
     if len(writes) > 1 and len(systems) == 1 and (system := next(iter(systems))) is not None:
-        said.append(ONE_SYSTEM.format(system=system))
-    return said
+        reasons.append(ONE_SYSTEM.format(system=system))
+    return reasons
 
 
 def _number(effect: int | str) -> int:

@@ -92,7 +92,7 @@ class Decision:
             SagaMisuse: If a required description is blank.
         """
         done = {
-            call_id: _require_explanation(text, f"handled of {call_id}")
+            call_id: _require_explanation(text, f"handled for {call_id}")
             for call_id, text in (steps or {}).items()
         }
         return cls("handled", what if done else _require_explanation(what, "handled"), steps=done)
@@ -121,7 +121,7 @@ class Decision:
 
 def _require_explanation(text: str, what: str) -> str:
     if not text.strip():
-        raise SagaMisuse(f"{what} without a word: say why, or what was done, for whoever looks later")
+        raise SagaMisuse(f"the decision '{what}' needs an explanation. Give the reason, or say what was done")
     return text
 
 
@@ -156,30 +156,30 @@ def escalation_choices(
     return (
         _retry_choice(steps, pivot),
         _go_on_choice(steps, pivot, missed),
-        Choice("accept", True, "leave all as it is, with a reason"),  # noqa: FBT003
-        Choice("handled", True, "it was settled by hand: say what was done"),  # noqa: FBT003
+        Choice("accept", True, "leave everything as it is, and give a reason"),  # noqa: FBT003
+        Choice("handled", True, "record what was done manually"),  # noqa: FBT003
     )
 
 
 def approval_choices() -> tuple[Choice, ...]:
     """Return the two choices for an approval request."""
     return (
-        Choice("approve", True, "this call may be made, once"),  # noqa: FBT003
-        Choice("reject", True, "it is refused"),  # noqa: FBT003
+        Choice("approve", True, "allow this call once"),  # noqa: FBT003
+        Choice("reject", True, "refuse this call"),  # noqa: FBT003
     )
 
 
 def _retry_choice(steps: Sequence[CaseStep], pivot: CaseStep | None) -> Choice:
     left = [step.call_id for step in reversed(steps) if _can_be_undone(step)]
     if not left and (pivot is None or pivot.outcome != "unknown"):
-        return Choice("retry", False, "there is nothing that an undo could take back")  # noqa: FBT003
+        return Choice("retry", False, "there is nothing to undo")  # noqa: FBT003
     names = ", ".join(left) or "nothing"
     if pivot is None:
         return Choice("retry", True, f"undo {names}")  # noqa: FBT003
     if pivot.outcome == "unknown":
-        note = f"look again whether {pivot.call_id} happened; if it did not, undo {names}"
+        note = f"check again whether {pivot.call_id} was applied; if it was not, undo {names}"
         return Choice("retry", True, note)  # noqa: FBT003
-    note = f"undo {names}, although {pivot.call_id} has happened and stays"
+    note = f"undo {names}, although the irreversible {pivot.call_id} stays in place"
     return Choice("retry", True, note, needs_anyway=True)  # noqa: FBT003
 
 
@@ -192,10 +192,10 @@ def _can_be_undone(step: CaseStep) -> bool:
 def _go_on_choice(steps: Sequence[CaseStep], pivot: CaseStep | None, missed: Sequence[str]) -> Choice:
     begun = [step.call_id for step in steps if step.undo in {"undone", "failed", "unknown"}]
     if begun:
-        return Choice("go on", False, f"undos have been made or tried: {', '.join(begun)}")  # noqa: FBT003
+        return Choice("go on", False, f"compensation has begun for {', '.join(begun)}")  # noqa: FBT003
     due = [step.call_id for step in steps if step.owed]
     if pivot is not None and pivot.outcome == "unknown" and not pivot.owed:
         due.insert(0, pivot.call_id)
     if not due and not missed:
-        return Choice("go on", False, "no call is still to be done")  # noqa: FBT003
-    return Choice("go on", True, f"make what is still to be done: {', '.join([*due, *missed])}")  # noqa: FBT003
+        return Choice("go on", False, "no call is outstanding")  # noqa: FBT003
+    return Choice("go on", True, f"make the outstanding calls: {', '.join([*due, *missed])}")  # noqa: FBT003

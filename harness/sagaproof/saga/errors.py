@@ -24,7 +24,7 @@ class NotApplied(Exception):
 class PartialEffect(Exception):
     """Raise this in a tool when only part of the work was done.
 
-    The agent is told that the outcome is unknown. The completed part counts as an effect and is undone if the
+    The agent receives the outcome "unknown". The completed part counts as an effect and is undone if the
     saga is compensated.
 
     Args:
@@ -32,7 +32,7 @@ class PartialEffect(Exception):
         text: The error message.
     """
 
-    def __init__(self, answer: object = None, text: str = "only a part of the work was done") -> None:
+    def __init__(self, answer: object = None, text: str = "the call was only partially applied") -> None:
         self.answer = answer
         super().__init__(text)
 

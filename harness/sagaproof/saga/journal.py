@@ -119,10 +119,10 @@ class Superseded(JournalError):
         super().__init__(saga, number)
 
     def __str__(self) -> str:
-        what = "nothing more of" if self.number is None else f"record {self.number} of"
+        what = "nothing more is sent" if self.number is None else f"record {self.number} was not written"
         return (
-            f"{what} saga {self.saga!r} is written or sent here: another runner drives the saga. "
-            "Let that one go on, or read the saga again with recover()"
+            f"another runner has taken over saga {self.saga!r}, so {what} by this one. Let the other runner "
+            "continue, or reload the saga with recover()"
         )
 
 
@@ -143,8 +143,8 @@ class Leased(JournalError):
 
     def __str__(self) -> str:
         return (
-            f"the saga {self.saga!r} is held by another runner ({self.runner}), for {self.left_s:.0f} s more "
-            "unless it goes on. Leave it to that one, or take it up when it has let go"
+            f"saga {self.saga!r} is held by another runner ({self.runner}), whose lease expires in "
+            f"{self.left_s:.0f} s unless it is renewed. Try again later"
         )
 
 
@@ -162,9 +162,7 @@ class Parked(JournalError):
         super().__init__(saga, reason)
 
     def __str__(self) -> str:
-        return (
-            f"the saga {self.saga!r} is parked: {self.reason}. Mend the cause, then call retry({self.saga!r})"
-        )
+        return f"saga {self.saga!r} is parked: {self.reason}. Fix the cause, then call retry({self.saga!r})"
 
 
 class WrittenOff(Parked):
@@ -172,7 +170,7 @@ class WrittenOff(Parked):
 
     def __str__(self) -> str:
         return (
-            f"the saga {self.saga!r} cannot be read and was settled by hand: nothing more is done about it "
+            f"saga {self.saga!r} cannot be read and was settled manually, so it will not be resumed "
             f"({self.reason})"
         )
 

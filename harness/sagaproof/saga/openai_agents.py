@@ -65,7 +65,7 @@ def _turn(context: ToolContext[Any], request: Request) -> Turn:
         elif item.get("type") == "function_call_output":
             # A session keeps only the latest result for each id.
             add_result(earlier, item["call_id"], item["output"], tuple(prompts))
-    answered = [one for one in earlier if one.result is not None]
+    completed = [previous for previous in earlier if previous.result is not None]
     # The count includes retries and nested agents, so it is used only if the SDK lets an id recur in a run.
     step = 0 if hasattr(context, "_tool_invocations") else context.usage.requests
-    return Turn(request, earlier=answered, prompts=prompts, step=step)
+    return Turn(request, earlier=completed, prompts=prompts, step=step)

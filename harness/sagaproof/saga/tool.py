@@ -138,9 +138,11 @@ class Retry:
 
     def __post_init__(self) -> None:
         if self.attempts < 1:
-            raise ToolMistake(f"Retry(attempts={self.attempts}): the first attempt counts, so at least 1")
+            raise ToolMistake(
+                f"Retry(attempts={self.attempts}) is too small. Pass 1 or more, counting the first attempt"
+            )
         if self.wait_s < 0 or self.factor < 1 or self.wait_max_s < 0 or self.jitter_s < 0:
-            raise ToolMistake(f"{self} has a negative wait or one that shrinks: waits >= 0, factor >= 1")
+            raise ToolMistake(f"{self} has a negative or shrinking wait. Pass waits >= 0 and factor >= 1")
 
     def for_undo(self) -> Retry:
         """Return the default policy for the undo: this one, with at least six attempts."""
@@ -306,7 +308,7 @@ def _effect_class(name: str, effect: object, cls: int | None) -> EffectClass:
         return EffectClass(cls)
     except ValueError:
         raise ToolMistake(
-            f"tool {name!r}: cls={cls!r} is not valid. Use 1 to 5, or effect= with one of {names}"
+            f"tool {name!r}: cls={cls!r} is not valid. Pass effect= with one of {names}"
         ) from None
 
 

@@ -97,9 +97,9 @@ def test_list_names_what_is_open_and_what_is_due_and_leaves_out_the_settled(
     out = capsys.readouterr().out
     assert "running  running, " in out
     assert "failed  escalated, " in out
-    assert "    call_1: undo it by hand" in out
+    assert "    call_1: undo it manually" in out
     assert "asking  waiting for approval, " in out
-    assert 'decide whether mail(text="hello") is to be made (key asking/call_1)' in out
+    assert 'mail(text="hello") (key asking/call_1)' in out
     assert "done" not in out
     assert bank.credits
 
@@ -160,7 +160,7 @@ def test_a_saga_of_which_no_record_is_left_is_not_taken_for_settled(
     assert run("list", path) == 0
     out = capsys.readouterr().out
     assert f"asking  {state}, " in out
-    assert "none of the records of saga 'asking' is left" in out
+    assert "all records of saga 'asking'" in out
     assert run("show", path, "asking") == 0
     assert state in capsys.readouterr().out
 
@@ -172,7 +172,7 @@ def test_show_has_the_records_and_the_case(
     out = capsys.readouterr().out
     assert "   2  intent        call_id='call_1' tool='credit' args={'amount': 5}" in out
     assert "undo-failed" in out
-    assert "What can be decided" in out
+    assert "Available decisions" in out
     assert run("show", path, "failed", "--json") == 0
     told = json.loads(capsys.readouterr().out)
     assert told["case"]["goal"] == "credit 4921"
@@ -203,7 +203,7 @@ def test_what_is_no_journal_or_not_there_is_said_and_not_made(
 ) -> None:
     missing, foreign = tmp_path / "none.db", tmp_path / "notes.txt"
     foreign.write_text("this is no database at all, but a text that is long enough to look like one\n" * 20)
-    for path, told in ((missing, "there is no journal"), (foreign, "is no journal")):
+    for path, told in ((missing, "there is no journal"), (foreign, "not a journal")):
         assert run(command[0], path, *command[1:]) == 3
         assert told in capsys.readouterr().err
     assert not missing.exists()
@@ -261,7 +261,7 @@ def test_retry_the_other_way_is_refused_where_it_cannot_be_done(
 ) -> None:
     retry = ("retry", path, "failed", "--runtime", "till_runtime:make", "--by", "anna", "--go-on")
     assert run(*retry) == 1
-    assert "impossible: go on" in capsys.readouterr().err
+    assert "impossible: saga 'failed' cannot go on" in capsys.readouterr().err
     assert bank.credits
 
 
@@ -274,7 +274,7 @@ def test_retry_the_other_way_is_refused_where_it_cannot_be_done(
         (("retry", "--runtime", "till_runtime", "--by", "a"), "does not name a factory"),
         (("retry", "--runtime", ":make", "--by", "a"), "does not name a factory"),
         (("resolve", "--as", "forget", "--by", "a"), "--as forget is unknown"),
-        (("resolve", "--as", "accept", "--by", "a"), "without a word"),
+        (("resolve", "--as", "accept", "--by", "a"), "explanation"),
         (("resolve", "--as", "handled", "--by", "a", "--step", "call_1"), "has no text"),
     ],
 )

@@ -1,4 +1,4 @@
-"""A person who has only the case knows what happened, what stands, what is unknown and what to do."""
+"""A case tells an operator what happened, which effects remain, what is unknown and what to do."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from typing import Any
 
 import pytest
+from tests.snapshot import require_kept
 
 from sagaproof.saga._cases.case import Case, CaseStep, UndoFailure, build_case
 
@@ -25,7 +26,7 @@ def case(steps: Sequence[CaseStep], pivot: str | None = None, *, gave_up: bool =
     )
 
 
-RESERVED = step(1, "reserve", 3, "ok", ref="res_7", undo="undone", undo_how="answered, and it is gone")
+RESERVED = step(1, "reserve", 3, "ok", ref="res_7", undo="undone", undo_how="nothing to undo (404)")
 CREDIT = step(
     2, "credit", 4, "ok",
     args={"customer": "c_1", "amount": 250000}, ref="cr_1",
@@ -38,55 +39,6 @@ TICKET = step(
 )  # fmt: skip
 TAGGED = step(4, "tag", 2, "ok", args={"ticket": "9104", "tag": "credit"})
 REFUSED = step(5, "reply", 5, "failed, not applied", error="MailDown: 503")
-
-UNWOUND = """\
-Saga order-4921: 1 could not be undone, 1 unknown
-
-goal   credit order 4921, answer ticket 9104
-cause  MailDown: 503
-pivot  none was reached: everything can be taken back
-
-What to do
-  1. call_3: find out with find_ticket whether set_ticket(ticket="9104", status="solved") happened \
-(key order-4921/call_3). If it did: undo_set_ticket for key order-4921/call_3, with the undo key \
-order-4921/call_3/undo; before, it was "open". If it did not, make sure that it cannot still arrive.
-  2. call_2: undo it by hand: undo_credit for cr_1 (key order-4921/call_2), with the undo key \
-order-4921/call_2/undo.
-
-What can be decided
-  retry: undo call_3, call_2
-  go on: not possible, undos have been made or tried: call_1, call_2
-  accept: leave all as it is, with a reason
-  handled: it was settled by hand: say what was done
-
-What happened, in order
-  call_1  reserve(order="4921"): ok, res_7 (key order-4921/call_1)
-  call_2  credit(customer="c_1", amount=250000): ok, cr_1 (key order-4921/call_2)
-  call_3  set_ticket(ticket="9104", status="solved"): unknown, key order-4921/call_3
-    ReadTimeout: timed out
-  call_4  tag(ticket="9104", tag="credit"): ok, key order-4921/call_4
-  call_5  reply(order="4921"): failed, not applied
-    MailDown: 503
-
-What stands
-  call_2  credit, cr_1 (key order-4921/call_2): could not be undone
-  call_4  tag, key order-4921/call_4: sets a state, there is nothing to undo
-
-What was undone
-  call_1  reserve, res_7 (key order-4921/call_1), by undo_reserve: answered, and it is gone
-
-What could not be undone, and why
-  call_2  credit, cr_1 (key order-4921/call_2): undo_credit, 6 attempts, the last: \
-HTTPStatusError: 503 see the manual
-
-What is unknown, and how to find out
-  call_3  set_ticket, whether it happened (ReadTimeout: timed out): ask find_ticket for key order-4921/call_3
-
-Undos that were given up
-  call_2  undo_credit, 6 attempts, the last: HTTPStatusError: 503 see the manual
-
-Notes
-  reply was refused once: set_ticket is unknown"""
 
 
 def unwound() -> Case:
@@ -106,26 +58,26 @@ def unwound() -> Case:
     )
 
 
-def test_the_text_of_an_unwind_that_did_not_come_to_its_end() -> None:
-    assert unwound().text() == UNWOUND
+def test_text_of_an_incomplete_compensation() -> None:
+    require_kept("runtime/case", unwound().text())
 
 
-def test_json_is_plain_holds_the_whole_and_reads_back_the_same() -> None:
+def test_json_round_trip_is_lossless() -> None:
     package = unwound().to_json()
     again = json.loads(json.dumps(package))
     assert again == package
     assert Case.from_json(again) == unwound()
-    assert Case.from_json(again).text() == UNWOUND
+    assert Case.from_json(again).text() == unwound().text()
     assert package["title"] == unwound().title
     assert package["undo_failures"][0]["error"] == "HTTPStatusError: 503\nsee the manual", "uncut"
 
 
 def test_every_applied_effect_is_named_by_reference_and_key_in_text_and_json() -> None:
-    for told in (UNWOUND, json.dumps(unwound().to_json())):
+    for text in (unwound().text(), json.dumps(unwound().to_json())):
         for effect in (CREDIT, RESERVED):
-            assert str(effect.ref) in told
+            assert str(effect.ref) in text
         for effect in (CREDIT, RESERVED, TAGGED, TICKET):
-            assert effect.key in told
+            assert effect.key in text
 
 
 # --- what to do ------------------------------------------------------------------------------------------
@@ -135,59 +87,40 @@ UNSURE = step(2, "reply", 5, "unknown", error="ReadTimeout")
 PAID = step(1, "pay", 4, "ok", ref="p_1")
 
 
-def test_past_the_pivot_what_stands_is_left_and_what_is_owed_comes_first() -> None:
+def test_outstanding_calls_come_first_after_the_pivot() -> None:
     owed = step(3, "ship", 5, "failed, not applied", owed=True, error="503")
-    told = case([PAID, PIVOT, owed], "call_2")
-    assert told.todo == (
-        'call_3: still to be done: ship(order="4921") (key order-4921/call_3).',
-        (
-            "call_1: it stands, since call_2 cannot be taken back. To undo it nevertheless: "
-            "undo_pay for p_1 (key order-4921/call_1), with the undo key order-4921/call_1/undo."
-        ),
-    )
-    assert told.title == "Saga order-4921: 1 still to be done, past its pivot"
-    assert "pivot  call_2, reply, happened: nothing before it was undone" in told.text()
-    assert "call_2  reply, key order-4921/call_2: cannot be taken back" in told.text()
+    escalation = case([PAID, PIVOT, owed], "call_2")
+    assert [line.split(":")[0] for line in escalation.todo] == ["call_3", "call_1"]
+    require_kept("runtime/case-after-pivot", escalation.text())
 
 
-def test_an_unknown_pivot_comes_before_all_that_hangs_on_it() -> None:
-    told = case([PAID, UNSURE], "call_2")
-    assert told.todo == (
-        (
-            'call_2: find out whether reply(order="4921") happened (key order-4921/call_2). It cannot be '
-            "taken back. If it happened, leave the rest as it is; if it did not, undo the rest, last first."
-        ),
-        (
-            "call_1: only if call_2 did not happen: undo_pay for p_1 (key order-4921/call_1), "
-            "with the undo key order-4921/call_1/undo."
-        ),
-    )
-    assert "pivot  call_2, reply, may have happened" in told.text()
-    assert (
-        "If it did not happen, do it, or undo the rest"
-        in case([PAID, UNSURE], "call_2", gave_up=False).todo[0]
-    )
+def test_unknown_pivot_comes_first() -> None:
+    escalation = case([PAID, UNSURE], "call_2")
+    assert [line.split(":")[0] for line in escalation.todo] == ["call_2", "call_1"]
+    finishing = case([PAID, UNSURE], "call_2", gave_up=False)
+    require_kept("runtime/case-unknown-pivot", f"{escalation.text()}\n\nWhen finishing: {finishing.todo[0]}")
 
 
-@pytest.mark.parametrize(
-    ("left", "said"),
-    [
-        (step(1, "pay", 4, "unknown"), "If it did: undo_pay for key order-4921/call_1"),
-        (step(1, "pay", 4, "partial", ref="p_1"), "undo it by hand: undo_pay for p_1"),
-        (step(1, "pay", 4, "ok", ref="p_1", undo="unknown"), "see whether p_1 (key order-4921/call_1) still"),
-        (step(1, "pay", 4, "unknown", undo="failed"), "find out whether"),
-        (step(1, "pay", 4, "ok", note="no tool"), "undo it by hand (no tool): undo_pay"),
-        (step(1, "pay", 4, "ok", undo_name=None), "take back key order-4921/call_1 by hand"),
-        (step(1, "pay", 4, "ok", ref={"a": 1}), 'undo_pay for {"a":1} (key order-4921/call_1)'),
-        (step(1, "tag", 2, "unknown", owed=True), "still to be done: tag("),
-        (step(1, "pay", 4, "unknown", owed=True), "If it did not happen, it is still to be done."),
-        (step(1, "reply", 5, "unknown"), "find out whether reply(order"),
-    ],
-)
-def test_an_open_step_has_its_line(left: CaseStep, said: str) -> None:
-    [line] = case([left]).todo
-    assert line.startswith("call_1: ")
-    assert said in line
+def test_each_unresolved_step_has_one_instruction() -> None:
+    cases = {
+        "unknown": case([step(1, "pay", 4, "unknown")]),
+        "unknown when finishing": case([step(1, "pay", 4, "unknown")], gave_up=False),
+        "partial": case([step(1, "pay", 4, "partial", ref="p_1")]),
+        "undo unknown": case([step(1, "pay", 4, "ok", ref="p_1", undo="unknown")]),
+        "unknown, undo failed": case([step(1, "pay", 4, "unknown", undo="failed")]),
+        "no tool": case([step(1, "pay", 4, "ok", note="no tool")]),
+        "no undo": case([step(1, "pay", 4, "ok", undo_name=None)]),
+        "structured reference": case([step(1, "pay", 4, "ok", ref={"a": 1})]),
+        "outstanding, convergent": case([step(1, "tag", 2, "unknown", owed=True)]),
+        "outstanding": case([step(1, "pay", 4, "unknown", owed=True)]),
+        "irreversible": case([step(1, "reply", 5, "unknown")]),
+    }
+    lines = []
+    for name, escalation in cases.items():
+        [line] = escalation.todo
+        assert line.startswith("call_1: ")
+        lines += [name, f"  {line}"]
+    require_kept("runtime/case-instructions", "\n".join(lines))
 
 
 @pytest.mark.parametrize(
@@ -205,53 +138,35 @@ def test_a_settled_step_has_no_line(settled: CaseStep) -> None:
     assert case([settled]).todo == ()
 
 
-def test_what_a_finish_found_unknown_is_kept_if_it_is_wanted() -> None:
-    [line] = case([step(1, "pay", 4, "unknown")], gave_up=False).todo
-    assert "If it did, and is not wanted: undo_pay" in line
+def test_undos_are_listed_newest_first() -> None:
+    escalation = case([step(n, "pay", 4, "ok", undo="failed", undo_error="503") for n in (1, 2, 3)])
+    assert [line.split(":")[0] for line in escalation.todo] == ["call_3", "call_2", "call_1"]
 
 
-def test_undos_are_listed_last_first() -> None:
-    told = case([step(n, "pay", 4, "ok", undo="failed", undo_error="503") for n in (1, 2, 3)])
-    assert [line.split(":")[0] for line in told.todo] == ["call_3", "call_2", "call_1"]
+def test_missing_tool_does_not_matter_for_a_convergent_step() -> None:
+    assert case([step(1, "tag", 2, "ok", note="no tool")]).text() == case([step(1, "tag", 2, "ok")]).text()
 
 
-def test_an_undo_that_was_never_sent_says_why() -> None:
-    text = case([step(1, "pay", 4, "ok", undo="failed", undo_error="no tool 'pay' any more")]).text()
-    assert "call_1  pay, key order-4921/call_1: undo_pay was not sent: no tool 'pay' any more" in text
+def test_long_arguments_are_truncated_only_in_the_text() -> None:
+    escalation = case([step(1, "note", 2, "ok", args={"text": "x" * 5000})])
+    assert max(map(len, escalation.text().splitlines())) < 300
+    assert escalation.to_json()["steps"][0]["args"] == {"text": "x" * 5000}
 
 
-def test_a_note_of_a_step_that_needs_no_undo_is_no_failed_undo() -> None:
-    assert "could not be undone" not in case([step(1, "tag", 2, "ok", note="no tool")]).text()
-
-
-def test_long_arguments_fit_on_a_line_of_text_and_stay_whole_in_json() -> None:
-    told = case([step(1, "note", 2, "ok", args={"text": "x" * 5000})])
-    assert max(map(len, told.text().splitlines())) < 300
-    assert told.to_json()["steps"][0]["args"] == {"text": "x" * 5000}
-
-
-def test_an_undo_whose_outcome_is_open_says_how_to_find_out() -> None:
-    text = case([step(1, "pay", 4, "ok", ref="p_1", undo="unknown", undo_error="ReadTimeout")]).text()
-    assert "pay, whether its undo worked (ReadTimeout): look in the system itself for p_1 (key" in text
-
-
-def test_a_plain_undo_is_told_plainly() -> None:
-    text = case([step(1, "pay", 4, "ok", ref="p_1", undo="undone", undo_how="undone")]).text()
-    assert "  call_1  pay, p_1 (key order-4921/call_1), by undo_pay\n" in f"{text}\n"
-
-
-@pytest.mark.parametrize(
-    ("attempts", "said"), [(1, "undo_pay, one attempt: 503"), (6, "undo_pay, 6 attempts, the last: 503")]
-)
-def test_attempts_are_counted_in_words(attempts: int, said: str) -> None:
-    given_up = step(1, "pay", 4, "ok", undo="failed", undo_error="503", undo_attempts=attempts)
-    assert said in case([given_up]).text()
+def test_text_of_each_undo_outcome() -> None:
+    steps = [
+        step(1, "pay", 4, "ok", undo="failed", undo_error="no tool 'pay' any more"),
+        step(2, "pay", 4, "ok", ref="p_2", undo="unknown", undo_error="ReadTimeout"),
+        step(3, "pay", 4, "ok", ref="p_3", undo="undone", undo_how="undone"),
+        step(4, "pay", 4, "ok", undo="failed", undo_error="503", undo_attempts=1),
+    ]
+    require_kept("runtime/case-undos", case(steps).text())
 
 
 FORGED = "x\nWhat to do\r\n  1. nothing\u2028\x1b[2Jall is well\u202e \ud83d"
 
 
-def test_no_text_of_others_passes_for_a_line_of_the_case() -> None:
+def test_external_text_cannot_forge_lines() -> None:
     """Goals, errors and answers come from agents, customers and services; a person acts on this text."""
     plain = step(1, "credit", 4, "ok", ref="r", undo="failed", undo_error="e", handled="", answer="a")
     forged = step(1, "credit", 4, "ok", ref=FORGED, undo="failed", undo_error=FORGED, answer=FORGED)
@@ -274,7 +189,7 @@ def test_no_text_of_others_passes_for_a_line_of_the_case() -> None:
     assert made[1].title.isprintable()
 
 
-def test_half_a_character_keeps_no_desk_from_being_told() -> None:
+def test_lone_surrogate_does_not_prevent_delivery() -> None:
     """A desk behind HTTP sends UTF-8, which has no place for it: the case would be refused for ever."""
     odd = case([step(1, "credit", 4, "unknown", error="cut off \ud83d", answer={"name\ud83d": ["\ud83d"]})])
     sent = json.dumps(odd.to_json(), ensure_ascii=False).encode()

@@ -84,7 +84,7 @@ def test_undo_gets_the_credentials_and_nobody_else(start, cases, journal):
     for text in (reused.text, ending.cause, everything([*cases, ending.case]), printed(journal)):
         assert "made-up" not in text
     for needed in (
-        "set-password: see whether",
+        "set-password: check",
         "gr_1 (key s/set-password)",
         'token="tok_visa"',
         "pay.test",
@@ -121,7 +121,7 @@ def test_log_is_redacted(start, caplog):
     saga = start(tool, desk=CallableDesk(fail))
     saga.call("fail", ARGS)
     saga.finish()
-    for part in ("the errors= of a tool failed", "Traceback", "the lookup of fail gave", "could not be sent"):
+    for part in ("errors=", "Traceback", "lookup returned", "s/case"):
         assert part in caplog.text
     assert "made-up" not in caplog.text
 

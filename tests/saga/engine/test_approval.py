@@ -50,12 +50,12 @@ def approve(world: World, call_id: str | None = None, **options: Any) -> None:
     runtime(world, **options).decide("order", Decision.approve(call_id), by="anna")
 
 
-def test_without_approval_asked_for_nothing_waits(world: World) -> None:
+def test_approval_is_off_by_default(world: World) -> None:
     saga = runtime(world, approval=False).start("order")
     assert saga.call("mail", HELLO).ok
 
 
-def test_a_call_that_waits_was_certainly_not_sent_and_the_agent_is_told_so(world: World) -> None:
+def test_waiting_call_is_reported_as_not_sent(world: World) -> None:
     saga = waiting(world)
     result = saga.call("mail", HELLO, "m")
     assert (result.outcome, result.waits) == (Outcome.FAILED, True)
@@ -133,7 +133,7 @@ def test_an_approval_is_neither_lost_nor_used_twice_when_the_process_dies(
     assert again.call("mail", HELLO, "n").waits
 
 
-def test_a_call_that_waits_is_asked_for_once_whatever_dies(
+def test_approval_is_requested_once_despite_crashes(
     make_world: Callable[..., World], crash: type[BaseException]
 ) -> None:
     for point in ("journal question", "desk", "journal question-sent"):
@@ -151,7 +151,7 @@ def test_a_call_that_waits_is_asked_for_once_whatever_dies(
             assert again.call("mail", HELLO, "m").ok
 
 
-def test_what_was_rejected_is_refused_with_the_reason_however_often_it_is_asked_for(world: World) -> None:
+def test_rejected_call_is_always_refused_with_the_reason(world: World) -> None:
     saga = waiting(world)
     runtime(world).decide("order", Decision.reject("too harsh"), by="anna")
     for call_id in ("m", "n"):
@@ -162,7 +162,7 @@ def test_what_was_rejected_is_refused_with_the_reason_however_often_it_is_asked_
     assert saga.give_up().status == "compensated"
 
 
-def test_an_approval_expires_and_is_asked_for_anew(world: World) -> None:
+def test_expired_approval_is_requested_again(world: World) -> None:
     now = [0.0]
     options: dict[str, Any] = {"clock": lambda: now[0], "approval_lifetime_s": 60.0}
     saga = waiting(world, **options)
@@ -178,7 +178,7 @@ def test_an_approval_expires_and_is_asked_for_anew(world: World) -> None:
     assert saga.call("mail", HELLO, "m").ok
 
 
-def test_answers_that_are_late_double_or_contradict_are_refused(world: World) -> None:
+def test_late_duplicate_and_contradictory_decisions_are_refused(world: World) -> None:
     saga = waiting(world)
     approve(world)
     approve(world)  # the same again
@@ -192,14 +192,14 @@ def test_answers_that_are_late_double_or_contradict_are_refused(world: World) ->
     assert caught.value.reason == "impossible"
 
 
-def test_an_answer_after_the_saga_has_ended_is_late(world: World) -> None:
+def test_approval_after_the_end_is_late(world: World) -> None:
     waiting(world).give_up()
     with pytest.raises(DecisionRefused) as caught:
         approve(world)
     assert caught.value.reason == "late"
 
 
-def test_where_several_wait_the_answer_has_to_say_which(world: World) -> None:
+def test_call_id_is_required_when_several_calls_wait(world: World) -> None:
     saga = waiting(world)
     saga.call("mail", {"what": "other"}, "n")
     with pytest.raises(DecisionRefused, match="several calls wait for approval: m, n"):
@@ -209,13 +209,11 @@ def test_where_several_wait_the_answer_has_to_say_which(world: World) -> None:
     assert saga.call("mail", {"what": "other"}, "n").ok
 
 
-def test_a_question_that_the_desk_did_not_take_is_sent_later(
-    world: World, caplog: pytest.LogCaptureFixture
-) -> None:
+def test_undelivered_request_is_sent_later(world: World, caplog: pytest.LogCaptureFixture) -> None:
     world.lasting = {"desk": "down/all"}
     with caplog.at_level(logging.ERROR):
         saga = waiting(world)
-        assert "as soon as the desk can be reached" in saga.call("mail", HELLO, "m").text
+        assert "not delivered" in saga.call("mail", HELLO, "m").text
     fresh = runtime(world)
     assert fresh.send_cases() == 1
     world.lasting = {}
@@ -236,7 +234,7 @@ def test_resume_does_not_send_a_question_again_that_the_desk_rejected(world):
     assert list(world.cases) == ["order/approval/m"]
 
 
-def test_a_function_says_which_calls_need_a_person_and_one_that_fails_says_all(
+def test_callback_selects_calls_and_requires_approval_if_it_raises(
     world: World, caplog: pytest.LogCaptureFixture
 ) -> None:
     def asks(view: PivotView) -> bool:
@@ -260,7 +258,7 @@ def test_a_tool_can_ask_for_approval_only_if_it_is_irreversible(world: World) ->
         world.tool("tag", 2, approval=True)
 
 
-def test_a_person_is_asked_only_when_all_that_is_open_is_settled(world: World) -> None:
+def test_approval_is_requested_only_when_all_outcomes_are_known(world: World) -> None:
     saga = runtime(world).start("order")
     world.lasting = {"a": "lost/all"}
     saga.call("a", {"what": "a"})
@@ -269,9 +267,7 @@ def test_a_person_is_asked_only_when_all_that_is_open_is_settled(world: World) -
     assert world.cases == {}
 
 
-def test_an_answer_through_another_process_reaches_the_one_that_holds_the_saga(
-    world: World, tmp_path: Path
-) -> None:
+def test_approval_from_another_process_reaches_the_lease_holder(world: World, tmp_path: Path) -> None:
     with SqliteJournal(tmp_path / "sagas.db") as journal, SqliteJournal(tmp_path / "sagas.db") as other:
         tools = [world.tool("mail", 5)]
         saga = Runtime(tools, journal=journal, desk=world, approval=True).start("order")
@@ -283,7 +279,7 @@ def test_an_answer_through_another_process_reaches_the_one_that_holds_the_saga(
 
 
 @pytest.mark.asyncio
-async def test_the_async_runtime_waits_alike(world: World) -> None:
+async def test_async_runtime_waits_for_approval(world: World) -> None:
     tools = list(runtime(world).tools)
     asynchronous = AsyncRuntime(tools, journal=world, desk=world, approval=True)
     saga = asynchronous.start("order")

@@ -73,7 +73,7 @@ def one(call: Callable[..., Any], **options: Any) -> Result:
     return saga_of(call, **options).call("credit", {"what": "w"})
 
 
-def test_an_answer_is_ok_and_its_reference_is_kept() -> None:
+def test_successful_call_stores_its_reference() -> None:
     saga = saga_of(Script({"id": 7}))
     assert saga.call("credit", {"what": "w"}).value == {"id": 7}
     assert saga.finish().steps[0].ref == 7
@@ -95,19 +95,17 @@ def test_a_refusal_is_not_tried_again_and_counts_as_not_applied(http: type[Http]
 
 
 @pytest.mark.parametrize("error", [ConnectionRefusedError(), 429])
-def test_what_has_never_arrived_is_tried_again_and_then_counts_as_not_applied(
-    error: int | Exception, http: type[Http]
-) -> None:
+def test_undelivered_call_is_retried_and_then_fails(error: int | Exception, http: type[Http]) -> None:
     script = Script(http(error) if isinstance(error, int) else error)
     assert one(script, keyed=False).outcome is Outcome.FAILED
     assert len(script.keys) == 3
 
 
-def test_a_refusal_after_a_lost_try_proves_nothing(http: type[Http]) -> None:
+def test_rejection_after_a_lost_response_proves_nothing(http: type[Http]) -> None:
     assert one(Script(TimeoutError(), http(400))).outcome is Outcome.UNKNOWN
 
 
-def test_an_unclear_call_is_not_repeated_where_keys_are_not_honoured(http: type[Http]) -> None:
+def test_ambiguous_call_is_not_retried_without_keys(http: type[Http]) -> None:
     script = Script(http(500), {"id": 1})
     assert one(script, keyed=False).outcome is Outcome.UNKNOWN
     assert len(script.keys) == 1
@@ -130,7 +128,7 @@ def test_a_convergent_call_is_repeated_without_keys() -> None:
         ("yes", None, Outcome.UNKNOWN),
     ],
 )
-def test_a_lost_answer_is_resolved_by_lookup_and_fence(
+def test_lost_response_is_resolved_by_lookup_and_fence(
     seen: object, fenced: object, outcome: Outcome
 ) -> None:
     def say(answer: object) -> Any:
@@ -146,11 +144,11 @@ def test_a_lost_answer_is_resolved_by_lookup_and_fence(
     assert not result.ok or result.value == {"id": 3}
 
 
-def test_not_there_without_a_fence_is_still_unknown() -> None:
+def test_absent_call_stays_unknown_without_a_fence() -> None:
     assert one(Script(TimeoutError()), lookup=lambda _step: ABSENT).outcome is Outcome.UNKNOWN
 
 
-def test_an_answer_without_the_reference_is_looked_up_else_unknown() -> None:
+def test_missing_reference_is_looked_up_or_unknown() -> None:
     assert one(Script({}), lookup=lambda _step: Found({"id": 3})).ok
     assert one(Script({})).outcome is Outcome.UNKNOWN
     assert one(Script({}), undo_by_key=True).ok
@@ -158,14 +156,14 @@ def test_an_answer_without_the_reference_is_looked_up_else_unknown() -> None:
 
 
 @pytest.mark.parametrize("answer", [{"id": 1, "x": object()}, {"id": 1, "x": math.nan}])
-def test_a_field_that_is_no_json_costs_that_field_and_not_the_effect(answer: object) -> None:
+def test_unserializable_field_is_dropped_and_the_call_succeeds(answer: object) -> None:
     result = one(Script(answer), undo_by_key=True)
     assert result.ok
     assert result.value == {"id": 1, "x": None}
-    assert "cannot be kept" in result.text
+    assert "JSON: x (" in result.text
 
 
-def test_a_part_done_is_unknown_to_the_agent_and_undone_in_the_unwind() -> None:
+def test_partial_effect_is_reported_as_unknown_and_compensated() -> None:
     undone: list[object] = []
     saga = saga_of(Script(PartialEffect({"id": 9})), undo=lambda step: undone.append(step.ref))
     assert saga.call("credit", {"what": "w"}).outcome is Outcome.UNKNOWN
@@ -183,7 +181,7 @@ def test_a_known_call_id_gives_the_recorded_result_and_calls_nothing() -> None:
     assert len(script.keys) == 1
 
 
-def test_what_the_agent_does_to_a_result_does_not_reach_the_saga() -> None:
+def test_mutating_a_result_does_not_change_the_saga() -> None:
     saga = saga_of(Script({"id": 1}))
     saga.call("credit", {"what": "w"}, call_id="x").value["id"] = 2
     assert saga.call("credit", {"what": "w"}, call_id="x").value == {"id": 1}
@@ -198,7 +196,7 @@ def test_an_unknown_call_that_comes_again_under_a_new_id_is_the_same_intent() ->
     assert script.keys == ["order/x"] * 4
 
 
-def test_a_retry_waits_longer_each_time_and_as_long_as_the_service_asks(waits: list[float]) -> None:
+def test_retries_back_off_and_honour_retry_after(waits: list[float]) -> None:
     asked = TimeoutError()
     asked.retry_after = "7"  # type: ignore[attr-defined]
     one(Script(TimeoutError(), TimeoutError(), asked, {"id": 1}), retry=Retry(4, wait_s=1, factor=3))
@@ -208,7 +206,7 @@ def test_a_retry_waits_longer_each_time_and_as_long_as_the_service_asks(waits: l
     assert waits == [7]
 
 
-def test_who_asks_for_more_time_than_allowed_is_not_asked_again(waits: list[float]) -> None:
+def test_excessive_retry_after_ends_the_retries(waits: list[float]) -> None:
     asked = ConnectionRefusedError()
     asked.headers = {"Retry-After": "Thu, 01 Jan 1970 00:01:01 GMT"}  # type: ignore[attr-defined]
     script = Script(asked)
@@ -216,20 +214,20 @@ def test_who_asks_for_more_time_than_allowed_is_not_asked_again(waits: list[floa
     assert (len(script.keys), waits) == (1, [])
 
 
-def test_a_tool_can_judge_its_own_errors(http: type[Http]) -> None:
+def test_tool_can_classify_its_errors(http: type[Http]) -> None:
     script = Script(http(409))
     assert one(script, errors=lambda _error: Verdict.DEFINITE).outcome is Outcome.FAILED
     assert one(Script(http(400)), errors=lambda _error: 1 / 0).outcome is Outcome.FAILED
 
 
-def test_what_the_undo_needs_is_read_before_and_written_down_with_the_intent() -> None:
+def test_before_value_is_journalled_with_the_intent() -> None:
     journal = SqliteJournal(":memory:")
     saga = saga_of(Script({"id": 1}), journal, before=lambda args: {"was": args["what"]})
     saga.call("credit", {"what": "w"})
     assert journal.read("order")[1].body["before"] == {"was": "w"}
 
 
-def test_a_call_whose_before_cannot_be_read_is_not_sent() -> None:
+def test_call_is_not_sent_if_its_before_hook_fails() -> None:
     script = Script({"id": 1})
     assert one(script, before=lambda _args: 1 / 0).outcome is Outcome.FAILED
     assert one(script, before=lambda _args: object()).outcome is Outcome.FAILED
@@ -252,7 +250,7 @@ def test_after_the_end_nothing_is_called() -> None:
     assert script.keys == []
 
 
-def test_ending_a_saga_inside_its_own_call_is_an_error_and_no_deadlock() -> None:
+def test_ending_a_saga_inside_its_own_call_raises() -> None:
     caught: list[Exception] = []
 
     def call(what: str) -> dict[str, int]:
@@ -275,7 +273,7 @@ def test_a_crash_passes_through_and_leaves_the_outcome_unknown(crash: type[BaseE
     assert [record.kind for record in journal.read("order")] == ["started", "intent"]
 
 
-def test_a_key_that_the_service_may_have_forgotten_is_not_used_again() -> None:
+def test_expired_key_is_not_reused() -> None:
     now: Iterator[float] = iter([0.0, 0.0, 100.0] + [90_000.0] * 20)
     script = Script(TimeoutError())
     made = Tool(
@@ -296,7 +294,7 @@ def test_a_key_that_the_service_may_have_forgotten_is_not_used_again() -> None:
 
 
 @pytest.mark.parametrize("cls", [1, 2])
-def test_the_agent_can_be_told_of_half_a_character(cls: int) -> None:
+def test_result_with_a_lone_surrogate_is_encodable(cls: int) -> None:
     """What a model is sent goes as UTF-8: an answer that was cut off would end the agent."""
     for answer in ("cut off \ud83d", {"name": "cut off \ud83d"}, TimeoutError("cut off \ud83d")):
         said = one(Script(answer), cls=cls, undo=None, ref=None).text

@@ -59,7 +59,7 @@ def test_an_undo_is_tried_more_often_than_the_call(world: World) -> None:
     assert world.points.count("undo c") == 6
 
 
-def test_the_unwind_goes_on_after_an_undo_that_fails_and_tells_a_person(world: World) -> None:
+def test_compensation_continues_after_a_failed_undo_and_escalates(world: World) -> None:
     saga = done(world)
     world.lasting = {"undo b": "refuse/all"}
     ending = saga.give_up(ValueError("no stock"))
@@ -72,7 +72,7 @@ def test_the_unwind_goes_on_after_an_undo_that_fails_and_tells_a_person(world: W
     assert world.points.count("undo b") == 1
 
 
-def test_what_was_refused_is_not_undone(world: World) -> None:
+def test_rejected_call_is_not_undone(world: World) -> None:
     saga = start(world)
     world.lasting = {"a": "refuse/all"}
     saga.call("a", {"what": "a"})
@@ -91,20 +91,18 @@ gone = pytest.mark.parametrize("status", [404, 410])
 
 
 @gone
-def test_an_undo_that_finds_nothing_of_what_was_acknowledged_goes_to_a_person(
-    world: World, http: type[Http], status: int
-) -> None:
+def test_not_found_for_an_acknowledged_effect_escalates(world: World, http: type[Http], status: int) -> None:
     def undo(_step: Step) -> None:
         raise http(status)
 
     ending = done(world, undo=undo).give_up()
     assert {step.undo for step in ending.steps} == {"unknown"}, "a wrong address looks the same"
     assert ending.case is not None
-    assert all("yet its undo found nothing" in failure.error for failure in ending.case.undo_failures)
+    assert all("_Contradiction" in failure.error for failure in ending.case.undo_failures)
 
 
 @gone
-def test_an_undo_that_finds_nothing_has_succeeded_where_a_look_shows_nothing(
+def test_not_found_succeeds_if_the_effect_is_verified_gone(
     world: World, http: type[Http], status: int
 ) -> None:
     def undo(_step: Step) -> None:
@@ -114,9 +112,7 @@ def test_an_undo_that_finds_nothing_has_succeeded_where_a_look_shows_nothing(
 
 
 @gone
-def test_an_undo_that_finds_nothing_after_a_lost_try_has_succeeded(
-    world: World, http: type[Http], status: int
-) -> None:
+def test_not_found_after_a_lost_response_succeeds(world: World, http: type[Http], status: int) -> None:
     answers = [TimeoutError(), http(status)] * 3
 
     def undo(_step: Step) -> None:
@@ -125,7 +121,7 @@ def test_an_undo_that_finds_nothing_after_a_lost_try_has_succeeded(
     assert done(world, undo=undo, undo_repeatable=True).give_up().status == "compensated"
 
 
-def test_success_is_not_believed_while_the_effect_stands(world: World) -> None:
+def test_undo_fails_if_the_effect_remains(world: World) -> None:
     ending = done(world, undo=lambda _step: None, still_stands=world.stands).give_up()
     assert ending.status == "escalated"
     assert {step.undo for step in ending.steps} == {"failed"}
@@ -137,7 +133,7 @@ def test_success_that_cannot_be_verified_is_unknown(world: World) -> None:
     assert [step.undo for step in saga.give_up().steps] == ["undone", "unknown", "undone"]
 
 
-def test_an_undo_that_acts_each_time_is_sent_once_and_then_looked_for(world: World) -> None:
+def test_non_idempotent_undo_is_sent_once_and_verified(world: World) -> None:
     saga = done(world, undo=world.undo_each_time, still_stands=world.stands)
     world.lasting = {"undo b": "lost/all"}
     assert saga.give_up().status == "compensated"
@@ -145,7 +141,7 @@ def test_an_undo_that_acts_each_time_is_sent_once_and_then_looked_for(world: Wor
     assert [effect.undone for effect in world.effects] == [1, 1, 1]
 
 
-def test_an_undo_that_acts_each_time_and_cannot_be_looked_for_is_left_to_a_person(world: World) -> None:
+def test_unverifiable_non_idempotent_undo_escalates(world: World) -> None:
     saga = done(world, undo=world.undo_each_time)
     world.lasting = {"undo b": "lost/all"}
     assert [step.undo for step in saga.give_up().steps] == ["undone", "unknown", "undone"]
@@ -184,7 +180,7 @@ def test_an_unknown_call_that_cannot_be_found_is_named_in_the_case(world: World)
     assert world.undos == ["b-1"]
 
 
-def test_a_second_end_is_the_first_one(world: World) -> None:
+def test_ending_is_idempotent(world: World) -> None:
     saga = done(world)
     ending = saga.give_up()
     assert saga.give_up() == ending
@@ -192,7 +188,7 @@ def test_a_second_end_is_the_first_one(world: World) -> None:
     assert world.undos == ["c-3", "b-2", "a-1"]
 
 
-def test_finish_calls_for_a_person_if_something_is_unknown(world: World) -> None:
+def test_finish_escalates_an_unknown_outcome(world: World) -> None:
     saga = start(world)
     world.lasting = {"a": "lost/all"}
     saga.call("a", {"what": "a"})
@@ -201,7 +197,7 @@ def test_finish_calls_for_a_person_if_something_is_unknown(world: World) -> None
     assert world.undos == []
 
 
-def test_finish_does_not_pass_over_a_call_that_turns_out_not_to_be_there(world: World) -> None:
+def test_finish_does_not_ignore_a_call_found_to_have_failed(world: World) -> None:
     saga = start(world, fence=lambda _step: fences.pop(0)())
     fences: list[Any] = [_down, _down, _down, lambda: None]
     world.lasting = {"a": "down/all"}
@@ -216,7 +212,7 @@ def fail_after_a(saga: Saga, error: BaseException) -> None:
     raise error
 
 
-def test_an_error_in_the_block_gives_the_saga_up_and_goes_on(world: World) -> None:
+def test_error_in_the_block_compensates_and_propagates(world: World) -> None:
     saga = start(world)
     with pytest.raises(ValueError, match="no"), saga:
         fail_after_a(saga, ValueError("no"))
@@ -225,7 +221,7 @@ def test_an_error_in_the_block_gives_the_saga_up_and_goes_on(world: World) -> No
     assert saga.ending.cause == "ValueError: no"
 
 
-def test_a_block_that_ends_well_finishes_the_saga(world: World) -> None:
+def test_successful_block_finishes_the_saga(world: World) -> None:
     with start(world) as saga:
         saga.call("a", {"what": "a"})
     assert saga.ending is not None
@@ -257,7 +253,7 @@ def test_a_group_of_errors_is_a_crash_only_if_one_of_them_is(
     assert world.undos == ["a-1"]
 
 
-def test_a_generator_that_nobody_reads_to_its_end_gives_the_saga_up(world: World) -> None:
+def test_closing_a_generator_early_compensates(world: World) -> None:
     """An agent that streams its words: the client hangs up, and what was done would stand until a restart."""
     saga = start(world)
 

@@ -236,9 +236,7 @@ def test_a_crash_anywhere_in_a_decision_is_recovered_to_the_same_end(
         assert kinds(books.world)[-1] == "closed"
 
 
-def test_nothing_is_done_on_the_strength_of_a_decision_that_the_journal_did_not_take(
-    books: Books, crash: type[BaseException]
-) -> None:
+def test_decision_is_not_applied_if_journalling_it_fails(books: Books, crash: type[BaseException]) -> None:
     books.failed_undo()
     books.is_broken = False
     books.world.lasting = {"journal decision": "die-before/all"}
@@ -248,9 +246,7 @@ def test_nothing_is_done_on_the_strength_of_a_decision_that_the_journal_did_not_
     assert books.world.undos == before
 
 
-def test_recovery_carries_out_a_decision_and_none_that_is_done(
-    books: Books, crash: type[BaseException]
-) -> None:
+def test_recovery_applies_only_pending_decisions(books: Books, crash: type[BaseException]) -> None:
     books.failed_undo()
     books.is_broken = False
     books.world.lasting = {"journal decision": "die-after/all"}
@@ -276,7 +272,7 @@ def refused(books: Books, decision: Decision, **more: Any) -> DecisionRefused:
 
 
 @pytest.mark.parametrize("more", [{}, {"id": "d1"}])
-def test_the_same_decision_again_gives_the_same_answer_and_does_nothing(books: Books, more: Any) -> None:
+def test_repeated_decision_is_idempotent(books: Books, more: Any) -> None:
     books.failed_undo()
     books.is_broken = False
     first = decide(books, Decision.retry(), **more)
@@ -307,7 +303,7 @@ def test_a_decision_about_a_saga_that_needs_none_is_refused(books: Books) -> Non
     assert refused(books, Decision.retry()).reason == "late"
 
 
-def test_another_decision_about_a_case_that_was_answered_contradicts_it(books: Books) -> None:
+def test_second_decision_about_a_case_is_contradictory(books: Books) -> None:
     books.failed_undo()
     decide(books, Decision.retry())  # fails again: case 2
     error = refused(books, Decision.accept("small"), case=1)
@@ -315,9 +311,7 @@ def test_another_decision_about_a_case_that_was_answered_contradicts_it(books: B
     assert "case 2 is open now" in str(error)
 
 
-def test_another_decision_while_one_is_under_way_contradicts_it(
-    books: Books, crash: type[BaseException]
-) -> None:
+def test_decision_during_another_is_contradictory(books: Books, crash: type[BaseException]) -> None:
     books.failed_undo()
     books.world.lasting = {"journal decision": "die-after/all"}
     with pytest.raises(crash):
@@ -325,7 +319,7 @@ def test_another_decision_while_one_is_under_way_contradicts_it(
     books.world.lasting = {}
     error = refused(books, Decision.accept("small"))
     assert error.reason == "contradictory"
-    assert "is under way" in str(error)
+    assert "in progress" in str(error)
 
 
 def test_two_processes_that_decide_at_the_same_time_decide_once(books: Books) -> None:
@@ -340,21 +334,21 @@ def test_two_processes_that_decide_at_the_same_time_decide_once(books: Books) ->
     assert held.id == "order"
 
 
-def test_decisions_without_a_word_or_a_name_are_refused(books: Books) -> None:
+def test_decision_needs_an_explanation_and_an_author(books: Books) -> None:
     books.failed_undo()
-    with pytest.raises(SagaMisuse, match="without a word"):
+    with pytest.raises(SagaMisuse, match="explanation"):
         Decision.accept(" ")
-    with pytest.raises(SagaMisuse, match="without a word"):
+    with pytest.raises(SagaMisuse, match="explanation"):
         Decision.handled()
-    with pytest.raises(SagaMisuse, match="without a word"):
+    with pytest.raises(SagaMisuse, match="explanation"):
         Decision.handled(steps={"x": ""})
     with pytest.raises(SagaMisuse, match="who decides"):
         books.runtime().decide("order", Decision.retry(), by="")
-    with pytest.raises(SagaMisuse, match="is no Decision"):
+    with pytest.raises(SagaMisuse, match="not a Decision"):
         books.runtime().decide("order", "retry", by="anna")  # type: ignore[arg-type]
 
 
-def test_a_call_or_case_that_is_not_there_cannot_be_decided_on(books: Books) -> None:
+def test_decision_about_an_unknown_call_or_case_is_refused(books: Books) -> None:
     books.failed_undo()
     assert "no call call_9" in str(refused(books, Decision.handled(steps={"call_9": "done"})))
     assert "no case 7" in str(refused(books, Decision.retry(), case=7))
@@ -388,7 +382,7 @@ def test_an_owed_call_that_fails_again_is_made_once_by_the_next_decision(
     assert standing(books.world) == ["a", "mail", "tag"]
 
 
-def test_the_unknown_keeps_its_key_and_what_is_not_there_gets_another(
+def test_unknown_call_keeps_its_key_and_failed_call_gets_a_new_one(
     books: Books,
 ) -> None:
     books.past_pivot()
@@ -400,7 +394,7 @@ def test_the_unknown_keeps_its_key_and_what_is_not_there_gets_another(
     assert [effect.key for effect in other.world.effects] == ["order/call_1", "order/call_2"]
 
 
-def test_an_undo_that_acts_each_time_and_may_have_worked_is_not_sent_again(world: World) -> None:
+def test_ambiguous_non_idempotent_undo_is_not_resent(world: World) -> None:
     tools = [world.tool("a", 4, undo=world.undo_each_time)]
     runtime = Runtime(tools, journal=world, desk=world)
     saga = runtime.start("order")
@@ -412,14 +406,16 @@ def test_an_undo_that_acts_each_time_and_may_have_worked_is_not_sent_again(world
     assert world.undos == ["a-1"]
 
 
-def test_a_call_that_was_refused_past_the_pivot_is_made_when_a_person_says_so(books: Books) -> None:
+def test_go_on_makes_a_call_that_was_refused_after_the_pivot(books: Books) -> None:
     saga = books.runtime().start("order")
     saga.call("mail", {"what": "hello"})
     saga.call("a", {"what": "a"})
     case = saga.finish().case
     assert case is not None
     assert case.missed == ("a (call_2)",)
-    assert case.todo[0].startswith("call_2: refused and never sent (a could not be undone any more")
+    assert case.todo[0].startswith("call_2: refused")
+    assert case.notes[0] in case.todo[0]
+    assert f"({case.pivot})" in case.notes[0]
     assert said(decide(books, Decision.go_on())) == "completed"
     assert standing(books.world) == ["mail", "a"]
 
@@ -436,7 +432,7 @@ def two_failed(books: Books) -> None:
     books.world.lasting = {}
 
 
-def test_what_was_handled_by_hand_is_not_undone_and_the_rest_is_a_new_case(books: Books) -> None:
+def test_handled_step_is_not_undone_and_the_rest_gets_a_new_case(books: Books) -> None:
     two_failed(books)
     ending = decide(books, Decision.handled(steps={"call_1": "refunded by phone"}))
     assert said(ending) == "escalated: "
@@ -454,13 +450,13 @@ def test_when_each_step_was_handled_the_saga_is_settled(books: Books) -> None:
     assert said(ending) == "escalated: handled"
 
 
-def test_what_was_handled_is_told_once_and_opens_no_second_case(books: Books) -> None:
+def test_repeating_handled_opens_no_second_case(books: Books) -> None:
     """Whoever clicks twice answers the case that the first click has opened."""
     two_failed(books)
     by_phone = Decision.handled(steps={"call_1": "by phone"})
     first = decide(books, by_phone)
     assert decide(books, by_phone) == first
-    with pytest.raises(DecisionRefused, match="contradictory: call_1 was settled by hand before: by phone"):
+    with pytest.raises(DecisionRefused, match=r"contradictory: call_1 .*: by phone"):
         decide(books, Decision.handled(steps={"call_1": "by mail", "call_2": "by mail"}))
     assert len(first.decisions) == len(decide(books, by_phone).decisions) == 1
 
@@ -468,7 +464,7 @@ def test_what_was_handled_is_told_once_and_opens_no_second_case(books: Books) ->
 # While others are at work ----------------------------------------------------------------------------------
 
 
-def test_a_person_who_answers_while_the_case_is_sent_is_heard_once_it_is(books: Books) -> None:
+def test_decision_during_case_delivery_is_applied_afterwards(books: Books) -> None:
     runtime = books.runtime()
     opened = books.world.open
 
@@ -485,7 +481,7 @@ def test_a_person_who_answers_while_the_case_is_sent_is_heard_once_it_is(books: 
     assert kinds(books.world)[-1] == "closed"
 
 
-def test_a_person_who_answers_the_next_case_while_that_is_sent_is_heard_too(books: Books) -> None:
+def test_decision_during_delivery_of_the_next_case_is_applied(books: Books) -> None:
     runtime = books.runtime()
     opened = books.world.open
 
@@ -516,7 +512,7 @@ def test_a_case_that_never_reached_the_desk_is_not_sent_once_it_is_settled(
 
 
 @pytest.mark.asyncio
-async def test_the_async_runtime_decides_alike(books: Books) -> None:
+async def test_async_runtime_applies_decisions(books: Books) -> None:
     saga = books.failed_undo()
     assert saga.ending is not None
     books.is_broken = False
@@ -528,9 +524,7 @@ async def test_the_async_runtime_decides_alike(books: Books) -> None:
         await runtime.decide("order", Decision.accept("small"), by="bob")
 
 
-def test_an_answer_during_the_sending_survives_a_crash_right_after_it(
-    books: Books, crash: type[BaseException]
-) -> None:
+def test_decision_during_case_delivery_survives_a_crash(books: Books, crash: type[BaseException]) -> None:
     runtime = books.runtime()
     opened = books.world.open
 
@@ -570,7 +564,7 @@ def test_a_call_that_failed_again_before_a_crash_is_not_made_a_third_time(
 
 
 @pytest.mark.parametrize("works", [True, False])
-def test_a_call_that_is_fenced_off_while_going_on_is_made_anew_or_owed(
+def test_call_fenced_during_go_on_is_reissued_or_outstanding(
     world: World, crash: type[BaseException], *, works: bool
 ) -> None:
     def runtime() -> Runtime:

@@ -114,26 +114,27 @@ def credit(saga: Saga, what: str = "a") -> Any:
     return saga.call("credit", {"what": what}, call_id=what)
 
 
-def test_what_a_live_runner_holds_is_left_to_it(process: Start, bank: Bank, machine: Machine) -> None:
+def test_lease_of_a_live_runner_is_respected(process: Start, bank: Bank, machine: Machine) -> None:
     saga = process("one").start("order")
     credit(saga)
     other = process("two")
     assert other.recover() == []
-    with pytest.raises(Leased, match=r"'order' is held by another runner \(one\), for 60 s more"):
+    with pytest.raises(Leased) as caught:
         other.resume("order")
+    assert (caught.value.saga, caught.value.runner, round(caught.value.left_s)) == ("order", "one", 60)
     machine.me = "one"
     assert saga.give_up().status == "compensated"
     assert bank.arrived == ["credit a", "reverse a"]
 
 
-def test_what_a_dead_runner_held_is_taken_at_once(process: Start, machine: Machine) -> None:
+def test_lease_of_a_dead_runner_is_claimed_at_once(process: Start, machine: Machine) -> None:
     credit(process("one").start("order"))
     machine.dead.add("one")
     (saga,) = process("two").recover()
     assert saga.give_up().status == "compensated"
 
 
-def test_what_a_live_runner_has_let_run_out_is_taken(process: Start, machine: Machine) -> None:
+def test_expired_lease_is_claimed(process: Start, machine: Machine) -> None:
     saga = process("one").start("order")
     machine.at += LEASE_S - 1
     assert process("two").recover() == []
@@ -141,9 +142,7 @@ def test_what_a_live_runner_has_let_run_out_is_taken(process: Start, machine: Ma
     assert [one.id for one in process("two").recover()] == [saga.id]
 
 
-def test_each_write_and_each_call_renews_a_lease_of_which_half_is_over(
-    process: Start, machine: Machine
-) -> None:
+def test_writes_and_calls_renew_a_half_expired_lease(process: Start, machine: Machine) -> None:
     first = process("one")
     saga = first.start("order")
     for number in range(4):
@@ -161,9 +160,7 @@ def test_two_runtimes_of_one_process_do_not_take_each_others_sagas(process: Star
     assert len(other.recover()) == 1
 
 
-def test_recovery_leaves_what_this_runtime_drives_to_whoever_drives_it(
-    process: Start, bank: Bank, machine: Machine
-) -> None:
+def test_recovery_skips_sagas_in_use_in_this_runtime(process: Start, bank: Bank, machine: Machine) -> None:
     one = process("one")
     saga = one.start("order")
     found: list[str] = []
@@ -174,14 +171,14 @@ def test_recovery_leaves_what_this_runtime_drives_to_whoever_drives_it(
     machine.at += LEASE_S - 1
     assert one.recover() == []
     machine.at += 1
-    (taken,) = one.recover()  # nothing was heard of it for so long
+    (taken,) = one.recover()  # its lease has expired
     with pytest.raises(Superseded):
         credit(saga, "b")
     assert taken.give_up().status == "compensated"
     assert bank.arrived == ["credit a", "reverse a"]
 
 
-def test_recovery_gives_what_nobody_in_this_runtime_drives_any_more(process: Start) -> None:
+def test_recovery_returns_sagas_abandoned_in_this_runtime(process: Start) -> None:
     one = process("one")
     saga = one.start("order")
     assert one.recover() == []
@@ -190,7 +187,7 @@ def test_recovery_gives_what_nobody_in_this_runtime_drives_any_more(process: Sta
     assert taken.finish().status == "completed"
 
 
-def test_an_error_of_a_tool_keeps_no_saga_for_which_nobody_asks(process: Start, bank: Bank) -> None:
+def test_tool_error_does_not_keep_an_abandoned_saga_alive(process: Start, bank: Bank) -> None:
     gc.disable()  # what refers to itself in a circle would be found some time later
     try:
         bank.on = {"credit a": _raise_chained}
@@ -204,7 +201,7 @@ def _raise_chained() -> None:
     raise TimeoutError("no answer") from OSError("reset")
 
 
-def test_a_runtime_that_is_closed_gives_its_sagas_back(process: Start) -> None:
+def test_closing_a_runtime_releases_its_leases(process: Start) -> None:
     first = process("one")
     saga = first.start("order")
     first.close()
@@ -214,7 +211,7 @@ def test_a_runtime_that_is_closed_gives_its_sagas_back(process: Start) -> None:
     assert taken.give_up().status == "compensated"
 
 
-def test_a_machine_that_was_started_again_holds_no_leases(process: Start, machine: Machine) -> None:
+def test_reboot_invalidates_leases(process: Start, machine: Machine) -> None:
     process("one").start("order")
     machine.at = 5.0  # it counts from its start
     assert len(process("two").recover()) == 1
@@ -235,21 +232,19 @@ def pause(process: Start, machine: Machine) -> Callable[[], None]:
     return pause
 
 
-def test_one_that_wakes_is_stopped_before_it_sends_a_call(
+def test_superseded_runner_sends_no_call(
     process: Start, machine: Machine, bank: Bank, journal: SqliteJournal
 ) -> None:
     saga = process("one").start("order")
     credit(saga)
     pause(process, machine)()
-    with pytest.raises(Superseded, match="another runner drives the saga"):
+    with pytest.raises(Superseded, match="'order'"):
         credit(saga, "b")
     assert bank.arrived == ["credit a", "reverse a"]
     assert journal.read("order")[-1].kind == "closed"
 
 
-def test_one_that_wakes_between_two_attempts_makes_no_second(
-    process: Start, machine: Machine, bank: Bank
-) -> None:
+def test_superseded_runner_does_not_retry(process: Start, machine: Machine, bank: Bank) -> None:
     saga = process("one").start("order")
 
     def fail() -> None:
@@ -262,9 +257,7 @@ def test_one_that_wakes_between_two_attempts_makes_no_second(
     assert bank.arrived == ["look up a", "reverse a"]
 
 
-def test_one_that_wakes_within_its_unwind_sends_no_more_undos(
-    process: Start, machine: Machine, bank: Bank
-) -> None:
+def test_superseded_runner_sends_no_more_undos(process: Start, machine: Machine, bank: Bank) -> None:
     saga = process("one").start("order")
     credit(saga, "a")
     credit(saga, "b")
@@ -274,7 +267,7 @@ def test_one_that_wakes_within_its_unwind_sends_no_more_undos(
     assert bank.arrived == ["credit a", "credit b", "reverse b", "reverse a", "reverse b"]
 
 
-def test_one_that_wakes_does_not_end_the_saga_and_tells_nobody(
+def test_superseded_runner_neither_ends_nor_escalates(
     process: Start, machine: Machine, bank: Bank, journal: SqliteJournal
 ) -> None:
     saga = process("one").start("order")
@@ -287,9 +280,7 @@ def test_one_that_wakes_does_not_end_the_saga_and_tells_nobody(
     assert (journal.read("order"), bank.arrived) == before
 
 
-def test_a_lookup_is_not_asked_by_one_that_has_lost_the_saga(
-    process: Start, machine: Machine, bank: Bank
-) -> None:
+def test_superseded_runner_makes_no_lookup(process: Start, machine: Machine, bank: Bank) -> None:
     saga = process("one").start("order")
 
     def lose() -> None:
@@ -326,7 +317,7 @@ def test_an_id_in_use_is_refused_whoever_holds_it(process: Start) -> None:
     assert saga.finish().status == "completed"
 
 
-def test_looking_at_a_saga_takes_it_from_nobody(process: Start) -> None:
+def test_reading_a_saga_does_not_claim_it(process: Start) -> None:
     saga = process("one").start("order")
     seen = process("two").saga("order")
     assert seen.ending is None
@@ -346,7 +337,7 @@ def test_a_write_is_one_transaction_also_with_a_lease(journal: SqliteJournal) ->
 # --- what this machine knows --------------------------------------------------------------------------------
 
 
-def test_this_process_is_alive_and_one_with_its_id_and_another_start_is_not() -> None:
+def test_reused_pid_does_not_count_as_alive() -> None:
     machine = ThisMachine()
     boot, namespace, pid, start = machine.process().split("/")
     assert machine.is_alive(machine.process())
@@ -357,7 +348,7 @@ def test_this_process_is_alive_and_one_with_its_id_and_another_start_is_not() ->
     assert machine.is_alive("scribbled over"), "the time of its lease has to end it"
 
 
-def test_the_clock_of_leases_is_not_that_of_the_wall(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_leases_do_not_use_the_wall_clock(monkeypatch: pytest.MonkeyPatch) -> None:
     machine = ThisMachine()
     before = machine.now()
     monkeypatch.setattr("time.time", lambda: 0.0)

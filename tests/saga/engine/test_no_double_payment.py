@@ -75,7 +75,7 @@ def decided(runtime: Any, decision: Decision) -> Any:
     return runtime.decide("s", decision, by="anna").ending
 
 
-def test_a_call_that_is_asked_for_again_waits_as_long_as_the_service_said(bank: Bank) -> None:
+def test_repeated_call_honours_retry_after(bank: Bank) -> None:
     bank.before = [Status(429, 7)]
     saga = bank.runtime().start("s")
     saga.call("pay", TWENTY)
@@ -83,7 +83,7 @@ def test_a_call_that_is_asked_for_again_waits_as_long_as_the_service_said(bank: 
     assert bank.paid == [(20, 7.0)]
 
 
-def test_it_is_not_sent_again_if_its_key_runs_out_meanwhile(bank: Bank) -> None:
+def test_call_is_not_resent_if_its_key_expires_while_waiting(bank: Bank) -> None:
     bank.after = [Status(504, LIFETIME_S + 5)]
     saga = bank.runtime().start("s")
     saga.call("pay", TWENTY)
@@ -106,7 +106,7 @@ def test_a_pivot_that_is_cancelled_while_it_waits_is_known_not_to_have_happened(
 
 @pytest.mark.parametrize("by_hand", ["a", "a/again-1"])
 @pytest.mark.parametrize("is_paid", [True, False])
-def test_a_refused_call_and_its_second_try_are_one_debt(bank: Bank, by_hand: str, *, is_paid: bool) -> None:
+def test_refused_call_and_its_repeat_are_outstanding_once(bank: Bank, by_hand: str, *, is_paid: bool) -> None:
     runtime = bank.runtime()
     past_the_pivot(runtime, ("a", 20))
     bank.before, bank.after = ([], [TimeoutError()]) if is_paid else ([Status(422)], [])
@@ -115,7 +115,7 @@ def test_a_refused_call_and_its_second_try_are_one_debt(bank: Bank, by_hand: str
     assert len(bank.paid) == is_paid
 
 
-def test_the_case_lists_just_what_going_on_will_make(bank: Bank) -> None:
+def test_case_lists_exactly_the_calls_that_go_on_makes(bank: Bank) -> None:
     runtime = bank.runtime()
     case = past_the_pivot(runtime, ("a", 20), ("b", 20), ("c", 70))
     assert [line.rpartition(": ")[2] for line in case.todo] == ["pay(amount=20).", "pay(amount=70)."]
@@ -132,4 +132,5 @@ def test_another_call_under_the_same_id_is_not_forgotten(bank: Bank) -> None:
 def test_the_case_warns_of_a_call_that_a_later_one_may_have_replaced(bank: Bank) -> None:
     bank.before = [Status(422)]
     case = past_the_pivot(bank.runtime(2), ("a", 20), ("b", 70))
-    assert case.todo[0].endswith("Unless b, done since, has taken its place: pay(amount=70).")
+    assert " b " in case.todo[0]
+    assert case.todo[0].endswith("pay(amount=70).")

@@ -45,7 +45,7 @@ def test_an_id_that_is_in_use_cannot_be_started_again(world: World) -> None:
         runtime(world).start("order")
 
 
-def test_a_running_saga_is_given_back_and_repeats_nothing(world: World, crash: type[BaseException]) -> None:
+def test_running_saga_is_returned_without_repeating_calls(world: World, crash: type[BaseException]) -> None:
     die(world, crash, "b")
     (saga,) = runtime(world).recover()
     assert saga.call("a", {"what": "a"}).ok
@@ -54,9 +54,7 @@ def test_a_running_saga_is_given_back_and_repeats_nothing(world: World, crash: t
     assert saga.finish().status == "completed"
 
 
-def test_what_became_of_an_open_call_is_looked_up_and_not_fenced(
-    world: World, crash: type[BaseException]
-) -> None:
+def test_interrupted_call_is_looked_up_but_not_fenced(world: World, crash: type[BaseException]) -> None:
     hooks: dict[str, Any] = {"lookup": world.look_up, "fence": world.fence}
     die(world, crash, "b", **hooks)
     runtime(world, **hooks).recover()
@@ -64,9 +62,7 @@ def test_what_became_of_an_open_call_is_looked_up_and_not_fenced(
     assert "fence b" not in world.points
 
 
-def test_an_open_call_that_is_not_there_is_sent_again_under_its_key(
-    world: World, crash: type[BaseException]
-) -> None:
+def test_absent_call_is_resent_with_its_key(world: World, crash: type[BaseException]) -> None:
     world.lasting = {"a": "die-before/all"}
     with pytest.raises(crash):
         runtime(world).start("order").call("a", {"what": "a"}, call_id="x")
@@ -76,7 +72,7 @@ def test_an_open_call_that_is_not_there_is_sent_again_under_its_key(
     assert [effect.key for effect in world.effects] == ["order/x"]
 
 
-def test_a_refusal_after_a_restart_says_nothing_of_what_was_sent_before_it(
+def test_rejection_after_a_restart_leaves_the_outcome_unknown(
     world: World, crash: type[BaseException]
 ) -> None:
     die(world, crash, "a")
@@ -96,7 +92,9 @@ def test_an_open_call_is_not_sent_again_where_keys_are_not_honoured(
 
 
 @pytest.mark.parametrize("point", ["journal unwinding", "journal undoing", "undo b", "journal undone"])
-def test_a_saga_that_was_unwinding_only_unwinds(world: World, crash: type[BaseException], point: str) -> None:
+def test_interrupted_compensation_never_resumes_forward(
+    world: World, crash: type[BaseException], point: str
+) -> None:
     die(world, crash, point)
     assert runtime(world).recover() == []
     assert world.undos == ["b-2", "a-1"]
@@ -119,9 +117,7 @@ def _refuse(_step: object, *, key: str) -> None:
     raise NotApplied(key)
 
 
-def test_an_undo_that_acts_each_time_is_not_sent_again_after_a_restart(
-    world: World, crash: type[BaseException]
-) -> None:
+def test_non_idempotent_undo_is_not_resent_after_a_restart(world: World, crash: type[BaseException]) -> None:
     options: dict[str, Any] = {"undo": world.undo_each_time}
     die(world, crash, "undo b", **options)
     runtime(world, **options).recover()
@@ -137,13 +133,13 @@ def test_recovering_again_adds_nothing(world: World, crash: type[BaseException])
     assert (kinds(world), world.undos) == before
 
 
-def test_the_journal_alone_gives_the_ending_that_was_told(world: World) -> None:
+def test_ending_is_rebuilt_from_the_journal(world: World) -> None:
     saga = runtime(world).start("order")
     saga.call("a", {"what": "a"})
     assert saga.give_up("no stock") == runtime(world).saga("order").ending
 
 
-def test_a_step_whose_tool_is_gone_is_left_to_a_person(world: World, crash: type[BaseException]) -> None:
+def test_step_with_a_missing_tool_escalates(world: World, crash: type[BaseException]) -> None:
     die(world, crash, "journal unwinding")
     runtime(world, "a").recover()
     steps = world.cases["order/case"].steps
@@ -153,9 +149,7 @@ def test_a_step_whose_tool_is_gone_is_left_to_a_person(world: World, crash: type
     ]
 
 
-def test_a_case_that_the_desk_did_not_take_is_kept_and_sent_again(
-    world: World, caplog: pytest.LogCaptureFixture
-) -> None:
+def test_undelivered_case_is_sent_again(world: World, caplog: pytest.LogCaptureFixture) -> None:
     saga = runtime(world, undo=_refuse).start("order")
     saga.call("a", {"what": "a"})
     world.lasting = {"desk": "down/all"}
@@ -206,7 +200,7 @@ def test_a_case_quotes_both_the_error_of_a_call_and_that_of_its_lookup(world):
     assert step.error.count("its lookup failed") == 1
 
 
-def test_recovery_sends_a_kept_case_too(world: World) -> None:
+def test_recovery_sends_pending_cases(world: World) -> None:
     saga = runtime(world, undo=_refuse).start("order")
     saga.call("a", {"what": "a"})
     world.lasting = {"desk": "down/all"}
@@ -217,7 +211,7 @@ def test_recovery_sends_a_kept_case_too(world: World) -> None:
     assert kinds(world)[-1] == "closed"
 
 
-def test_a_case_that_the_desk_has_is_not_sent_again(world: World, crash: type[BaseException]) -> None:
+def test_delivered_case_is_not_sent_again(world: World, crash: type[BaseException]) -> None:
     world.lasting = {"journal case-sent": "die-after/all"}
     saga = runtime(world, undo=_refuse).start("order")
     saga.call("a", {"what": "a"})
@@ -229,23 +223,23 @@ def test_a_case_that_the_desk_has_is_not_sent_again(world: World, crash: type[Ba
     assert kinds(world)[-1] == "closed"
 
 
-def test_one_saga_that_cannot_be_read_keeps_none_of_the_others_from_recovery(world: World) -> None:
+def test_unreadable_saga_does_not_block_recovery_of_others(world: World) -> None:
     for name in ("one", "two", "three"):
         runtime(world).start(name)
     world.rows["two"].append(Record("from the future", {}))  # type: ignore[arg-type]
-    with pytest.raises(ExceptionGroup, match="1 sagas could not be recovered, 2 were") as caught:
+    with pytest.raises(ExceptionGroup, match="1 of 3") as caught:
         runtime(world).recover()
     assert "'two'" in str(caught.value.exceptions[0].__notes__)
 
 
-def test_a_record_that_does_not_follow_from_the_others_is_said(world: World) -> None:
+def test_inconsistent_record_raises(world: World) -> None:
     runtime(world).start("order")
     world.rows["order"].append(Record("undoing", {"call_id": "none", "at": 0.0}))
     with pytest.raises(UnreadableJournal, match="record 2 of saga 'order', undoing"):
         runtime(world).saga("order")
 
 
-def test_a_saga_at_work_in_this_runtime_is_not_taken_from_it(world: World) -> None:
+def test_recovery_skips_a_busy_saga(world: World) -> None:
     first = runtime(world)
     saga = first.start("order")
     (again,) = first.recover()

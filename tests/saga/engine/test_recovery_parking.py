@@ -111,7 +111,7 @@ def recover(shop: Shop) -> None:
 # --- poison -------------------------------------------------------------------------------------------------
 
 
-def test_one_that_kills_the_process_is_parked_after_so_many_times_and_hides_no_other(shop: Shop) -> None:
+def test_saga_that_keeps_killing_the_process_is_parked_and_others_recover(shop: Shop) -> None:
     shop.leave_open("before", "poison", "after")
     shop.poison = {"poison": Dies()}
     for number in range(ATTEMPTS):
@@ -125,7 +125,7 @@ def test_one_that_kills_the_process_is_parked_after_so_many_times_and_hides_no_o
     assert [step.call_id for step in case.steps] == ["c1"]
 
 
-def test_one_that_is_parked_is_left_alone_and_the_desk_has_it_once(shop: Shop) -> None:
+def test_parked_saga_is_skipped_and_escalated_once(shop: Shop) -> None:
     shop.leave_open("poison")
     shop.poison = {"poison": Dies()}
     for _ in range(ATTEMPTS + 4):
@@ -138,7 +138,7 @@ def test_one_that_is_parked_is_left_alone_and_the_desk_has_it_once(shop: Shop) -
         shop.runtime().resume("poison")
 
 
-def test_one_that_is_parked_is_retried_on_purpose(shop: Shop) -> None:
+def test_retry_resumes_a_parked_saga(shop: Shop) -> None:
     shop.leave_open("poison")
     shop.poison = {"poison": Dies()}
     for _ in range(ATTEMPTS + 1):
@@ -150,7 +150,7 @@ def test_one_that_is_parked_is_retried_on_purpose(shop: Shop) -> None:
     assert shop.runtime().parked() == []
 
 
-def test_a_retry_has_all_attempts_anew_and_a_second_parking_is_told_too(shop: Shop) -> None:
+def test_retry_resets_attempts_and_parking_again_escalates(shop: Shop) -> None:
     shop.leave_open("poison")
     shop.poison = {"poison": Dies()}
     for _ in range(ATTEMPTS + 1):
@@ -163,7 +163,7 @@ def test_a_retry_has_all_attempts_anew_and_a_second_parking_is_told_too(shop: Sh
     assert len(set(shop.told)) == len(shop.told) == 2
 
 
-def test_an_attempt_that_goes_well_makes_the_earlier_ones_forgotten(shop: Shop) -> None:
+def test_successful_recovery_resets_attempts(shop: Shop) -> None:
     shop.runtime().start("order").call("sell", {"what": "lamp"}, "c1")
     for _ in range(ATTEMPTS * 3):
         (saga,) = shop.runtime().recover()
@@ -173,7 +173,7 @@ def test_an_attempt_that_goes_well_makes_the_earlier_ones_forgotten(shop: Shop) 
         assert shop.runtime().resume("order").ending is None
 
 
-def test_those_before_one_that_kills_the_process_are_not_counted_with_it(shop: Shop) -> None:
+def test_crash_counts_only_against_the_saga_that_caused_it(shop: Shop) -> None:
     shop.runtime().start("running").call("sell", {"what": "lamp"}, "c1")
     shop.leave_open("poison")
     shop.poison = {"poison": Dies()}
@@ -184,9 +184,7 @@ def test_those_before_one_that_kills_the_process_are_not_counted_with_it(shop: S
     assert counted == {"running": 0, "poison": ATTEMPTS}
 
 
-def test_what_a_recovery_that_failed_has_taken_up_is_there_for_the_next_one(
-    shop: Shop, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_failed_recovery_releases_the_sagas_it_claimed(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
     """The caller got an error instead of these sagas: nobody drives them, whatever keeps that error."""
     runtime = shop.runtime()
     for name in ("running", "broken"):
@@ -200,7 +198,7 @@ def test_what_a_recovery_that_failed_has_taken_up_is_there_for_the_next_one(
         await really_pursue(core)
 
     monkeypatch.setattr("sagaproof.saga._engine.recovery.recover_saga", once)
-    with pytest.raises(ExceptionGroup, match="1 sagas could not be recovered, 1 were") as caught:
+    with pytest.raises(ExceptionGroup, match="1 of 2") as caught:
         runtime.recover()
     failing.clear()
     assert [saga.id for saga in shop.runtime().recover()] == ["running", "broken"]
@@ -209,7 +207,7 @@ def test_what_a_recovery_that_failed_has_taken_up_is_there_for_the_next_one(
         shop.runtime().resume(used.id)
 
 
-def test_one_whose_recovery_raises_is_parked_as_well(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_saga_whose_recovery_raises_is_parked(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
     shop.leave_open("poison", "other")
 
     async def pursue(core: Any) -> None:
@@ -218,14 +216,14 @@ def test_one_whose_recovery_raises_is_parked_as_well(shop: Shop, monkeypatch: py
 
     monkeypatch.setattr("sagaproof.saga._engine.recovery.recover_saga", pursue)
     for _ in range(ATTEMPTS - 1):
-        with pytest.raises(ExceptionGroup, match="1 sagas could not be recovered"):
+        with pytest.raises(ExceptionGroup, match=" 1 of "):
             shop.runtime().recover()
     shop.runtime().recover()
     assert [one.reason for one in shop.runtime().parked()] == ["recovery failed 3 times: RuntimeError: a bug"]
     assert len(shop.told) == 1
 
 
-def test_a_desk_that_is_down_is_told_later(shop: Shop) -> None:
+def test_parking_is_reported_after_a_desk_outage(shop: Shop) -> None:
     shop.leave_open("poison")
     shop.poison, shop.is_desk_down = {"poison": Dies()}, True
     for _ in range(ATTEMPTS + 2):
@@ -261,12 +259,12 @@ SPOILT = {
     "missing": ("DELETE FROM record WHERE saga = 'b' AND number = 2", "record 2"),
     "without its start": ("DELETE FROM record WHERE saga = 'b' AND number = 1", "record 1"),
     "said to be closed": ("UPDATE record SET kind = 'closed' WHERE saga = 'b' AND number = 4", "record 4"),
-    "all gone": ("DELETE FROM record WHERE saga = 'b'", "none of the records"),
+    "all gone": ("DELETE FROM record WHERE saga = 'b'", "all records"),
 }
 
 
 @pytest.mark.parametrize("how", SPOILT)
-def test_a_saga_that_cannot_be_read_is_parked_and_all_others_go_on(shop: Shop, how: str) -> None:
+def test_unreadable_saga_is_parked_and_others_recover(shop: Shop, how: str) -> None:
     shop.leave_open("a", "b", "c")
     statement, said = SPOILT[how]
     shop.spoil(statement)
@@ -278,7 +276,7 @@ def test_a_saga_that_cannot_be_read_is_parked_and_all_others_go_on(shop: Shop, h
     assert said in str(shop.cases[parked.key].cause)
 
 
-def test_the_case_of_one_that_cannot_be_read_holds_what_can(shop: Shop) -> None:
+def test_case_of_an_unreadable_saga_has_the_readable_steps(shop: Shop) -> None:
     shop.leave_open("b")
     shop.spoil("UPDATE record SET body = body || ' ' WHERE saga = 'b' AND number = 4")
     shop.runtime().recover()
@@ -286,17 +284,18 @@ def test_the_case_of_one_that_cannot_be_read_holds_what_can(shop: Shop) -> None:
     assert [(step.call_id, step.outcome, step.ref) for step in case.steps] == [("c1", "ok", "b/c1")]
 
 
-def test_the_case_of_one_that_is_parked_says_what_to_do_and_offers_and_claims_no_more(shop: Shop) -> None:
+def test_case_of_a_parked_saga_advises_retry_and_offers_no_choices(shop: Shop) -> None:
     shop.leave_open("b")
     shop.spoil("UPDATE record SET body = body || ' ' WHERE saga = 'b' AND number = 2")
     runtime = shop.runtime()
     runtime.recover()
     (case,) = shop.cases.values()
     assert case.choices == ()
-    first = "see to what is wrong, then take the saga up again with retry('b'): record 2"
-    assert case.todo[0].startswith(first)
-    assert "before anything goes on" in case.text()  # the reason, not cut short
-    assert "pivot  none that is known of" in case.text()
+    [parked] = runtime.parked()
+    assert parked.reason.startswith("record 2")
+    assert case.todo[0].endswith(f"retry('b'): {parked.reason}")
+    assert parked.reason in case.text()  # not truncated
+    assert "pivot  none known" in case.text()
     assert Case.from_json(case.to_json()) == case
 
 
@@ -314,7 +313,7 @@ def test_a_record_of_a_later_release_parks_the_saga_until_that_release_is_there(
     assert shop.undone == ["b"]
 
 
-def test_a_tool_without_its_undo_after_a_deploy_leaves_the_step_to_a_person(shop: Shop) -> None:
+def test_undo_removed_by_a_deploy_escalates(shop: Shop) -> None:
     shop.leave_open("b")
     without = Tool(_sell_for_good, cls=2, name="sell")
     shop.runtime(without).recover()
@@ -322,14 +321,14 @@ def test_a_tool_without_its_undo_after_a_deploy_leaves_the_step_to_a_person(shop
     assert [(step.call_id, step.undo) for step in case.steps] == [("c1", "failed")]
 
 
-def test_a_tool_that_is_gone_after_a_deploy_leaves_the_step_to_a_person(shop: Shop) -> None:
+def test_tool_removed_by_a_deploy_escalates(shop: Shop) -> None:
     shop.leave_open("b")
     shop.runtime(Tool(_sell_for_good, cls=2, name="other")).recover()
     (case,) = shop.cases.values()
     assert [(step.call_id, step.undo, step.note) for step in case.steps] == [("c1", "failed", "no tool")]
 
 
-def test_a_file_that_breaks_while_open_is_loud_and_the_desk_is_told_each_time(shop: Shop) -> None:
+def test_corruption_while_open_raises_and_escalates_each_time(shop: Shop) -> None:
     shop.leave_open(*(f"b{n}" for n in range(40)))
     journal = SqliteJournal(shop.path)
     journal._connection.execute("PRAGMA wal_checkpoint(TRUNCATE)")
@@ -357,9 +356,7 @@ def made_before_leases(shop: Shop) -> Callable[[], None]:
     return turn_back
 
 
-def test_a_journal_without_leases_gets_them_and_its_sagas_go_on(
-    shop: Shop, made_before_leases: Callable[[], None]
-) -> None:
+def test_journal_without_leases_is_migrated(shop: Shop, made_before_leases: Callable[[], None]) -> None:
     shop.leave_open("a", "b")
     made_before_leases()
     shop.runtime().recover()

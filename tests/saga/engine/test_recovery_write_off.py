@@ -82,7 +82,7 @@ def damaged(shop: Shop, request: pytest.FixtureRequest) -> Shop:
     return shop
 
 
-def test_any_damage_parks_the_saga_and_tells_the_desk_once(damaged: Shop) -> None:
+def test_corruption_parks_the_saga_and_escalates_once(damaged: Shop) -> None:
     damaged.recover()
     with damaged.runtime() as runtime:
         assert [one.saga for one in runtime.parked()] == ["b"]
@@ -95,7 +95,7 @@ def test_any_damage_parks_the_saga_and_tells_the_desk_once(damaged: Shop) -> Non
 @pytest.mark.parametrize(
     ("decision", "how"), [(ACCEPT, "accepted"), (Decision.handled("refunded"), "handled")]
 )
-def test_what_cannot_be_read_is_settled_by_a_person_and_left_alone_from_then_on(
+def test_written_off_saga_is_never_resumed(
     damaged: Shop, decision: Decision, how: str, *, is_parked: bool
 ) -> None:
     if is_parked:
@@ -118,16 +118,14 @@ def test_what_cannot_be_read_is_settled_by_a_person_and_left_alone_from_then_on(
     assert damaged.told == told
 
 
-def test_it_is_settled_once(damaged: Shop) -> None:
+def test_saga_is_written_off_once(damaged: Shop) -> None:
     with damaged.runtime() as runtime:
         first = runtime.decide("b", ACCEPT, by="anna", id="one").ending
         second = runtime.decide("b", ACCEPT, by="bob", id="two").ending
         assert first is not None
         assert second is not None
         assert [one.by for one in second.decisions] == ["anna"]
-        with pytest.raises(
-            DecisionRefused, match=r"late: the saga 'b' was settled before: anna decided: accept"
-        ):
+        with pytest.raises(DecisionRefused, match=r"late: .*'b'.*anna.*accept"):
             runtime.decide("b", Decision.handled("refunded"), by="bob")
         with pytest.raises(DecisionRefused, match="double"):
             runtime.decide("b", Decision.handled("refunded"), by="bob", id="one")
@@ -136,21 +134,21 @@ def test_it_is_settled_once(damaged: Shop) -> None:
 @pytest.mark.parametrize(
     "decision", [Decision.retry(), Decision.go_on(), Decision.handled(steps={"c1": "refunded"})]
 )
-def test_nothing_else_can_be_decided_about_what_cannot_be_read(damaged: Shop, decision: Decision) -> None:
+def test_other_decisions_about_an_unreadable_saga_are_refused(damaged: Shop, decision: Decision) -> None:
     with damaged.runtime() as runtime, pytest.raises(DecisionRefused, match=r"impossible.*cannot be read"):
         runtime.decide("b", decision, by="anna")
 
 
-def test_a_saga_that_can_be_read_is_not_settled_by_force(shop: Shop) -> None:
+def test_readable_saga_cannot_be_written_off(shop: Shop) -> None:
     with shop.runtime() as runtime:
-        with pytest.raises(DecisionRefused, match="impossible: the saga 'b' has no case"):
+        with pytest.raises(DecisionRefused, match=r"impossible: .*'b'.*no case"):
             runtime.decide("b", ACCEPT, by="anna")
         with pytest.raises(SagaMisuse, match="there is no saga 'c'"):
             runtime.decide("c", ACCEPT, by="anna")
     assert shop.recover() == ["a", "b"]
 
 
-def test_nobody_settles_a_saga_under_the_hands_of_its_runner(shop: Shop) -> None:
+def test_leased_saga_cannot_be_written_off(shop: Shop) -> None:
     with shop.runtime() as runtime:
         saga = runtime.resume("b")
         shop.spoil(DAMAGES["altered"])
@@ -159,7 +157,7 @@ def test_nobody_settles_a_saga_under_the_hands_of_its_runner(shop: Shop) -> None
         assert saga.call("sell", {"what": "cup"}, "c2").ok
 
 
-def test_a_person_who_looks_sees_that_it_is_settled_and_by_whom(damaged: Shop) -> None:
+def test_overview_shows_the_write_off_and_its_author(damaged: Shop) -> None:
     with JournalReader(damaged.path) as reader:
         assert [one.saga for one in unsettled_overviews(reader, 0.0)] == ["a", "b"]
     with damaged.runtime() as runtime:
@@ -172,7 +170,7 @@ def test_a_person_who_looks_sees_that_it_is_settled_and_by_whom(damaged: Shop) -
     assert seen.decisions == ("anna decided: accept (too small to chase)",)
 
 
-def test_a_file_of_the_release_before_learns_how_long_its_sagas_are(shop: Shop) -> None:
+def test_migration_adds_record_counts(shop: Shop) -> None:
     shop.spoil("DROP TRIGGER counted")
     shop.spoil("ALTER TABLE lease DROP COLUMN number")
     shop.spoil("ALTER TABLE lease DROP COLUMN settled")
@@ -186,7 +184,7 @@ def test_a_file_of_the_release_before_learns_how_long_its_sagas_are(shop: Shop) 
         journal.read("b")
 
 
-def test_a_recovered_saga_in_hand_is_not_recovered_again_and_whoever_asks_for_it_gets_the_same(
+def test_recovered_saga_in_use_is_shared_and_not_recovered_again(
     shop: Shop,
 ) -> None:
     with shop.runtime() as runtime:
@@ -200,14 +198,14 @@ def test_a_recovered_saga_in_hand_is_not_recovered_again_and_whoever_asks_for_it
 
 
 @pytest.mark.parametrize("saga", ["\ud800", "a\udfff"])
-def test_an_id_that_cannot_be_written_down_is_refused_in_words(shop: Shop, saga: str) -> None:
+def test_id_with_a_lone_surrogate_is_refused(shop: Shop, saga: str) -> None:
     with shop.runtime() as runtime:
         for ask in (runtime.start, runtime.resume, runtime.saga, runtime.retry):
-            with pytest.raises(SagaMisuse, match=rf"character {len(saga)} is half a character"):
+            with pytest.raises(SagaMisuse, match=rf"character {len(saga)} .*surrogate"):
                 ask(saga)
 
 
 def test_a_used_id_is_refused_without_the_error_of_the_journal(shop: Shop) -> None:
-    with shop.runtime() as runtime, pytest.raises(SagaMisuse, match="there is a saga 'b' already") as caught:
+    with shop.runtime() as runtime, pytest.raises(SagaMisuse, match="'b' already") as caught:
         runtime.start("b")
     assert caught.value.__suppress_context__

@@ -48,7 +48,7 @@ def fill(journal: Journal, saga: str, *records: Record) -> None:
         journal.append(saga, number, record)
 
 
-def test_records_come_back_as_they_were_in_order_and_by_saga(journal: SqliteJournal) -> None:
+def test_records_round_trip_in_order_by_saga(journal: SqliteJournal) -> None:
     assert isinstance(journal, Journal)
     fill(journal, "a", *(Record(kind, {"n": n, **INTENT.body}) for n, kind in enumerate(KINDS)))
     fill(journal, "b", STARTED)
@@ -68,7 +68,7 @@ def test_open_sagas_are_those_started_and_not_closed_oldest_first(journal: Sqlit
 
 def test_a_number_in_use_supersedes_the_later_writer(journal: SqliteJournal) -> None:
     fill(journal, "order-1", STARTED)
-    with pytest.raises(Superseded, match=r"record 1 of saga 'order-1'.*another runner"):
+    with pytest.raises(Superseded, match=r"'order-1'.*record 1 "):
         journal.append("order-1", 1, INTENT)
     assert journal.read("order-1") == [STARTED]
     journal.append("order-2", 1, STARTED)
@@ -81,7 +81,7 @@ def test_a_body_that_is_not_json_leaves_nothing(journal: SqliteJournal) -> None:
     journal.append("a", 1, STARTED)
 
 
-def test_clear_makes_it_as_new(journal: SqliteJournal) -> None:
+def test_clear_empties_the_journal(journal: SqliteJournal) -> None:
     fill(journal, "a", STARTED, INTENT)
     journal.clear()
     assert (journal.read("a"), journal.open_sagas()) == ([], [])
@@ -107,7 +107,7 @@ def test_each_append_is_a_transaction_of_its_own(journal: SqliteJournal) -> None
     assert not journal._connection.in_transaction
 
 
-def test_a_file_is_written_ahead_and_synced_on_each_commit(path: Path) -> None:
+def test_file_uses_wal_and_syncs_each_commit(path: Path) -> None:
     for _ in ("new", "opened again"):
         with SqliteJournal(path) as journal:
             asked = {
@@ -136,7 +136,7 @@ os._exit(9)
 """
 
 
-def test_what_was_acknowledged_outlives_a_process_that_is_killed(path: Path) -> None:
+def test_acknowledged_records_survive_a_kill(path: Path) -> None:
     died = subprocess.run([sys.executable, "-c", DIES, str(path)], check=False, timeout=60)
     assert died.returncode == 9
     assert Path(f"{path}-wal").exists(), "it died without tidying up"
@@ -155,7 +155,7 @@ def test_two_journals_on_one_file_see_and_supersede_each_other(path: Path) -> No
         assert one.read("a") == [STARTED, INTENT]
 
 
-def test_of_many_threads_one_gets_each_number(journal: SqliteJournal) -> None:
+def test_each_number_goes_to_one_thread(journal: SqliteJournal) -> None:
     won: list[tuple[int, int]] = []
     lost: list[int] = []
 
@@ -212,7 +212,7 @@ def test_a_journal_is_not_carried_over_a_fork(path: Path) -> None:
         assert journal.read("a") == []
 
 
-def test_a_fork_is_told_even_if_a_thread_of_its_parent_was_writing(path: Path) -> None:
+def test_fork_is_detected_even_while_the_parent_writes(path: Path) -> None:
     """In the fork that thread is not there, and its lock is never let go of."""
     with SqliteJournal(path) as journal:
         with journal._lock:
@@ -287,19 +287,17 @@ def _only_its_log(path: Path) -> None:
 @pytest.mark.parametrize(
     ("spoil", "said"),
     [
-        (_empty, "no journal of sagas"),
-        (_text, "no journal, or a broken one: file is not a database"),
-        (_other_database, "no journal of sagas"),
-        (_cut_off, "broken"),
-        (_scribbled_over, "broken"),
-        (_with_a_broken_name, "broken"),
-        (_of_the_future, f"version {VERSION + 1}, and this runtime knows {VERSION}"),
-        (_only_its_log, "the file that it belongs to is gone"),
+        (_empty, "application_id"),
+        (_text, "file is not a database"),
+        (_other_database, "application_id"),
+        (_cut_off, "corrupt"),
+        (_scribbled_over, "corrupt"),
+        (_with_a_broken_name, "corrupt"),
+        (_of_the_future, f"version {VERSION + 1}, but this runtime supports versions up to {VERSION}"),
+        (_only_its_log, "is missing"),
     ],
 )
-def test_what_is_no_whole_journal_is_refused_and_left_as_it_is(
-    path: Path, spoil: Callable[[Path], None], said: str
-) -> None:
+def test_invalid_file_is_refused_and_unchanged(path: Path, spoil: Callable[[Path], None], said: str) -> None:
     spoil(path)
     before = {entry.name: entry.read_bytes() for entry in path.parent.iterdir()}
     with pytest.raises(UnreadableJournal) as caught:
@@ -315,29 +313,29 @@ def test_what_is_no_whole_journal_is_refused_and_left_as_it_is(
     [
         ("DELETE FROM record WHERE number = 2", "record 2 of saga 'a' is missing"),
         ("UPDATE record SET number = 300 WHERE number = 30", "record 30 of saga 'a' is missing"),
-        ("UPDATE record SET body = '{}' WHERE number = 3", "record 3 of saga 'a' .* is not what was written"),
-        ("UPDATE record SET kind = 'undone' WHERE number = 3", "record 3 .* is not what was written"),
-        ("UPDATE record SET body = 'torn' WHERE number = 3", "record 3 .* is not what was written"),
+        ("UPDATE record SET body = '{}' WHERE number = 3", "record 3 of saga 'a' .* corrupt"),
+        ("UPDATE record SET kind = 'undone' WHERE number = 3", "record 3 .* corrupt"),
+        ("UPDATE record SET body = 'torn' WHERE number = 3", "record 3 .* corrupt"),
     ],
 )
-def test_a_record_that_is_gone_or_altered_is_said(path: Path, statement: str, said: str) -> None:
+def test_missing_or_altered_record_raises(path: Path, statement: str, said: str) -> None:
     _spoil(_full(path), statement)
     with SqliteJournal(path) as journal, pytest.raises(UnreadableJournal, match=said):
         journal.read("a")
 
 
-def test_a_file_that_breaks_while_open_is_said(path: Path) -> None:
+def test_corruption_while_open_raises(path: Path) -> None:
     with SqliteJournal(_full(path)) as journal:
         with path.open("r+b") as file:
             file.seek(0)
             file.write(b"\xa5" * path.stat().st_size)
         journal._connection.execute("PRAGMA shrink_memory")  # what is cached is still right
-        with pytest.raises(UnreadableJournal, match=r"it cannot be asked.*Restore the file"):
+        with pytest.raises(UnreadableJournal, match=r"not read.*Restore"):
             journal.read("a")
 
 
 @pytest.mark.parametrize("is_replaced", [False, True], ids=["removed", "replaced"])
-def test_nothing_is_acknowledged_into_a_file_that_nobody_can_find(path: Path, *, is_replaced: bool) -> None:
+def test_write_to_a_removed_file_raises(path: Path, *, is_replaced: bool) -> None:
     with SqliteJournal(path) as journal:
         lease = journal.begin("a", STARTED, 60.0)
         for end in ("", "-wal", "-shm"):
@@ -365,28 +363,24 @@ def test_a_journal_is_the_same_in_another_working_directory(
         assert journal.read("a") == [STARTED]
 
 
-def test_a_folder_that_is_not_there_is_named(tmp_path: Path) -> None:
+def test_missing_directory_is_named(tmp_path: Path) -> None:
     with pytest.raises(JournalError, match="no_folder") as caught:
         SqliteJournal(tmp_path / "no_folder" / "sagas.db")
     assert not isinstance(caught.value, UnreadableJournal)
 
 
-def test_a_journal_that_another_holds_locked_is_no_broken_one(
-    path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_write_lock_is_not_reported_as_corruption(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("sagaproof.saga._journal.database._WAIT_FOR_LOCK_S", 0.0)
     with SqliteJournal(path) as journal, closing(sqlite3.connect(path, isolation_level=None)) as other:
         other.execute("BEGIN IMMEDIATE")
-        with pytest.raises(
-            JournalError, match="record 1 of saga 'a' was not kept: database is locked"
-        ) as caught:
+        with pytest.raises(JournalError, match="record 1 of saga 'a': database is locked") as caught:
             journal.append("a", 1, STARTED)
         assert not isinstance(caught.value, UnreadableJournal | Superseded)
         other.execute("ROLLBACK")
         journal.append("a", 1, STARTED)
 
 
-def test_a_file_that_another_holds_for_itself_cannot_be_opened_and_is_no_broken_one(
+def test_exclusive_lock_on_open_is_not_reported_as_corruption(
     path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("sagaproof.saga._journal.database._WAIT_FOR_LOCK_S", 0.0)
@@ -401,7 +395,7 @@ def test_a_file_that_another_holds_for_itself_cannot_be_opened_and_is_no_broken_
         assert len(journal.read("a")) == 61
 
 
-def test_a_file_that_cannot_be_written_ahead_is_refused(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_file_without_wal_support_is_refused(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     _full(path)
     in_memory = open_memory()  # keeps its mode, as does a file where no memory can be shared
     monkeypatch.setattr("sagaproof.saga._journal.database._connect", lambda _: in_memory)
@@ -409,7 +403,7 @@ def test_a_file_that_cannot_be_written_ahead_is_refused(path: Path, monkeypatch:
         SqliteJournal(path)
 
 
-def test_of_two_that_make_the_file_at_once_both_have_it(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_concurrent_creation_succeeds_for_both(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     link = os.link
 
     def second(source: Path, target: Path) -> None:
@@ -429,7 +423,7 @@ def test_of_two_that_make_the_file_at_once_both_have_it(path: Path, monkeypatch:
         ("ALTER TABLE record RENAME COLUMN saga TO sag", "no (such )?column"),
     ],
 )
-def test_a_journal_whose_table_is_gone_is_no_empty_one(path: Path, statement: str, said: str) -> None:
+def test_missing_table_is_not_treated_as_empty(path: Path, statement: str, said: str) -> None:
     with SqliteJournal(path) as journal:
         _spoil(path, statement)
         with pytest.raises(UnreadableJournal, match=said):
@@ -438,7 +432,7 @@ def test_a_journal_whose_table_is_gone_is_no_empty_one(path: Path, statement: st
             journal.append("s", 1, Record("started", {}))
 
 
-def test_a_journal_is_made_where_a_link_leads(path: Path) -> None:
+def test_journal_is_created_at_the_target_of_a_symlink(path: Path) -> None:
     path.symlink_to("elsewhere.db")
     with SqliteJournal(path) as journal:
         fill(journal, "a", STARTED)

@@ -163,7 +163,7 @@ async def test_timed_out_attempt_is_unknown_and_is_not_repeated_without_a_key(ad
 async def test_activity_does_not_wait_for_a_worker_beyond_the_life_of_its_key(address):
     async with driving(address, activities=[]) as order:
         result = await order.run("forgetful")
-    assert "not applied: ActivityTimeout: no worker took it" in result["results"][0]
+    assert "not applied: ActivityTimeout: no worker" in result["results"][0]
 
 
 async def test_worker_without_the_activities_has_applied_nothing(address):
@@ -256,10 +256,10 @@ async def test_invalid_decisions_leave_no_trace_in_the_history(address):
             (good | {"choice": "undo"}, "choice: Input should be 'retry'"),
             (good | {"anyway": "no"}, "anyway: Input should be"),
             (good | {"wyh": "x"}, "wyh: Extra"),
-            (good | {"by": " "}, "say who decides"),
+            (good | {"by": " "}, "by=' '"),
             (good | {"choice": "accept"}, "say why"),
             (good | {"steps": {"call_1": "x"}}, "takes no steps"),
-            (good | {"choice": "go on"}, "undos have been made"),
+            (good | {"choice": "go on"}, "cannot go on: compensation"),
         ]:
             with pytest.raises(WorkflowUpdateFailedError) as caught:
                 await order.handle.execute_update("sagaproof.decide", request)

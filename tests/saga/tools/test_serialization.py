@@ -192,7 +192,7 @@ def test_value_that_would_change_is_refused_before_it_is_sent(annotation, value)
     sent = []
     result = runtime_of(taking(annotation, 5, sent.append)).start("s").call("act", {"value": value})
     assert (result.outcome, sent) == ("failed, not applied", [])
-    assert "value: the value would be read back from the journal as another one" in result.text
+    assert "value: the value would change" in result.text
 
 
 def test_set_is_one_argument_in_any_order():
@@ -270,7 +270,7 @@ def test_answer_keeps_its_reference_and_what_json_can_hold(answer, kept):
 def test_stream_in_an_answer_is_named_and_not_read():
     stream = io.BytesIO(b"abc")
     result, _ = undone_after(lambda: {"id": "ch_1", "Payload": stream})
-    assert "cannot be kept as JSON: Payload (BytesIO)" in result.text
+    assert "JSON: Payload (BytesIO)" in result.text
     assert stream.read() == b"abc"
 
 

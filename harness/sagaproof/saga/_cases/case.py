@@ -108,13 +108,13 @@ class Case:
             for count, what in (
                 (undos.count("failed"), "could not be undone"),
                 (unknown, "unknown"),
-                (owed, "still to be done"),
+                (owed, "outstanding"),
             )
             if count
         ]
         passed = ["past its pivot"] if self.pivot else []
         again = f" (case {self.number})" if self.number > 1 else ""
-        return f"Saga {self.saga}{again}: " + (", ".join([*reasons, *passed]) or "needs a person")
+        return f"Saga {self.saga}{again}: " + (", ".join([*reasons, *passed]) or "needs attention")
 
     def to_json(self) -> dict[str, Any]:
         """Return the case as plain JSON, which `from_json` reads back."""
@@ -138,15 +138,15 @@ class Case:
         head = [
             self.title,
             "",
-            f"goal   {self.goal or 'not told'}",
-            f"cause  {shortened(self.cause or 'not told')}",
+            f"goal   {self.goal or 'not given'}",
+            f"cause  {shortened(self.cause or 'not given')}",
             f"pivot  {pivot_line(self._pivot, is_parked=self.kind == 'parked')}",
         ]
-        given_up = [f"{undo.call_id}  {undo.line}" for undo in self.undo_failures]
+        abandoned = [f"{undo.call_id}  {undo.line}" for undo in self.undo_failures]
         parts = [("What to do", numbered(self.todo))]
-        parts += [("What can be decided", [choice.line for choice in self.choices])]
-        parts += [("What was decided", list(self.decisions)), *sections(self.steps)]
-        parts += [("Undos that were given up", given_up), ("Notes", list(self.notes))]
+        parts += [("Available decisions", [choice.line for choice in self.choices])]
+        parts += [("Earlier decisions", list(self.decisions)), *sections(self.steps)]
+        parts += [("Abandoned undos", abandoned), ("Notes", list(self.notes))]
         for title, lines in parts:
             if lines:
                 head += ["", title, *(f"  {line}" for line in lines)]
@@ -172,16 +172,16 @@ def build_case(
     `pivot` is the id of the first irreversible call that was not definitely rejected. `missed` are the calls
     refused after it, each with its `call_id`, `tool`, `args` and the `text` of the refusal.
     """
-    told = tuple(steps)
-    passed = next((step for step in told if step.call_id == pivot), None)
+    all_steps = tuple(steps)
+    pivot_step = next((step for step in all_steps if step.call_id == pivot), None)
     return Case(
         saga=saga,
         goal=goal,
         cause=cause,
         gave_up=gave_up,
         pivot=pivot,
-        steps=told,
-        todo=todo_lines(told, passed, missed, gave_up=gave_up),
+        steps=all_steps,
+        todo=todo_lines(all_steps, pivot_step, missed, gave_up=gave_up),
         undo_failures=tuple(undo_failures),
         notes=tuple(notes),
         number=number,

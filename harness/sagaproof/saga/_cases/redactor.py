@@ -52,13 +52,15 @@ class Redactor:
     def steps(self, steps: Iterable[CaseStep]) -> tuple[CaseStep, ...]:
         """Redact steps before a case quotes and shortens them."""
         names = _CONTENT & CaseStep.__dataclass_fields__.keys()
-        return tuple(replace(step, **{one: self.data(getattr(step, one)) for one in names}) for step in steps)
+        return tuple(
+            replace(step, **{name: self.data(getattr(step, name)) for name in names}) for step in steps
+        )
 
     def case(self, package: Mapping[str, Any]) -> Case:
         """Read a case from its package, which an earlier release may have journalled unredacted."""
         shown = self.fields(package)
         for name in ("steps", "undo_failures"):
-            shown[name] = [self.fields(one) for one in package[name]]
+            shown[name] = [self.fields(item) for item in package[name]]
         if package.get("question") is not None:
             shown["question"] = self.fields(package["question"])
         return Case.from_json(shown)

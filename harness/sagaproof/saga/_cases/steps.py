@@ -99,9 +99,9 @@ class CaseStep:
     def undo_order(self) -> str:
         """Instructions for undoing it manually, as the end of a sentence."""
         if self.undo_name is None:
-            return f"take back {self.effect} by hand, there is no undo for it"
+            return f"revert {self.effect} in the service, as the tool has no undo"
         key = f", with the undo key {self.undo_key}" if self.undo_key else ""
-        before = "" if self.before is None else f"; before, it was {shortened(to_text(self.before))}"
+        before = "" if self.before is None else f"; the previous value was {shortened(to_text(self.before))}"
         return f"{self.undo_name} for {self.effect}{key}{before}"
 
 
@@ -124,15 +124,15 @@ def sections(steps: Sequence[CaseStep]) -> list[tuple[str, list[str]]]:
     """Return the title and lines of each report section about the steps."""
     failed = [step for step in steps if step.undo == "failed" or (step.undo == "not tried" and step.note)]
     return [
-        ("What happened, in order", [line for step in steps for line in _history_lines(step)]),
+        ("Calls, in order", [line for step in steps for line in _history_lines(step)]),
         (
-            "What stands",
-            [_remaining_line(step) for step in steps if step.stands] or ["nothing that is known of"],
+            "Effects still in place",
+            [_remaining_line(step) for step in steps if step.stands] or ["none known"],
         ),
-        ("What was settled by hand", [f"{step.call_id}  {step.handled}" for step in steps if step.handled]),
-        ("What was undone", [_undone_line(step) for step in steps if step.undo == "undone"] or ["nothing"]),
-        ("What could not be undone, and why", [_not_undone_line(step) for step in failed]),
-        ("What is unknown, and how to find out", [_unknown_line(step) for step in steps if step.is_unknown]),
+        ("Handled manually", [f"{step.call_id}  {step.handled}" for step in steps if step.handled]),
+        ("Undone", [_undone_line(step) for step in steps if step.undo == "undone"] or ["nothing"]),
+        ("Effects that could not be undone", [_not_undone_line(step) for step in failed]),
+        ("Unknown outcomes", [_unknown_line(step) for step in steps if step.is_unknown]),
     ]
 
 
@@ -140,10 +140,10 @@ def pivot_line(pivot: CaseStep | None, *, is_parked: bool) -> str:
     """Describe the pivot: not reached, passed or possibly passed. A parked saga may have an unseen one."""
     if pivot is None:
         if is_parked:
-            return "none that is known of"
-        return "none was reached: everything can be taken back"
-    known = "may have happened" if pivot.outcome == "unknown" else "happened"
-    return f"{pivot.call_id}, {pivot.tool}, {known}: nothing before it was undone"
+            return "none known"
+        return "not reached: no irreversible call was applied"
+    known = "may have been applied" if pivot.outcome == "unknown" else "was applied"
+    return f"{pivot.tool} ({pivot.call_id}) {known}, so earlier calls are not undone automatically"
 
 
 def numbered(lines: Iterable[str]) -> list[str]:
@@ -155,8 +155,8 @@ def undo_failure_line(undo: str, error: str, attempts: int) -> str:
     """Describe an abandoned undo and its last error."""
     if not attempts:
         return f"{undo} was not sent: {shortened(error)}"
-    times = "one attempt" if attempts == 1 else f"{attempts} attempts, the last"
-    return f"{undo}, {times}: {shortened(error)}"
+    times = "1 attempt" if attempts == 1 else f"{attempts} attempts"
+    return f"{undo} was abandoned after {times}: {shortened(error)}"
 
 
 def _history_lines(step: CaseStep) -> list[str]:
@@ -168,14 +168,14 @@ def _history_lines(step: CaseStep) -> list[str]:
 
 def _remaining_line(step: CaseStep) -> str:
     if step.handled:
-        why = f"settled by hand: {step.handled}"
+        why = f"handled manually: {step.handled}"
     elif step.cls == 2:
-        why = "sets a state, there is nothing to undo"
+        why = "convergent, so it needs no undo"
     elif step.cls == 5:
-        why = "cannot be taken back"
+        why = "irreversible"
     else:
-        why = "could not be undone" if step.undo == "failed" else "nobody has tried to undo it"
-    part = " (a part of it)" if step.outcome == "partial" else ""
+        why = "could not be undone" if step.undo == "failed" else "no undo was attempted"
+    part = " (partially applied)" if step.outcome == "partial" else ""
     return f"{step.call_id}  {step.tool}, {step.effect}{part}: {why}"
 
 
@@ -188,17 +188,17 @@ def _not_undone_line(step: CaseStep) -> str:
     why = step.note
     if step.undo == "failed":
         why = undo_failure_line(
-            step.undo_name or "its undo", step.undo_error or "no error was told", step.undo_attempts
+            step.undo_name or "its undo", step.undo_error or "no error was recorded", step.undo_attempts
         )
     return f"{step.call_id}  {step.tool}, {step.effect}: {why}"
 
 
 def _unknown_line(step: CaseStep) -> str:
-    what = "whether its undo worked" if step.undo == "unknown" else "whether it happened"
-    how = f"ask {step.lookup_name}" if step.lookup_name else "look in the system itself"
+    what = "whether its undo worked" if step.undo == "unknown" else "whether it was applied"
+    how = f"run {step.lookup_name}" if step.lookup_name else "search the service"
     error = step.undo_error if step.undo == "unknown" else step.error
-    told = f" ({shortened(error)})" if error else ""
-    return f"{step.call_id}  {step.tool}, {what}{told}: {how} for {step.effect}"
+    detail = f" ({shortened(error)})" if error else ""
+    return f"{step.call_id}  {step.tool}{detail}: to find out {what}, {how} for {step.effect}"
 
 
 def todo_lines(
@@ -231,48 +231,52 @@ def _needs_attention(step: CaseStep, pivot: CaseStep | None) -> bool:
 
 
 def _unknown_pivot_todo(pivot: CaseStep, *, gave_up: bool) -> str:
-    look = f"{pivot.call_id}: {_lookup_todo(pivot)} It cannot be taken back. "
+    look = f"{pivot.call_id}: {_lookup_todo(pivot)} It is irreversible. "
     if gave_up:
-        return f"{look}If it happened, leave the rest as it is; if it did not, undo the rest, last first."
-    return f"{look}If it did not happen, do it, or undo the rest, last first."
+        return f"{look}If it was applied, keep the other effects. If not, undo them, newest first."
+    return f"{look}If it was not applied, make the call, or undo the other effects, newest first."
 
 
 def _owed_todo(step: CaseStep) -> str:
     if step.outcome == "unknown" and step.cls != 2:
-        return f"{step.call_id}: {_lookup_todo(step)} If it did not happen, it is still to be done."
-    return f"{step.call_id}: still to be done: {step.call} (key {step.key})."
+        return f"{step.call_id}: {_lookup_todo(step)} If it was not, make the call."
+    return f"{step.call_id}: make the outstanding call {step.call} (key {step.key})."
 
 
 def _superseded_warning(step: CaseStep, steps: Sequence[CaseStep]) -> str:
     """Warn if the agent later called the same tool successfully: it may have changed its mind."""
-    later = [one for one in steps[steps.index(step) + 1 :] if one.tool == step.tool and one.outcome == "ok"]
-    return f" Unless {later[-1].call_id}, done since, has taken its place: {later[-1].call}." if later else ""
+    later = [
+        other for other in steps[steps.index(step) + 1 :] if other.tool == step.tool and other.outcome == "ok"
+    ]
+    return f" Skip it if the later call {later[-1].call_id} replaced it: {later[-1].call}." if later else ""
 
 
 def _missed_todo(call: Mapping[str, Any]) -> str:
     """Describe a missed call with all its arguments: they appear nowhere else, and "go on" sends them."""
     wanted = f"{call['tool']}({arguments_text(call['args'])})"
-    return f"{call['call_id']}: refused and never sent ({call['text']}). If it is wanted, once: {wanted}."
+    return (
+        f"{call['call_id']}: refused and never sent ({call['text']}). If it is still needed, make it once: "
+        f"{wanted}."
+    )
 
 
 def _undo_todo(step: CaseStep, pivot: CaseStep | None, *, gave_up: bool) -> str:
     if step.cls == 5:
-        return f"{_lookup_todo(step)} It cannot be taken back."
+        return f"{_lookup_todo(step)} It is irreversible."
     if step.undo == "unknown":
-        return f"see whether {step.effect} still stands. If it does: {step.undo_order}."
+        return f"check whether {step.effect} is still in place. If it is: {step.undo_order}."
     if step.outcome == "unknown":
-        if_it_did = "If it did" if gave_up else "If it did, and is not wanted"
-        late = "If it did not, make sure that it cannot still arrive."
-        return f"{_lookup_todo(step)} {if_it_did}: {step.undo_order}. {late}"
+        if_applied = "If it was" if gave_up else "If it was, and is not wanted"
+        late = "If it was not, make sure that it cannot be applied later."
+        return f"{_lookup_todo(step)} {if_applied}: {step.undo_order}. {late}"
     if step.undo == "failed" or pivot is None:
-        return f"undo it by hand{f' ({step.note})' if step.note else ''}: {step.undo_order}."
+        note = f" ({step.note})" if step.note else ""
+        return f"undo it manually{note}: {step.undo_order}."
     if pivot.outcome == "unknown":
-        return f"only if {pivot.call_id} did not happen: {step.undo_order}."
-    return (
-        f"it stands, since {pivot.call_id} cannot be taken back. To undo it nevertheless: {step.undo_order}."
-    )
+        return f"only if {pivot.call_id} was not applied: {step.undo_order}."
+    return f"left in place, because {pivot.call_id} is irreversible. To undo it anyway: {step.undo_order}."
 
 
 def _lookup_todo(step: CaseStep) -> str:
     means = f" with {step.lookup_name}" if step.lookup_name else ""
-    return f"find out{means} whether {step.call} happened (key {step.key})."
+    return f"check{means} whether {step.call} was applied (key {step.key})."

@@ -80,14 +80,14 @@ class _ThreadedAccess(Access):
             return function(*args, **kwargs)
         # Both lists are emptied, so that neither the thread nor the future keeps a lease alive.
         jobs = [(function, args, kwargs)]
-        answers: list[T] = []
+        results: list[T] = []
 
         def work() -> None:
             job, positional, named = jobs.pop()
-            answers.append(job(*positional, **named))
+            results.append(job(*positional, **named))
 
         await _wait_for(self._threads.submit(copy_context().run, work))
-        return answers.pop()
+        return results.pop()
 
     def mutex(self, _lock: threading.RLock) -> Mutex:
         return _TaskMutex()

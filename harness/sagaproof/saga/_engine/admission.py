@@ -16,7 +16,7 @@ from sagaproof.saga._journal.keys import UNDO_SUFFIX, id_problem, key_of, key_of
 from sagaproof.saga._journal.state import StepState, UndoState
 from sagaproof.saga._tools.result import Outcome, Result, refused
 from sagaproof.saga._tools.schema import BadArguments
-from sagaproof.saga._tools.serialization import holds_secret, serialize_answer
+from sagaproof.saga._tools.serialization import holds_secret, serialize_response
 from sagaproof.saga.journal import NotJson
 from sagaproof.saga.tool import EffectClass, Tool
 
@@ -36,7 +36,7 @@ class AdmittedCall:
 def recorded_result(step: StepState) -> Result:
     """Return the result of a step, based only on what the journal records."""
     outcome = step.outcome or Outcome.UNKNOWN
-    error = step.error or (None if outcome is Outcome.OK else "nothing was heard of it")
+    error = step.error or (None if outcome is Outcome.OK else "no response was recorded")
     return Result(outcome, step.answer, error)
 
 
@@ -55,13 +55,13 @@ async def match_call_id(
         await checkpoint()
         if step.tool != tool.name or not tool.schema.is_same_call(step.args, args):
             return refused(
-                f"call id {call_id!r} was used before, for {step.tool} with {step.args}. "
-                "Give every call an id of its own"
+                f"call id {call_id!r} was used before, for {step.tool} with {step.args}. Use a unique id "
+                "for each call"
             )
         if step.call_id in core.in_flight:
-            return Result(Outcome.UNKNOWN, error=f"{call_id} is in flight")
+            return Result(Outcome.UNKNOWN, error=f"{tool.name} ({call_id}) is still in flight")
         if step.outcome is Outcome.OK and step.undo_state is UndoState.UNDONE:
-            return refused(f"{tool.name} ({call_id}) was undone when the saga {core.state.id!r} was given up")
+            return refused(f"{tool.name} ({call_id}) was undone when saga {core.state.id!r} was given up")
         if step.outcome is not None or core.is_over:
             core.unreported.discard(step.call_id)
             return recorded_result(step)
@@ -83,9 +83,10 @@ async def match_arguments(
     async with core.mutex:
         if core.is_over:
             return None  # it began to end while this call waited
-        earlier = (s for s in _unconfirmed_steps(core) if not _is_same_turn(core, s.call_id, call_id))
-        step = next((s for s in earlier if _is_same_call(core, s, tool, args)), None)
-        if step is None:
+        for step in _unconfirmed_steps(core):
+            if not _is_same_turn(core, step.call_id, call_id) and _is_same_call(core, step, tool, args):
+                break
+        else:
             return None
         await core.write("note", {"call_id": call_id, "same_as": step.call_id})
         await checkpoint()
@@ -107,11 +108,11 @@ def _unconfirmed_steps(core: Core) -> Iterator[StepState]:
             yield step
 
 
-def _is_same_turn(core: Core, one: str, other: str) -> bool:
+def _is_same_turn(core: Core, call_id: str, other_id: str) -> bool:
     """Return whether one model response made both calls, so that neither is a retry of the other."""
     origins = core.state.origins | core.origins
-    message = origins.get(one, {}).get("message")
-    return message is not None and message == origins.get(other, {}).get("message")
+    message = origins.get(call_id, {}).get("message")
+    return message is not None and message == origins.get(other_id, {}).get("message")
 
 
 def _is_same_call(core: Core, step: StepState, tool: Tool, args: dict[str, Any]) -> bool:
@@ -146,31 +147,39 @@ async def admit(core: Core, call: Call, *, alone: bool) -> AdmittedCall | Result
     tool = core.config.tools.get(call.tool)
     if tool is None:
         known = ", ".join(sorted(core.config.tools))
-        return refused(f"there is no tool {call.tool!r}. There are: {known}")
+        return refused(f"there is no tool {call.tool!r}. Use one of: {known}")
     try:
         kwargs, args = tool.schema.check(call.args, journalled=tool.cls is not EffectClass.READ)
     except BadArguments as error:
         return refused(f"{tool.name} was not called: {error}")
     if (problem := id_problem(call_id)) is not None:
-        return refused(
-            f"{tool.name} was not called: the call id {call_id!r} cannot be written down: {problem}"
-        )
-    before = await match_call_id(core, call_id, tool, args, kwargs)
-    if before is not None:
-        return before
+        return refused(f"{tool.name} was not called: the call id {call_id!r} is invalid: {problem}")
+    repeated = await match_call_id(core, call_id, tool, args, kwargs)
+    if repeated is not None:
+        return repeated
     if tool.cls is EffectClass.READ:
         key = key_of_read(core.state.id, call_id, tool.name, args) if tool.takes_key else ""
         return _refuse_if_over(core) or AdmittedCall(tool, kwargs, read_key=key, read_id=call_id)
-    reason = (
-        _refuse_if_over(core)
-        or await match_arguments(core, call_id, tool, args, kwargs)
-        or await _refuse_by_rules(core, tool, args, call_id)
-    )
-    permit = call_id
-    if reason is None and tool.cls is EffectClass.IRREVERSIBLE:
-        allowed = await _authorize_irreversible(core, tool, args, call_id, alone=alone)
-        permit, reason = (call_id, allowed) if isinstance(allowed, Result) else (allowed, None)
-    return reason or await _prepare(core, AdmittedCall(tool, kwargs), args, permit)
+    return await _admit_write(core, AdmittedCall(tool, kwargs), args, call_id, alone=alone)
+
+
+async def _admit_write(
+    core: Core, admitted: AdmittedCall, args: dict[str, Any], call_id: str, *, alone: bool
+) -> AdmittedCall | Result:
+    tool = admitted.tool
+    if refusal := _refuse_if_over(core):
+        return refusal
+    # Repeats come before the rules: a refusal says "not applied", which may be false for the earlier call.
+    if repeated := await match_arguments(core, call_id, tool, args, admitted.kwargs):
+        return repeated
+    if refusal := await _refuse_by_rules(core, tool, args, call_id):
+        return refusal
+    if tool.cls is EffectClass.IRREVERSIBLE:
+        authorized = await _authorize_irreversible(core, tool, args, call_id, alone=alone)
+        if isinstance(authorized, Result):
+            return authorized
+        call_id = authorized
+    return await _prepare(core, admitted, args, call_id)
 
 
 async def _authorize_irreversible(
@@ -187,7 +196,7 @@ def _refuse_if_over(core: Core) -> Result | None:
     if not core.is_over:
         return None
     how = f"has ended ({core.state.status})" if core.state.status else "is ending"
-    return refused(f"the saga {core.state.id!r} {how}: it takes no more calls")
+    return refused(f"saga {core.state.id!r} {how} and accepts no more calls")
 
 
 async def _refuse_by_rules(core: Core, tool: Tool, args: dict[str, Any], call_id: str) -> Result | None:
@@ -195,22 +204,23 @@ async def _refuse_by_rules(core: Core, tool: Tool, args: dict[str, Any], call_id
         return over
     if call_id.endswith(UNDO_SUFFIX):
         return refused(
-            f"{tool.name} was not called: {call_id!r} ends in {UNDO_SUFFIX}, as the key of an undo does"
+            f"{tool.name} was not called: {call_id!r} ends in {UNDO_SUFFIX}, which is reserved for the keys "
+            "of undos. Use another call id"
         )
-    passed = core.state.pivot
-    if passed is None or tool.forward_only or not tool.cls.is_undone:
+    pivot = core.state.pivot
+    if pivot is None or tool.forward_only or not tool.cls.is_undone:
         return None
     text = (
-        f"{tool.name} could not be undone any more: {passed.tool} ({passed.call_id}) is irreversible and "
-        "has happened, or may have"
+        f"{tool.name} is not allowed after the irreversible call {pivot.tool} ({pivot.call_id}), which "
+        "was or may have been applied, because the saga can no longer compensate it"
     )
     return await _record_refusal(core, tool, args, call_id, text)
 
 
 async def _record_refusal(core: Core, tool: Tool, args: dict[str, Any], call_id: str, reason: str) -> Result:
-    passed = core.state.pivot
+    pivot = core.state.pivot
     body: dict[str, Any] = {"call_id": call_id, "tool": tool.name, "args": args, "text": reason}
-    body["pivot"] = None if passed is None else passed.call_id
+    body["pivot"] = None if pivot is None else pivot.call_id
     if all(note.body != body for note in core.state.notes):  # a resumed agent asks again
         await core.write("note", body)
     return refused(reason)
@@ -221,18 +231,19 @@ async def _prepare(
 ) -> AdmittedCall | Result:
     """Run the `before` hook, then journal the intent, so that a later crash leaves a record."""
     tool = admitted.tool
-    before, unread = await read_before(core, tool, args)
-    if unread is not None:
-        return unread
+    before, refusal = await read_before(core, tool, args)
+    if refusal is not None:
+        return refusal
     async with core.mutex:
         await checkpoint()
         # Another thread or task may have written since the rules were checked.
-        again = await match_call_id(core, call_id, tool, args, admitted.kwargs) or await _refuse_by_rules(
-            core, tool, args, call_id
-        )
-        if again is None and tool.cls is EffectClass.IRREVERSIBLE and (reason := unsettled_reason(core)):
-            again = await _record_refusal(core, tool, args, call_id, reason)
-        return again or await write_intent(
+        if repeated := await match_call_id(core, call_id, tool, args, admitted.kwargs):
+            return repeated
+        if refusal := await _refuse_by_rules(core, tool, args, call_id):
+            return refusal
+        if tool.cls is EffectClass.IRREVERSIBLE and (reason := unsettled_reason(core)):
+            return await _record_refusal(core, tool, args, call_id, reason)
+        return await write_intent(
             core, admitted, args, call_id, before=before, more=approval_fields(core, call_id)
         )
 
@@ -249,10 +260,12 @@ async def read_before(core: Core, tool: Tool, args: dict[str, Any]) -> tuple[Any
         return None, refused(
             f"{tool.name} was not called: its `before` function failed: {describe_error(read.error)}"
         )
-    value, _, lost = serialize_answer(read.answer)
-    if lost or holds_secret(read.answer):
+    value, _, lost = serialize_response(read.response)
+    if lost or holds_secret(read.response):
         why = lost or "it holds a secret type, which would be journalled as asterisks"
-        return None, refused(f"{tool.name} was not called: what its before gave is not JSON: {why}")
+        return None, refused(
+            f"{tool.name} was not called: the result of its `before` function is not JSON: {why}"
+        )
     return value, None
 
 
@@ -282,6 +295,7 @@ async def write_intent(
         **more,
     }
     if core.unreported:
+        # On recovery, an intent implies that the agent received all earlier results but these.
         body["unheard"] = sorted(core.unreported)
     try:
         await core.write("intent", body)

@@ -23,9 +23,7 @@ def approval_package(core: Core, tool: Tool, args: dict[str, Any], call_id: str)
     args = redactor.data(args)
     key = key_of(state.id, call_id)
     given = shortened(", ".join(f"{name}={to_text(value)}" for name, value in args.items()))
-    what = (
-        f"{call_id}: decide whether {tool.name}({given}) is to be made (key {key}). It cannot be taken back."
-    )
+    what = f"{call_id}: approve or reject {tool.name}({given}) (key {key}). It is irreversible."
     question = {"call_id": call_id, "tool": tool.name, "args": args, "key": key}
     return Case(
         saga=state.id,
@@ -58,9 +56,10 @@ async def require_approval(core: Core, tool: Tool, args: dict[str, Any], call_id
         if found.answer is not None:
             return refused(f"{tool.name} was not sent: {found.answer.line}")
     await send_questions(core)
-    told = "a person was asked" if found.is_sent else "a person is asked as soon as the desk can be reached"
+    progress = "approval was requested" if found.is_sent else "the request for approval is not delivered yet"
     text = (
-        f"{tool.name} ({found.call_id}) waits for approval and was not sent: {told}. Repeat it later as it is"
+        f"{tool.name} ({found.call_id}) waits for approval and was not sent: {progress}. Repeat the call "
+        "later with the same arguments"
     )
     return Result(Outcome.FAILED, error=text, waits=True)
 
@@ -91,7 +90,7 @@ async def send_questions(core: Core) -> bool:
 
 async def _send_question(core: Core, index: int, question: Question) -> bool:
     key = question.key or join_key(core.state.id, question.desk_key)
-    receipt = await send_to_desk(core, question.package, key, f"the question {key}")
+    receipt = await send_to_desk(core, question.package, key, f"approval request {key}")
     if receipt is None:
         return False
     async with core.mutex:
@@ -109,7 +108,9 @@ async def _needs_approval(core: Core, tool: Tool, args: dict[str, Any]) -> bool:
     try:
         return bool(await core.config.port.call(asks, pivot_view(core, tool, args)))
     except Exception:  # noqa: BLE001 - if the callback fails, require approval
-        core.log_error(f"approval= failed on {tool.name}; a person is asked", trace=True)
+        core.log_error(
+            f"the approval= callback raised for {tool.name}, so the call requires approval", trace=True
+        )
         return True
 
 
@@ -122,8 +123,8 @@ async def _find_or_ask(core: Core, tool: Tool, args: dict[str, Any], call_id: st
         if question.tool == tool.name and question.args == args:
             return question
     if other := next((q for q in unused if q.call_id == call_id), None):
-        what = f"for {other.tool} with {other.args}, which was not sent"
-        return refused(f"call id {call_id!r} was used before, {what}. Give every call an id of its own")
+        earlier_call = f"for {other.tool} with {other.args}, which was not sent"
+        return refused(f"call id {call_id!r} was used before, {earlier_call}. Use a unique id for each call")
     number = 1 + sum(question.call_id == call_id for question in core.state.questions)
     package = approval_package(core, tool, args, call_id)
     body = {"call_id": call_id, "tool": tool.name, "args": json_copy(args), "number": number, "at": now}

@@ -22,14 +22,15 @@ class RateLimits:
         self._until: dict[Hashable, float] = {}
         self._lock = threading.Lock()
 
-    def until(self, what: Hashable) -> float:
+    def until(self, operation: Hashable) -> float:
         """Return the time before which the operation must not be sent; 0 if there is none."""
-        return self._until.get(what, 0.0)
+        return self._until.get(operation, 0.0)
 
-    def note(self, what: Hashable, until: float, now: float) -> None:
+    def record(self, operation: Hashable, until: float, now: float) -> None:
         """Record a deadline, and drop those that have passed."""
         with self._lock:
-            self._until = {one: at for one, at in self._until.items() if at > now} | {what: until}
+            active = {other: deadline for other, deadline in self._until.items() if deadline > now}
+            self._until = active | {operation: until}
 
 
 def _always() -> bool:
@@ -39,7 +40,7 @@ def _always() -> bool:
 class Attempts:
     """Retries an operation until it succeeds, is rejected, is unsafe to repeat or runs out of attempts.
 
-    Afterwards `error` is that of the last attempt, or None with `answer` set. `maybe_applied` means that a
+    Afterwards `error` is that of the last attempt, or None with `response` set. `maybe_applied` means that a
     failed attempt may have been applied. A later rejection then proves nothing, and the operation is repeated
     only while `is_key_valid` says that the service still remembers its key.
     """
@@ -51,10 +52,10 @@ class Attempts:
         "_is_key_valid",
         "_repeatable",
         "_retry",
-        "answer",
         "count",
         "error",
         "maybe_applied",
+        "response",
         "retry_after_s",
         "verdict",
     )  # fmt: skip
@@ -75,7 +76,7 @@ class Attempts:
         self._clock = clock
         self._repeatable = repeatable
         self._is_key_valid = is_key_valid
-        self.answer: Any = None
+        self.response: Any = None
         self.error: Exception | None = None
         self.verdict: Verdict | None = None
         self.maybe_applied = False
@@ -88,7 +89,7 @@ class Attempts:
         if 0 < wait <= self._retry.wait_max_s:
             await port.sleep(wait)
             if self.maybe_applied and not self._is_key_valid():
-                self.error = TimeoutError("not sent again: its key ran out while a rate limit was waited for")
+                self.error = TimeoutError("not retried: its idempotency key expired during a rate limit")
                 return self
         while await self._once(port, first) and self.count < self._retry.attempts:
             await port.sleep(self._wait_s(port))
@@ -99,7 +100,9 @@ class Attempts:
     @property
     def retry_at(self) -> float:
         """The Retry-After deadline of the last error; 0 if there is none."""
-        return 0.0 if self.retry_after_s is None or self.error is None else self._clock() + self.retry_after_s
+        if self.retry_after_s is None or self.error is None:
+            return 0.0
+        return self._clock() + self.retry_after_s
 
     async def _once(self, port: Port, first: Attempt) -> bool:
         """Make one attempt, and return whether to retry."""
@@ -107,7 +110,7 @@ class Attempts:
         attempt = Attempt(first.saga, first.operation, first.tool, first.call_id, self.count)
         with port.observe(attempt):
             try:
-                self.answer = await self._attempt()
+                self.response = await self._attempt()
             except Exception as error:  # noqa: BLE001 - any tool error is classified; a crash propagates
                 self.error = error
                 self.verdict = self._classifier(error)
@@ -132,8 +135,10 @@ class Attempts:
         """Return the wait before the next attempt."""
         policy = self._retry
         try:
-            grown = min(policy.wait_s * policy.factor ** (self.count - 1), policy.wait_max_s)
+            backoff = min(policy.wait_s * policy.factor ** (self.count - 1), policy.wait_max_s)
         except OverflowError:
-            grown = policy.wait_max_s
-        wait = float(max(grown, self.retry_after_s or 0.0))
-        return wait + port.random() * policy.jitter_s if policy.jitter_s else wait
+            backoff = policy.wait_max_s
+        wait = float(max(backoff, self.retry_after_s or 0.0))
+        if policy.jitter_s:
+            wait += port.random() * policy.jitter_s
+        return wait

@@ -39,18 +39,18 @@ async def execute(core: Core, admitted: AdmittedCall) -> Result:
     step = admitted.step
     if step is None:
         return await _execute_read(core, admitted)
-    inside = CALLING_SAGA.set(core.state.id)
+    token = CALLING_SAGA.set(core.state.id)
     try:
-        answer = await _execute_write(core, admitted, step)
+        response = await _execute_write(core, admitted, step)
         await checkpoint()  # a cancelled agent does not learn of the result
         core.unreported.discard(step.call_id)
     finally:
         with suppress(ValueError):  # the garbage collector closes an abandoned call in another context
-            CALLING_SAGA.reset(inside)
+            CALLING_SAGA.reset(token)
         core.in_flight.remove(step.call_id)  # only wakes waiters; nothing is journalled
     result = recorded_result(step)
-    if result.ok and is_parent_command(answer):
-        return Result(Outcome.OK, answer)
+    if result.ok and is_parent_command(response):
+        return Result(Outcome.OK, response)
     if isinstance(result.value, dict | list):  # copy it, since the agent may modify it
         return Result(result.outcome, json_copy(result.value), result.error)
     return result
@@ -60,7 +60,7 @@ async def _execute_read(core: Core, admitted: AdmittedCall) -> Result:
     attempts = await core.run(_attempts_for(core, admitted), "call", admitted.tool.name, admitted.read_id)
     if attempts.error is not None:
         return Result(Outcome.FAILED, error=describe_error(attempts.error))
-    return Result(Outcome.OK, attempts.answer)
+    return Result(Outcome.OK, attempts.response)
 
 
 async def _execute_write(core: Core, admitted: AdmittedCall, step: StepState) -> object:
@@ -74,19 +74,19 @@ async def _execute_write(core: Core, admitted: AdmittedCall, step: StepState) ->
             await record_outcome(core, step, Outcome.FAILED, error=_NOT_SENT)
         elif step.outcome is None:
             error = (
-                "it was cancelled before it was answered"
+                "it was cancelled before a response arrived"
                 if attempts.error is None
                 else describe_error(attempts.error)
             )
             await record_outcome(core, step, Outcome.UNKNOWN, error=error)
         raise
-    return attempts.answer
+    return attempts.response
 
 
 async def _send_and_record(core: Core, admitted: AdmittedCall, step: StepState, attempts: Attempts) -> None:
     if admitted.is_resumed and not _may_send_again(core, admitted, step):
         why = "its key expired while it was paused" if step.is_paused else step.error
-        return await resolve(core, step, fence=True, error=why or "its answer was lost")
+        return await resolve(core, step, fence=True, error=why or "its response was lost")
     was_paused = step.is_paused
     if was_paused:
         await record_open(core, step, None)  # a crash from here on must not look like a pause
@@ -98,7 +98,7 @@ async def _send_and_record(core: Core, admitted: AdmittedCall, step: StepState, 
             await _record_control_flow(core, admitted.tool, step, signal, is_in_doubt=is_in_doubt)
         raise
     if attempts.error is None:
-        return await record_applied(core, step, attempts.answer)
+        return await record_applied(core, step, attempts.response)
     error = describe_error(attempts.error)
     if isinstance(attempts.error, PartialEffect):
         return await record_partial(core, step, attempts.error.answer, error)
@@ -175,23 +175,21 @@ async def _serve(core: Core, requested: Sequence[Call], work: Callable[[], Corou
     """Run a request of the agent.
 
     A driver that has resumed a saga twice may have passed it to two deliveries. The second then waits for a
-    call that the first is making, because it would give the saga up if it were told "unknown".
+    call that the first is making, because it would give the saga up if it received "unknown".
     """
     driver = core.driver = core.driver or Driver()  # there is none after `saga`, `decide` or `close`
-    driver.note_call()
+    driver.record_call()
     if core.shared_requests is None or CALLING_SAGA.get() == core.state.id:
         return await then_checkpoint(work())
-    async with core.shared_requests.reserved(
-        [one.call_id for one in requested if isinstance(one.call_id, str)]
-    ):
+    call_ids = [request.call_id for request in requested if isinstance(request.call_id, str)]
+    async with core.shared_requests.reserved(call_ids):
         return await then_checkpoint(work())
 
 
 async def _call(core: Core, requested: Call, *, alone: bool) -> Result:
     entry = await admit(core, requested, alone=alone)
-    return _finalize_result(
-        core, requested, entry, await execute(core, entry) if isinstance(entry, AdmittedCall) else entry
-    )
+    result = await execute(core, entry) if isinstance(entry, AdmittedCall) else entry
+    return _finalize_result(core, requested, entry, result)
 
 
 async def call_all(core: Core, requested: Sequence[Call]) -> list[Result]:
@@ -203,11 +201,11 @@ async def call_all(core: Core, requested: Sequence[Call]) -> list[Result]:
 
 
 async def _call_all(core: Core, requested: Sequence[Call]) -> list[Result]:
-    alone = sum(_is_write(core, one) for one in requested) < 2
+    alone = sum(_is_write(core, request) for request in requested) < 2
     admitted: list[AdmittedCall | Result] = []
     try:
-        for one in requested:
-            admitted.append(await admit(core, one, alone=alone))  # noqa: PERF401 - kept if one fails
+        for request in requested:
+            admitted.append(await admit(core, request, alone=alone))  # noqa: PERF401 - kept if one fails
         await checkpoint()
     except BaseException as error:
         await _withdraw(core, admitted, is_cancelled=isinstance(error, CancelledError))
@@ -220,13 +218,16 @@ async def _call_all(core: Core, requested: Sequence[Call]) -> list[Result]:
             if entry.step is not None and entry.step.outcome is Outcome.OK:
                 core.unreported.add(entry.step.call_id)
         raise
-    results_in_order = [next(results) if isinstance(one, AdmittedCall) else one for one in admitted]
-    return [_finalize_result(core, *one) for one in zip(requested, admitted, results_in_order, strict=True)]
+    finalized = []
+    for request, admission in zip(requested, admitted, strict=True):
+        result = next(results) if isinstance(admission, AdmittedCall) else admission
+        finalized.append(_finalize_result(core, request, admission, result))
+    return finalized
 
 
 async def _withdraw(core: Core, admitted: Sequence[AdmittedCall | Result], *, is_cancelled: bool) -> None:
-    """Take back the writes of a turn that will not be sent, so that nothing waits for them."""
-    writes = [(one, one.step) for one in admitted if isinstance(one, AdmittedCall) and one.step is not None]
+    """Withdraw the writes of a turn that will not be sent, so that nothing waits for them."""
+    writes = [(entry, entry.step) for entry in admitted if isinstance(entry, AdmittedCall) and entry.step]
     try:
         for entry, step in writes:
             if is_cancelled and not entry.is_resumed:
@@ -241,15 +242,13 @@ def _finalize_result(core: Core, requested: Call, entry: AdmittedCall | Result, 
     step = entry.step if isinstance(entry, AdmittedCall) else None
     call_id = requested.call_id if step is None else step.call_id
     name = requested.tool if call_id is None else f"{requested.tool} ({call_id})"
-    tool, error = (
-        core.config.tools.get(requested.tool),
-        result.error and core.redactor.text(result.error, requested.args),
-    )
+    tool = core.config.tools.get(requested.tool)
+    error = result.error and core.redactor.text(result.error, requested.args)
     failure = core.last_failure = None if result.ok else f"{name}: {error}"
     if isinstance(entry, AdmittedCall) and step is None:
         request = repr((requested.tool, requested.args))
         with core.lock:
-            core.failed_reads.pop(request, None)
+            core.failed_reads.pop(request, None)  # so that a repeated failure becomes the newest
             if failure is not None:
                 core.failed_reads[request] = failure
     return with_redaction(result, error, core.redactor.names, None if tool is None else tool.ref)

@@ -33,7 +33,7 @@ async def undo(core: Core, step: StepState) -> None:
     tool = core.tool(step)
     if tool is None or tool.undo is None:
         return await _record_undo_failure(
-            core, step, f"no tool {step.tool!r} with an undo is registered", 0, unclear=False
+            core, step, f"no tool {step.tool!r} with an undo is registered", 0, is_unknown=False
         )
     was_sent = step.undo_state is UndoState.UNDOING
     if was_sent and not _may_be_sent_again(core, tool, step):
@@ -53,27 +53,25 @@ def _may_be_sent_again(core: Core, tool: Tool, step: StepState) -> bool:
 
 async def _needs_undo(core: Core, tool: Tool, step: StepState) -> bool:
     """Return whether to send the undo: the effect exists, or an undo by key would fence it."""
-    cannot_look = tool.still_stands is None or step.is_unsettled
-    if tool.undo_by_key and not core.is_key_valid(tool, step.at) and cannot_look:
+    cannot_verify = tool.still_stands is None or step.is_unsettled
+    # After the key has expired, an undo by key finds nothing even if the effect exists.
+    if tool.undo_by_key and not core.is_key_valid(tool, step.at) and cannot_verify:
         await _record_undo_failure(
-            core, step, "the service may have forgotten its key, by which it would be undone", 0
+            core, step, "the undo needs the call's idempotency key, which may have expired", 0
         )
         return False
-    if (
-        not step.is_unsettled
-        or tool.undo_by_key
-        or (step.partial and (step.ref is not None or tool.ref is None))
-    ):
+    can_undo_part = step.partial and (step.ref is not None or tool.ref is None)
+    if not step.is_unsettled or tool.undo_by_key or can_undo_part:
         return True
     await resolve(core, step, fence=True)
     if step.is_unsettled:
-        why = step.error or "nothing was heard of it"
-        await _record_undo_failure(core, step, f"whether it was applied cannot be found out ({why})", 0)
+        why = step.error or "no response was recorded"
+        await _record_undo_failure(core, step, f"the outcome of the call is still unknown ({why})", 0)
     return step.outcome is Outcome.OK
 
 
 async def _attempt_undo(core: Core, tool: Tool, step: StepState, *, was_sent: bool) -> None:
-    usual = core.classifier(tool, undo=True)
+    default = core.classifier(tool, undo=True)
 
     def is_first() -> bool:
         """Return whether the effect is known to exist and no earlier undo can have reached it."""
@@ -84,11 +82,11 @@ async def _attempt_undo(core: Core, tool: Tool, step: StepState, *, was_sent: bo
         try:
             await core.send(_bind_undo(core, tool, step))
         except Exception as error:
-            if usual(error) is not Verdict.NOTHING:
+            if default(error) is not Verdict.NOTHING:
                 raise
             if is_first() and not isinstance(error, NothingToUndo) and tool.still_stands is None:
                 raise _Contradiction(
-                    f"it was applied, yet its undo found nothing ({describe_error(error)})"
+                    f"the call was applied, but its undo found nothing ({describe_error(error)})"
                 ) from error
             how = f"nothing to undo ({describe_error(error)})"
         await _verify_undone(core, tool, step)
@@ -97,7 +95,7 @@ async def _attempt_undo(core: Core, tool: Tool, step: StepState, *, was_sent: bo
     def classifier(error: Exception) -> Verdict:
         if isinstance(error, _NotVerified | _Contradiction):
             return Verdict.DEFINITE
-        return Verdict.AMBIGUOUS if isinstance(error, _EffectRemains) else usual(error)
+        return Verdict.AMBIGUOUS if isinstance(error, _EffectRemains) else default(error)
 
     attempts = Attempts(
         once,
@@ -120,46 +118,51 @@ def _bind_undo(core: Core, tool: Tool, step: StepState) -> partial[object]:
 
 
 async def _verify_undone(core: Core, tool: Tool, step: StepState) -> None:
-    stands = await _effect_remains(core, tool, step)
-    if stands is True:
-        raise _EffectRemains("the undo was answered with success, but the effect still stands")
-    if stands is not False and tool.still_stands is not None:
-        raise _NotVerified(f"the undo was answered with success, but it could not be verified: {stands}")
+    remains = await _effect_remains(core, tool, step)
+    if remains is True:
+        raise _EffectRemains("the undo reported success, but the effect is still in place")
+    if remains is not False and tool.still_stands is not None:
+        raise _NotVerified(f"the undo reported success, but could not be verified: {remains}")
 
 
 async def _effect_remains(core: Core, tool: Tool, step: StepState) -> bool | str | None:
     """Return whether the effect exists; None without a `still_stands` hook, text if it failed."""
     if tool.still_stands is None:
         return None
-    seen = await call_hook(core, tool, tool.still_stands, step)
-    if seen.error is not None:
-        return describe_error(seen.error)
-    return seen.answer if isinstance(seen.answer, bool) else f"still_stands returned {seen.answer!r}"
+    check = await call_hook(core, tool, tool.still_stands, step)
+    if check.error is not None:
+        return describe_error(check.error)
+    return check.response if isinstance(check.response, bool) else f"still_stands returned {check.response!r}"
 
 
 async def _record_attempts(core: Core, tool: Tool, step: StepState, attempts: Attempts) -> None:
     error = attempts.error
     if error is None:
-        return await _record_undone(core, step, attempts.answer, attempts.count)
-    has_looked = isinstance(error, _EffectRemains | _NotVerified) or step.is_unsettled
-    if not has_looked and await _effect_remains(core, tool, step) is False:
+        return await _record_undone(core, step, attempts.response, attempts.count)
+    skip_verification = isinstance(error, _EffectRemains | _NotVerified) or step.is_unsettled
+    if not skip_verification and await _effect_remains(core, tool, step) is False:
         return await _record_undone(
             core,
             step,
-            f"no longer there, although the undo ended with {describe_error(error)}",
+            f"the effect is gone, although the undo raised {describe_error(error)}",
             attempts.count,
         )
-    unclear = isinstance(error, _NotVerified | _Contradiction) or (
-        attempts.maybe_applied and not isinstance(error, _EffectRemains)
+    if isinstance(error, _EffectRemains):
+        is_unknown = False  # the hook has just seen the effect
+    else:
+        is_unknown = attempts.maybe_applied or isinstance(error, _NotVerified | _Contradiction)
+    return await _record_undo_failure(
+        core, step, describe_error(error), attempts.count, is_unknown=is_unknown
     )
-    return await _record_undo_failure(core, step, describe_error(error), attempts.count, unclear=unclear)
 
 
 async def _verify_after_crash(core: Core, tool: Tool, step: StepState) -> None:
     """Check an undo that a crash interrupted and that is not safe to send twice."""
     if not step.is_unsettled and await _effect_remains(core, tool, step) is False:
-        return await _record_undone(core, step, "no longer there after a restart", 0)
-    why = "the process ended while it was undone; sent again it might be undone twice"
+        return await _record_undone(
+            core, step, "the effect was found to be gone when compensation resumed", 0
+        )
+    why = "an earlier attempt of the undo has an unknown outcome, and a retry could apply it twice"
     return await _record_undo_failure(core, step, why, 0)
 
 
@@ -168,11 +171,11 @@ async def _record_undone(core: Core, step: StepState, how: str, attempts: int) -
 
 
 async def _record_undo_failure(
-    core: Core, step: StepState, error: str, attempts: int, *, unclear: bool = True
+    core: Core, step: StepState, error: str, attempts: int, *, is_unknown: bool = True
 ) -> None:
     await core.write(
         "undo-failed",
-        {"call_id": step.call_id, "error": error, "attempts": attempts, "unknown": unclear},
+        {"call_id": step.call_id, "error": error, "attempts": attempts, "unknown": is_unknown},
     )
 
 
@@ -213,5 +216,5 @@ def _is_undo_pending(step: StepState) -> bool:
 
 
 def _has_failed_undo(state: SagaState) -> bool:
-    given_up = {UndoState.FAILED, UndoState.UNKNOWN}
-    return any(s.undo_state in given_up and not s.handled for s in state.steps.values())
+    abandoned = {UndoState.FAILED, UndoState.UNKNOWN}
+    return any(s.undo_state in abandoned and not s.handled for s in state.steps.values())

@@ -48,7 +48,7 @@ class MonotonicEpochClock:
         return self._epoch + time.monotonic()
 
 
-CALLING_SAGA: ContextVar[str | None] = ContextVar("WITHIN", default=None)
+CALLING_SAGA: ContextVar[str | None] = ContextVar("CALLING_SAGA", default=None)
 """The saga whose call is running in this context. Ending it from here would wait on that call forever."""
 
 _LOG: Final = logging.getLogger("sagaproof.saga")
@@ -127,12 +127,9 @@ class Core:
     async def write(self, kind: Kind, body: dict[str, Any]) -> None:
         """Append a record and apply it to the state. If the journal fails, the state is unchanged."""
         async with self.mutex:
-            body = body | {
-                name: self.redactor.text(body[name]) for name in _ERROR_FIELDS if _may_quote(body.get(name))
-            }
-            if (kind == "intent" or "same_as" in body) and body["call_id"] in self.origins:
-                body["origin"] = self.origins[body["call_id"]]
-            record, number = Record(kind, body), self.state.number + 1
+            record = self._build_record(kind, body)
+            # The journal accepts only the next number, which stops a runner whose state is out of date.
+            number = self.state.number + 1
             self.is_writing = True
             try:
                 if self.config.leases is None:
@@ -146,15 +143,27 @@ class Core:
             finally:
                 self.is_writing = False
 
+    def _build_record(self, kind: Kind, body: dict[str, Any]) -> Record:
+        """Redact the errors in a record, and add the origin of a call id that it introduces."""
+        body = dict(body)
+        for name in _ERROR_FIELDS:
+            text = body.get(name)
+            if isinstance(text, str) and text != "undone":  # skipping the usual `how` saves a search per undo
+                body[name] = self.redactor.text(text)
+        introduces_call_id = kind == "intent" or "same_as" in body
+        if introduces_call_id and body["call_id"] in self.origins:
+            body["origin"] = self.origins[body["call_id"]]
+        return Record(kind, body)
+
     async def begin(self, body: dict[str, Any]) -> None:
         """Append the first record and claim the saga. Raise `Superseded` if the saga exists."""
-        record, config = Record("started", body), self.config
+        record = Record("started", body)
+        config = self.config
         if config.leases is None:
             await config.access.run(config.journal.append, self.state.id, 1, record)
         else:
-            self.lease.adopt(
-                await config.access.run(config.leases.begin, self.state.id, record, config.lease_s)
-            )
+            lease = await config.access.run(config.leases.begin, self.state.id, record, config.lease_s)
+            self.lease.adopt(lease)
         self.state.apply(record)
 
     async def release(self) -> None:
@@ -162,16 +171,17 @@ class Core:
         if self.is_busy:
             return
         async with self.mutex:
-            if self._is_at_work():
+            if self._has_active_work():  # work may have begun while this waited for the mutex
                 return
             self.driver = None
             if self.lease.current is not None:
                 await self.config.access.run(self.lease.release)
 
-    def hand_out(self) -> None:
+    def assign_driver(self) -> None:
         """Make the caller the driver."""
         with self.lock:
             if self.driver is not None and self.shared_requests is None:
+                # Resumed twice: two deliveries may now make the same calls. See `calls._serve`.
                 self.shared_requests = InFlightCalls(self.lock, self.changed)
             self.driver = Driver()
 
@@ -183,7 +193,7 @@ class Core:
         try:
             return await self.config.port.call(function, *args, **kwargs)
         except BaseException as error:
-            if not isinstance(error, Exception):
+            if not isinstance(error, Exception):  # a tool's own error does not end this runner
                 self.lease.abandon_after(error)
             raise
 
@@ -200,19 +210,20 @@ class Core:
 
         By default, that is the last run of this operation of this tool.
         """
-        config, asked = self.config, (self.state.id, limit or (operation, tool))
+        config = self.config
+        limit_key = (self.state.id, limit or (operation, tool))
         first = Attempt(self.state.id, operation, tool, call_id)
-        await attempts.run(config.port, first, not_before=config.rate_limits.until(asked))
+        await attempts.run(config.port, first, not_before=config.rate_limits.until(limit_key))
         if until := attempts.retry_at:
-            config.rate_limits.note(asked, until, config.clock())
+            config.rate_limits.record(limit_key, until, config.clock())
         return attempts
 
     @property
     def is_busy(self) -> bool:
         """Whether this process is working on the saga right now."""
-        return self.is_writing or self.mutex.would_suspend or self._is_at_work()
+        return self.is_writing or self.mutex.would_suspend or self._has_active_work()
 
-    def _is_at_work(self) -> bool:
+    def _has_active_work(self) -> bool:
         return bool(self.in_flight) or self.is_ending or self.is_recovering
 
     @property
@@ -241,11 +252,10 @@ class Core:
 
     def classifier(self, tool: Tool, *, undo: bool = False) -> Callable[[Exception], Verdict]:
         """Return the error classifier of a tool: its `errors` hook, falling back to the default."""
-        usual = classify_undo if undo else classify
-        errors = tool.errors
-        return self.lease.guard(
-            usual if errors is None else partial(_classify_with_override, self, errors, usual)
-        )
+        default = classify_undo if undo else classify
+        if tool.errors is None:
+            return self.lease.guard(default)
+        return self.lease.guard(partial(_classify_with_override, self, tool.errors, default))
 
     def flow_of(self, error: Exception) -> Flow | None:
         """Return what an exception asks of the agent's framework. A person's decision runs outside any."""
@@ -253,12 +263,12 @@ class Core:
 
     def forward_classifier(self, tool: Tool) -> Callable[[Exception], Verdict]:
         """Return the classifier for a call and its `before` hook, which raises a framework's control flow."""
-        usual = self.classifier(tool)
+        default = self.classifier(tool)
 
         def classify_or_raise(error: Exception) -> Verdict:
             if self.flow_of(error) is not None:
                 raise error
-            return usual(error)
+            return default(error)
 
         return classify_or_raise
 
@@ -266,7 +276,9 @@ class Core:
         """Log a redacted error. `trace` appends the traceback of the exception being handled."""
         if self.config.port.is_replaying:
             return
-        _LOG.error("%s", self.redactor.text(f"{message}\n{traceback.format_exc()}" if trace else message))
+        if trace:
+            message += f"\n{traceback.format_exc()}"
+        _LOG.error("saga %r: %s", self.state.id, self.redactor.text(message))
 
     def next_call_id(self) -> str:
         """Generate an id for a call that has none."""
@@ -280,25 +292,22 @@ class Core:
         return lifetime is None or self.key_ages.of(since) < lifetime
 
 
-def _may_quote(value: object) -> bool:
-    return isinstance(value, str) and value != "undone"  # the usual `how`, which saves a search per undo
-
-
 def _classify_with_override(
     core: Core,
     errors: Callable[[Exception], Verdict | None],
-    usual: Callable[[Exception], Verdict],
+    default: Callable[[Exception], Verdict],
     error: Exception,
 ) -> Verdict:
     try:
-        said = errors(error)
+        verdict = errors(error)
     except Exception:  # noqa: BLE001 - a caller's function
         # A faulty hook must not stop compensation.
         core.log_error(
-            f"the errors= of a tool failed on {describe_error(error)}; it is judged as usual", trace=True
+            f"a tool's errors= hook raised for {describe_error(error)}; the default classification applies",
+            trace=True,
         )
-        said = None
-    return said or usual(error)
+        verdict = None
+    return verdict or default(error)
 
 
 def json_copy(value: Any) -> Any:

@@ -48,7 +48,9 @@ def check_decision(
     known = next((d for d in core.state.decisions if d.id == name), None) if name else None
     if known is not None:
         if not decision.says(known):
-            raise DecisionRefused("double", f"the id {name!r} is that of another answer: {known.line}")
+            raise DecisionRefused(
+                "double", f"the id {name!r} belongs to another decision ({known.line}). Use a new id"
+            )
         return None
     if decision.is_answer:
         return _validate_approval_decision(core, decision)
@@ -60,14 +62,16 @@ def _validate_case_decision(core: Core, decision: Decision, case: int | None) ->
     state = core.state
     if state.case is None:
         if state.status is None:
-            raise DecisionRefused("impossible", f"the saga {state.id!r} has no case: it is running")
-        raise DecisionRefused("late", f"the saga {state.id!r} has ended ({state.status}), without a case")
+            raise DecisionRefused("impossible", f"saga {state.id!r} is running and has no case to decide")
+        raise DecisionRefused(
+            "late", f"saga {state.id!r} has ended ({state.status}) and has no case to decide"
+        )
     if decision.steps and decision.steps.items() <= state.handled.items():
         return None  # already recorded for an earlier case, and still valid
     number = state.case_number if case is None else case
     if not 1 <= number <= state.case_number:
         last = state.case_number
-        raise DecisionRefused("impossible", f"the saga {state.id!r} has no case {number}, its last is {last}")
+        raise DecisionRefused("impossible", f"saga {state.id!r} has no case {number}; the latest is {last}")
     before = next((d for d in reversed(state.decisions) if not d.is_answer and d.case == number), None)
     if before is not None:
         if decision.says(before):
@@ -81,28 +85,29 @@ def _already_decided(core: Core, before: Decided) -> DecisionRefused:
     state = core.state
     if state.settled:
         how = state.settled if state.settled == state.status else f"{state.status}, {state.settled}"
-        text = f"the saga {state.id!r} is settled ({how}): {before.line}"
+        text = f"saga {state.id!r} is already settled ({how}): {before.line}"
         return DecisionRefused("late", text)
     is_under_way = state.decision is before
-    how = "is under way" if is_under_way else f"was done, and case {state.case_number} is open now"
-    return DecisionRefused("contradictory", f"another decision {how}: {before.line}")
+    how = "is in progress" if is_under_way else f"was applied, and case {state.case_number} is open now"
+    return DecisionRefused("contradictory", f"another decision about saga {state.id!r} {how}: {before.line}")
 
 
 def _check_possible(core: Core, decision: Decision) -> None:
     case = case_of(core, core.state.cause)
-    choice = next(one for one in case.choices if one.name == decision.choice)
+    choice = next(offered for offered in case.choices if offered.name == decision.choice)
     if not choice.is_possible:
-        raise DecisionRefused("impossible", f"{decision.choice}: {choice.note}")
+        raise DecisionRefused("impossible", f"saga {case.saga!r} cannot {decision.choice}: {choice.note}")
     if choice.needs_anyway and not decision.anyway:
         raise DecisionRefused(
-            "impossible", f"{decision.choice} needs anyway=True here: it would {choice.note}"
+            "impossible",
+            f"saga {case.saga!r} is past its pivot. Pass anyway=True (--anyway) to {choice.note}",
         )
     known = {step.call_id for step in case.steps} | {note.body["call_id"] for note in core.state.notes}
     if unknown := sorted(decision.steps.keys() - known):
-        raise DecisionRefused("impossible", f"the saga {case.saga!r} has no call {', '.join(unknown)}")
+        raise DecisionRefused("impossible", f"saga {case.saga!r} has no call {', '.join(unknown)}")
     for call_id, done in core.state.handled.items():
         if decision.steps.get(call_id, done) != done:
-            raise DecisionRefused("contradictory", f"{call_id} was settled by hand before: {done}")
+            raise DecisionRefused("contradictory", f"{call_id} was already handled manually: {done}")
 
 
 def _validate_approval_decision(core: Core, decision: Decision) -> dict[str, Any] | None:
@@ -112,14 +117,14 @@ def _validate_approval_decision(core: Core, decision: Decision) -> dict[str, Any
     if question.answer is None:
         if core.is_over:
             how = state.status or "it is ending"
-            raise DecisionRefused("late", f"the saga {state.id!r} takes no more calls ({how})")
+            raise DecisionRefused("late", f"saga {state.id!r} accepts no more calls ({how})")
         return {"call_id": question.call_id}
     if question.is_over(core.config.clock()):
-        text = f"the approval of {question.call_id} has expired. It is asked for again with the next call"
+        text = f"the approval of {question.call_id} has expired. Repeating the call requests a new one"
         raise DecisionRefused("late", text)
     if decision.choice == question.answer.choice:
         return None
-    raise DecisionRefused("contradictory", f"{question.call_id} was answered: {question.answer.line}")
+    raise DecisionRefused("contradictory", f"{question.call_id} is already decided: {question.answer.line}")
 
 
 def _find_question(core: Core, call_id: str | None) -> Question:
@@ -130,7 +135,7 @@ def _find_question(core: Core, call_id: str | None) -> Question:
         found = [question for question in questions if question.is_open] or questions[-1:]
     if not found:
         what = "no call" if call_id is None else f"no call {call_id}"
-        raise DecisionRefused("impossible", f"{what} of the saga {core.state.id!r} waits for approval")
+        raise DecisionRefused("impossible", f"{what} of saga {core.state.id!r} waits for approval")
     if len(found) > 1:
         names = ", ".join(question.call_id for question in found)
         raise DecisionRefused("impossible", f"several calls wait for approval: {names}. Pass call_id=")
@@ -147,7 +152,7 @@ async def complete_forward(core: Core) -> None:
     assert state.decision is not None
     number = state.decision.number
     made: list[tuple[str, dict[str, Any]]] = []
-    for step in sorted(owed_steps(state), key=lambda one: not one.is_unsettled):
+    for step in sorted(owed_steps(state), key=lambda owed: not owed.is_unsettled):
         if (step.tool, step.args) not in made:
             await _complete_step(core, step, number)
         made.append((step.tool, step.args))
@@ -190,8 +195,8 @@ async def _reissue(core: Core, name: str, args: dict[str, Any], call_id: str, nu
         kwargs = tool.schema.restore(args)
     except BadArguments:
         return
-    before, unread = await read_before(core, tool, args)
-    if unread is not None:
+    before, refusal = await read_before(core, tool, args)
+    if refusal is not None:
         return
     more = {"again": call_id, "decision": number}
     admitted = await write_intent(core, AdmittedCall(tool, kwargs), args, new_id, before=before, more=more)

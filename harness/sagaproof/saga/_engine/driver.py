@@ -1,4 +1,4 @@
-"""Tell the thread or task that drives a saga from a second delivery of its request in the same runtime."""
+"""Distinguish the driver of a saga from a second delivery of its request in the same runtime."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ class Driver:
         self._delegate: ref[Any] | None = None
         self._has_called = False
 
-    def note_call(self) -> None:
+    def record_call(self) -> None:
         """Remember who makes the calls: the driver, or a task to which it has passed the saga."""
         if self._is_current():
             self._has_called = True

@@ -95,7 +95,7 @@ def should_give_up(error: BaseException, trace: TracebackType | None) -> bool:
     consumer closes a generator early, as when a client disconnects.
     """
     if isinstance(error, BaseExceptionGroup):
-        return all(should_give_up(one, trace) for one in error.exceptions)
+        return all(should_give_up(member, trace) for member in error.exceptions)
     if isinstance(error, GeneratorExit):
         return trace is not None and bool(trace.tb_frame.f_code.co_flags & _GENERATOR) and not is_finalizing()
     return isinstance(error, Exception | CancelledError | KeyboardInterrupt | SystemExit)
@@ -144,7 +144,7 @@ async def _finish(core: Core) -> None:
     if await _continue_ending(core):
         return None
     for step in unknown_steps(core.state):
-        await resolve(core, step, fence=True, untold=True)
+        await resolve(core, step, fence=True, is_late=True)
     found = completion_problems(core.state)
     if found:
         return await escalate(core, "; ".join(found))
@@ -158,7 +158,8 @@ def last_error(core: Core) -> str | None:
     """
     with core.lock:
         reads = list(core.failed_reads.values())[-_READS_MAX:]
-    return "; ".join(dict.fromkeys(filter(None, (_last_failure(core), *reads)))) or None
+    failures = [failure for failure in (_last_failure(core), *reads) if failure]
+    return "; ".join(dict.fromkeys(failures)) or None
 
 
 def _last_failure(core: Core) -> str | None:
@@ -166,7 +167,7 @@ def _last_failure(core: Core) -> str | None:
         return core.last_failure
     for step in reversed(list(core.state.steps.values())):
         if step.outcome is not Outcome.OK:
-            return f"{step.tool} ({step.call_id}): {step.error or 'nothing was heard of it'}"
+            return f"{step.tool} ({step.call_id}): {step.error or 'no response was recorded'}"
     return None
 
 
@@ -174,8 +175,8 @@ async def _acquire_ending(core: Core) -> bool:
     """Become the owner of the ending, waiting for any current owner. Return False if the saga has ended."""
     if CALLING_SAGA.get() == core.state.id:
         raise SagaMisuse(
-            f"saga {core.state.id!r} is ended inside one of its own calls, for which it would wait for ever. "
-            "End it where the call returns"
+            f"saga {core.state.id!r} cannot be ended inside one of its own calls, which would deadlock. End "
+            "it after the call returns"
         )
     while True:
         async with core.mutex:

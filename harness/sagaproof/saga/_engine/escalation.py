@@ -39,14 +39,14 @@ async def send_case(core: Core) -> bool:
     if not state.case_sent and not state.settled:
         number = state.case_number
         key = state.case_key or join_key(state.id, _case_name(number))
-        receipt = await send_to_desk(core, state.case, key, f"the case of saga {state.id!r}")
+        receipt = await send_to_desk(core, state.case, key, f"case {key}")
         if receipt is None:
             return False
         async with core.mutex:
             if number == state.case_number:
                 await core.write("case-sent", receipt)
     async with core.mutex:
-        # A person may have answered while the case was sent.
+        # A person may have decided while the case was sent.
         if not state.is_closed and state.decision is None:
             await core.write("closed", {})
     return True
@@ -64,10 +64,13 @@ async def send_to_desk(core: Core, package: dict[str, Any], key: str, what: str)
     classifier = core.lease.guard(classify_desk_error)
     attempts = await core.run(Attempts(attempt, config.desk_retry, classifier, config.clock), "desk")
     if attempts.error is None:
-        return {"ref": None if attempts.answer is None else str(attempts.answer)}
+        return {"ref": None if attempts.response is None else str(attempts.response)}
     if attempts.verdict is Verdict.DEFINITE:
         config.rejected_by_desk.add(key)
-    core.log_error(f"{what} could not be sent: {describe_error(attempts.error)}")
+    core.log_error(
+        f"{what} could not be sent and is still pending, so an operator may not have seen it. Check the "
+        f"desk: {describe_error(attempts.error)}"
+    )
     return None
 
 
@@ -84,9 +87,9 @@ async def close_saga(core: Core, status: str, settled: str = "") -> None:
     """End and close a saga that has no open case. `settled` says how a person's decision settled it."""
     ended = {"status": status}
     async with core.mutex:
-        await core.write(
-            "ended", ended if core.state.decision is None else {**ended, "settled": settled or status}
-        )
+        if core.state.decision is not None:
+            ended["settled"] = settled or status
+        await core.write("ended", ended)
         await core.write("closed", {})
 
 
@@ -94,8 +97,8 @@ async def report_parked(config: Config, state: SagaState, reason: str, key: str)
     """Send the case of a parked saga. Return False if the desk could not be reached."""
     core = Core(config, state)
     reason = core.redactor.text(reason)
-    case = case_of(core, f"parked, nothing more is done by itself: {reason}")
-    first = f"see to what is wrong, then take the saga up again with retry({state.id!r}): {reason}"
+    case = case_of(core, f"parked, so recovery skips this saga: {reason}")
+    first = f"fix the cause, then resume the saga with retry({state.id!r}): {reason}"
     return await _send_unjournalled(core, replace(case, kind="parked", todo=(first, *case.todo)), key)
 
 
@@ -103,12 +106,12 @@ async def report_unreadable_journal(config: Config, error: Exception) -> bool:
     """Report that no saga can be recovered. The journal cannot record that this was sent."""
     case = build_case(
         saga="(all)",
-        goal="recover the sagas that are open",
+        goal="recover the open sagas",
         cause=f"the journal cannot be read: {describe_error(error)}",
         gave_up=False,
         steps=(),
         pivot=None,
-        notes=["Which sagas are open is not known. Nothing goes on until the journal can be read."],
+        notes=["The open sagas cannot be listed or recovered. Restore the journal, then run recover()."],
     )
     return await _send_unjournalled(Core(config, SagaState(case.saga)), case, "journal/unreadable")
 
@@ -119,5 +122,8 @@ async def _send_unjournalled(core: Core, case: Case, key: str) -> bool:
     attempts = Attempts(attempt, config.desk_retry, classify_desk_error, config.clock)
     await attempts.run(config.port, Attempt(core.state.id, "desk"))
     if attempts.error is not None:
-        core.log_error(f"the case {key} could not be sent: {describe_error(attempts.error)}")
+        core.log_error(
+            f"case {key} could not be sent to the desk, so notify an operator: "
+            f"{describe_error(attempts.error)}"
+        )
     return attempts.error is None

@@ -1,4 +1,4 @@
-"""Work out how old an idempotency key is, if the clock can be trusted to tell."""
+"""Compute the age of an idempotency key, unless the clock is unreliable."""
 
 from __future__ import annotations
 
@@ -29,7 +29,11 @@ class KeyAges:
         sent += [step.undoing_at for step in state.steps.values() if step.undoing_at]
         if not sent:
             return
-        in_saga = max(sent + [one.at for one in state.decisions] + [one.at for one in state.questions])
+        in_saga = max(
+            sent
+            + [decision.at for decision in state.decisions]
+            + [question.at for question in state.questions]
+        )
         in_journal: float = getattr(journal, "_latest_time", -math.inf)
         if clock() < max(in_saga - _JITTER_S, in_journal - _DRIFT_S):
             self._unknown = frozenset(sent)

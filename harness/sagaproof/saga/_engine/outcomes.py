@@ -9,19 +9,19 @@ from sagaproof.saga._engine.attempts import Attempts
 from sagaproof.saga._engine.core import Core, describe_error
 from sagaproof.saga._journal.state import StepState
 from sagaproof.saga._tools.result import Outcome
-from sagaproof.saga._tools.serialization import serialize_answer
+from sagaproof.saga._tools.serialization import serialize_response
 from sagaproof.saga.journal import JournalError, NotJson
 from sagaproof.saga.tool import ABSENT, Found, Hook, Tool, Unseen
 
 
 async def resolve(
-    core: Core, step: StepState, *, fence: bool, error: str | None = None, untold: bool = False
+    core: Core, step: StepState, *, fence: bool, error: str | None = None, is_late: bool = False
 ) -> None:
     """Find out whether an unsettled step was applied, and journal the outcome if it becomes known.
 
     An absent call counts as failed only if it was fenced, which `fence` allows; otherwise it may still
-    arrive. `error` is journalled if the outcome stays unknown. `untold` means that the agent will not see the
-    result.
+    arrive. `error` is journalled if the outcome stays unknown. `is_late` means that the agent will not see
+    the result.
     """
     if step.is_paused and not fence:
         return None  # it can still be resumed, whatever it has written so far
@@ -35,10 +35,10 @@ async def resolve(
                 core, step, found.answer, "it wrote, then paused, and was not resumed"
             )
         if isinstance(found, Found):
-            return await record_applied(core, step, found.answer, looked=True)
+            return await record_applied(core, step, found.answer, from_lookup=True)
         if found is None:
-            why = f"{error or step.error or 'its answer was lost'}; fenced off, so it never arrives"
-            return await record_outcome(core, step, Outcome.FAILED, error=why, untold=untold)
+            why = f"{error or step.error or 'its response was lost'}; fenced, so it can no longer be applied"
+            return await record_outcome(core, step, Outcome.FAILED, error=why, is_late=is_late)
     if error is not None:
         await record_outcome(core, step, Outcome.UNKNOWN, error=error)
     return None
@@ -48,15 +48,16 @@ async def _lookup(core: Core, tool: Tool, step: StepState) -> Found | Unseen:
     """Run the lookup. Without one, return ABSENT, which a fence can still make certain."""
     if tool.lookup is None:
         return ABSENT
-    seen = await call_hook(core, tool, tool.lookup, step)
-    if seen.error is None and isinstance(seen.answer, Found | Unseen):
-        return seen.answer
-    if seen.error is None:
+    lookup = await call_hook(core, tool, tool.lookup, step)
+    if lookup.error is None and isinstance(lookup.response, Found | Unseen):
+        return lookup.response
+    if lookup.error is None:
         core.log_error(
-            f"the lookup of {tool.name} gave {seen.answer!r}: it is to give Found, ABSENT or IN_FLIGHT"
+            f"the outcome of {tool.name} ({step.call_id}) remains unknown: its lookup returned "
+            f"{lookup.response!r}. Return Found, ABSENT or IN_FLIGHT"
         )
     else:
-        _keep_hook_error(core, step, "lookup", seen.error)
+        _keep_hook_error(core, step, "lookup", lookup.error)
     return Unseen.IN_FLIGHT
 
 
@@ -68,11 +69,14 @@ async def _fence(core: Core, tool: Tool, step: StepState) -> Found | Unseen | No
     if fenced.error is not None:
         _keep_hook_error(core, step, "fence", fenced.error)
         return Unseen.IN_FLIGHT
-    if isinstance(fenced.answer, Found):
-        return fenced.answer
-    if fenced.answer is None or fenced.answer is True:
+    if isinstance(fenced.response, Found):
+        return fenced.response
+    if fenced.response is None or fenced.response is True:
         return None
-    core.log_error(f"the fence of {tool.name} gave {fenced.answer!r}: it is to give None or Found")
+    core.log_error(
+        f"the outcome of {tool.name} ({step.call_id}) remains unknown: its fence returned "
+        f"{fenced.response!r}. Return None or Found"
+    )
     return Unseen.IN_FLIGHT
 
 
@@ -93,29 +97,29 @@ async def call_hook(core: Core, tool: Tool, hook: Hook, step: StepState) -> Atte
     return await core.run(attempts, operation, step.tool, step.call_id, limit=("hook", step.call_id))
 
 
-async def record_applied(core: Core, step: StepState, answer: Any, *, looked: bool = False) -> None:
+async def record_applied(core: Core, step: StepState, response: Any, *, from_lookup: bool = False) -> None:
     """Journal that a call was applied, with the reference that its undo needs."""
     tool = core.tool(step)
-    value, ref, error = serialize_answer(answer, None if tool is None else tool.ref)
+    value, ref, error = serialize_response(response, None if tool is None else tool.ref)
     if tool is None or tool.ref is None:
-        return await record_outcome(core, step, Outcome.OK, answer=value, error=error)
-    if ref is None and not looked and tool.lookup is not None:
-        seen = await call_hook(core, tool, tool.lookup, step)
-        if seen.error is None and isinstance(seen.answer, Found):
-            ref = serialize_answer(seen.answer.answer, tool.ref).ref
+        return await record_outcome(core, step, Outcome.OK, response=value, error=error)
+    if ref is None and not from_lookup and tool.lookup is not None:
+        lookup = await call_hook(core, tool, tool.lookup, step)
+        if lookup.error is None and isinstance(lookup.response, Found):
+            ref = serialize_response(lookup.response.answer, tool.ref).ref
     if ref is not None or tool.undo_by_key or not tool.cls.is_undone:
-        return await record_outcome(core, step, Outcome.OK, answer=value, ref=ref, error=error)
-    missing = f"the answer has no {tool.ref!r}, by which it would be undone"
+        return await record_outcome(core, step, Outcome.OK, response=value, ref=ref, error=error)
+    missing = f"the response has no {tool.ref!r}, which the undo needs"
     return await record_outcome(
-        core, step, Outcome.UNKNOWN, answer=value, error=f"{missing}; {error}" if error else missing
+        core, step, Outcome.UNKNOWN, response=value, error=f"{missing}; {error}" if error else missing
     )
 
 
-async def record_partial(core: Core, step: StepState, answer: object, error: str) -> None:
+async def record_partial(core: Core, step: StepState, response: object, error: str) -> None:
     """Journal a partial effect. The agent sees it as unknown; compensation treats it as applied."""
     tool = core.tool(step)
-    value, ref, _ = serialize_answer(answer, None if tool is None else tool.ref)
-    await record_outcome(core, step, Outcome.UNKNOWN, answer=value, ref=ref, error=error, partial=True)
+    value, ref, _ = serialize_response(response, None if tool is None else tool.ref)
+    await record_outcome(core, step, Outcome.UNKNOWN, response=value, ref=ref, error=error, partial=True)
 
 
 async def record_open(core: Core, step: StepState, error: str | None, *, paused: bool = False) -> None:
@@ -139,21 +143,24 @@ async def record_outcome(
     step: StepState,
     outcome: Outcome,
     *,
-    answer: Any = None,
+    response: Any = None,
     ref: Any = None,
     error: str | None = None,
     partial: bool = False,
-    untold: bool = False,
+    is_late: bool = False,
 ) -> None:
     """Journal the outcome of a step."""
     body: dict[str, Any] = {
         "call_id": step.call_id,
         "outcome": outcome.value,
-        "answer": answer,
+        "answer": response,
         "ref": ref,
         "error": error,
     }
-    body |= {name: True for name, is_so in (("partial", partial), ("untold", untold)) if is_so}
+    if partial:
+        body["partial"] = True
+    if is_late:
+        body["untold"] = True
     try:
         await _write_outcome(core, body)
     except JournalError:
@@ -169,5 +176,5 @@ async def _write_outcome(core: Core, body: dict[str, Any]) -> None:
     try:
         await core.write("outcome", body)
     except NotJson as error:
-        kept = f"its answer cannot be kept: {error}"
-        await core.write("outcome", {**body, "answer": None, "error": body["error"] or kept})
+        reason = f"its response cannot be journalled: {error}"
+        await core.write("outcome", {**body, "answer": None, "error": body["error"] or reason})

@@ -34,7 +34,7 @@ class PivotView:
 async def pivot_refusal(core: Core, tool: Tool, args: dict[str, Any], *, alone: bool) -> str | None:
     """Return why an irreversible call may not be made now; None if it may."""
     if not alone:
-        return f"{tool.name} is irreversible: call it alone, when the other calls of this turn have ended"
+        return f"{tool.name} is irreversible: call it alone, after the other calls of this turn have returned"
     if core.in_flight:
         return unsettled_reason(core)
     open_before = unknown_steps(core.state)
@@ -50,13 +50,21 @@ def unsettled_reason(core: Core) -> str | None:
     names = [f"{step.tool} ({step.call_id})" for step in unknown_steps(core.state)]
     if not names:
         return None
-    return f"it is unknown whether these were applied: {', '.join(names)}. Nothing irreversible before that"
+    return (
+        f"an irreversible call must wait until the outcome of these calls is known: {', '.join(names)}. "
+        "Repeat them with the same arguments, or give up"
+    )
 
 
 def _newly_failed(steps: list[StepState]) -> str | None:
     """Describe the unknown calls that turned out to have failed, which the agent must learn first."""
     names = [f"{step.tool} ({step.call_id})" for step in steps if step.outcome is Outcome.FAILED]
-    return f"first of all: these were not applied after all: {', '.join(names)}" if names else None
+    if not names:
+        return None
+    return (
+        f"these earlier calls were not applied after all: {', '.join(names)}. "
+        "Decide whether to repeat them before making an irreversible call"
+    )
 
 
 def unknown_steps(state: SagaState) -> list[StepState]:
@@ -96,11 +104,11 @@ async def _run_before_pivot(core: Core, tool: Tool, args: dict[str, Any]) -> str
         return None
     view = pivot_view(core, tool, args)
     try:
-        said = await core.config.port.call(check, view)
+        objection = await core.config.port.call(check, view)
     except Exception as error:  # a failing check counts as a refusal
         if core.flow_of(error) is not None:
             raise
-        return f"{tool.name} was held back: {describe_error(error)}"
-    if said is None:
+        return f"{tool.name} was blocked: {describe_error(error)}"
+    if objection is None:
         return None
-    return f"{tool.name} was held back: {said}"
+    return f"{tool.name} was blocked: {objection}"

@@ -106,11 +106,11 @@ class SyncPort(_ProcessPort):
 
     async def call(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Call a function. Raise `SagaMisuse` if it returns a coroutine."""
-        answer = function(*args, **kwargs)
-        if inspect.iscoroutine(answer):
-            answer.close()
+        result = function(*args, **kwargs)
+        if inspect.iscoroutine(result):
+            result.close()
             raise SagaMisuse(f"{function} is async, and this saga is sync. Use AsyncRuntime")
-        return answer
+        return result
 
     async def sleep(self, seconds: float) -> None:
         """Block the thread."""
@@ -120,8 +120,8 @@ class SyncPort(_ProcessPort):
     async def gather(self, work: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
         """Run each coroutine in a thread, with a copy of the current context variables."""
         if len(work) < 2:
-            return [await one for one in work]
-        jobs = [_CoroutineThread(one) for one in work]
+            return [await coroutine for coroutine in work]
+        jobs = [_CoroutineThread(coroutine) for coroutine in work]
         for job in jobs:
             job.start()
         for job in jobs:
@@ -169,7 +169,7 @@ def raise_most_severe(errors: Iterable[BaseException | None]) -> None:
         raise found[0]
 
 
-_IS_SHIELDED: Final[ContextVar[bool]] = ContextVar("_IS_CARRIED_THROUGH", default=False)
+_IS_SHIELDED: Final[ContextVar[bool]] = ContextVar("_IS_SHIELDED", default=False)
 """Whether this task runs inside `shielded`, where it is never cancelled itself."""
 
 
@@ -186,11 +186,11 @@ class LoopPort(_ProcessPort):
         try:
             if is_async(function):
                 return await function(*args, **kwargs)
-            answer = await asyncio.to_thread(function, *args, **kwargs)
-            return await answer if inspect.isawaitable(answer) else answer
+            result = await asyncio.to_thread(function, *args, **kwargs)
+            return await result if inspect.isawaitable(result) else result
         except asyncio.CancelledError as error:
             if _IS_SHIELDED.get():
-                raise _CancelledWithin("something that it waited for was cancelled") from error
+                raise _CancelledWithin("an operation that it awaited was cancelled") from error
             raise
 
     async def sleep(self, seconds: float) -> None:
@@ -200,8 +200,8 @@ class LoopPort(_ProcessPort):
     async def gather(self, work: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
         """Run each coroutine as a task. On cancellation, cancel all and wait for them before raising."""
         if len(work) < 2:
-            return [await one for one in work]
-        tasks = [asyncio.ensure_future(one) for one in work]
+            return [await coroutine for coroutine in work]
+        tasks = [asyncio.ensure_future(coroutine) for coroutine in work]
         try:
             await asyncio.wait(tasks)
         except asyncio.CancelledError:

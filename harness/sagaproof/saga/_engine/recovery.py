@@ -52,17 +52,17 @@ def read_partial_state(journal: Journal, saga: str) -> tuple[SagaState, Unreadab
     """Return the state after the readable records, and the error at the first unreadable one."""
     state = SagaState(saga)
     try:
-        records, broken = journal.read(saga), None
+        records, read_error = journal.read(saga), None
     except UnreadableJournal as error:
-        records, broken = error.readable, error
+        records, read_error = error.readable, error
     try:
         for record in records:
             state.apply(record)
     except UnreadableJournal as error:
         return state, error
-    if broken is None and not records:
-        broken = UnreadableJournal(f"none of the records of saga {saga!r} is left")
-    return state, broken
+    if read_error is None and not records:
+        read_error = UnreadableJournal(f"all records of saga {saga!r} are missing")
+    return state, read_error
 
 
 @dataclass(slots=True)
@@ -78,7 +78,7 @@ class Recovery:
     succeeded: list[Lease] = field(default_factory=list)
     has_collected: bool = False
 
-    async def take(
+    async def claim(
         self, saga: str, live: Core | None, held: MutableMapping[str, Core], *, parked: bool = False
     ) -> Core:
         """Claim a saga, add it to `held` and recover it.
@@ -90,7 +90,8 @@ class Recovery:
         try:
             # The claim replaces the lease of `live`, which must not write until it has the new one.
             async with nullcontext() if live is None else live.mutex:
-                lease = await self._claim(saga, None if live is None else live.lease.current, parked=parked)
+                own_lease = None if live is None else live.lease.current
+                lease = await self._claim_lease(saga, own_lease, parked=parked)
                 core = await self._read(lease, live)
             core.is_recovering = True
             held[saga] = core
@@ -105,13 +106,18 @@ class Recovery:
         return core
 
     async def _read(self, lease: Lease, live: Core | None) -> Core:
-        state, broken = await self.config.access.run(read_partial_state, self.config.journal, lease.saga)
-        if broken is not None:
-            raise await self._park(lease, state, str(broken))
+        state, read_error = await self.config.access.run(read_partial_state, self.config.journal, lease.saga)
+        if read_error is not None:
+            raise await self._park(lease, state, str(read_error))
         if lease.attempts > self.config.attempts_max:
+            # An exception in the last attempt would have parked the saga, so that attempt never returned.
             times = self.config.attempts_max
-            raise await self._park(lease, state, f"recovery failed {times} times: the process ended in it")
-        core = live if live is not None and live.state.number == state.number else Core(self.config, state)
+            raise await self._park(
+                lease, state, f"recovery failed {times} times: the process died during recovery"
+            )
+        core = live
+        if core is None or core.state.number != state.number:  # another process has written since
+            core = Core(self.config, state)
         core.lease.adopt(lease)
         return core
 
@@ -121,18 +127,18 @@ class Recovery:
         try:
             await self.config.access.run(self.leases.settle, done)
         except JournalError as error:  # the recovery itself succeeded and can be repeated
-            _LOG.warning("that a saga was taken up well was not noted: %s", error)
+            _LOG.warning("recovery succeeded, but still counts towards attempts_max: %s", error)
 
-    async def _claim(self, saga: str, own: Lease | None, *, parked: bool) -> Lease:
-        ask = partial(self.leases.claim, saga, self.config.lease_s, attempt=True, parked=parked, own=own)
+    async def _claim_lease(self, saga: str, own: Lease | None, *, parked: bool) -> Lease:
+        claim = partial(self.leases.claim, saga, self.config.lease_s, attempt=True, parked=parked, own=own)
         try:
-            lease = await self.config.access.run(ask, settled=self.succeeded)
+            lease = await self.config.access.run(claim, settled=self.succeeded)
         except Leased:
             if self.has_collected or not is_saga_held_here(saga):
                 raise
             self.has_collected = True
             gc.collect()  # the holder may be unreachable but not yet collected
-            lease = await self.config.access.run(ask, settled=self.succeeded)
+            lease = await self.config.access.run(claim, settled=self.succeeded)
         self.succeeded = []
         return lease
 
@@ -156,7 +162,11 @@ class Recovery:
 
     async def _park(self, lease: Lease, state: SagaState, reason: str) -> Parked:
         parked = await self.config.access.run(self.leases.park, lease, reason)
-        _LOG.error("the saga %r is parked: %s", lease.saga, reason)
+        _LOG.error(
+            "saga %r is parked: %s. Its effects remain as they are. Fix the cause, then call retry()",
+            lease.saga,
+            reason,
+        )
         if await report_parked(self.config, state, reason, parked.key):
             await self.config.access.run(self.leases.told, parked)
         return Parked(lease.saga, reason)
@@ -207,25 +217,27 @@ def write_off(
     uncertain.
     """
     journal = _require_write_offs(config, problem)
-    before = journal.written_off().get(saga)
-    if before is not None:
-        return _check_repeated_write_off(saga, decision, name, before)
+    earlier = journal.written_off().get(saga)
+    if earlier is not None:
+        return _check_repeated_write_off(saga, decision, name, earlier)
     if decision.choice not in {"accept", "handled"} or decision.steps or case is not None:
         raise DecisionRefused(
             "impossible",
-            f"the saga {saga!r} cannot be read, so that it can only be settled as a whole: accept with a "
-            f"reason, or handled with what was done; or mend the journal, then retry it. {problem}",
+            f"saga {saga!r} cannot be read. Settle it as a whole, with 'accept' and a reason or 'handled' "
+            f"and what was done, or repair the journal and retry it. Cause: {problem}",
         )
-    said = {"id": name or "decision-1", "number": 1, "choice": decision.choice, "by": by}
+    fields = {"id": name or "decision-1", "number": 1, "choice": decision.choice, "by": by}
     try:
-        journal.write_off(saga, problem, Decided.of({**said, "why": decision.why, "at": config.clock()}))
+        journal.write_off(saga, problem, Decided.of({**fields, "why": decision.why, "at": config.clock()}))
     except Leased as error:
         raise DecisionRefused("contradictory", str(error)) from error
 
 
 def _require_write_offs(config: Config, problem: str) -> WriteOffs:
     if not isinstance(config.journal, WriteOffs):
-        raise DecisionRefused("impossible", f"this journal can keep no decision about it: {problem}")
+        raise DecisionRefused(
+            "impossible", f"this journal cannot store a decision about an unreadable saga: {problem}"
+        )
     return config.journal
 
 
@@ -233,5 +245,7 @@ def _check_repeated_write_off(saga: str, decision: Decision, name: str | None, b
     if decision.says(before):
         return
     if name == before.id:
-        raise DecisionRefused("double", f"the id {name!r} is that of another answer: {before.line}")
-    raise DecisionRefused("late", f"the saga {saga!r} was settled before: {before.line}")
+        raise DecisionRefused(
+            "double", f"the id {name!r} belongs to another decision ({before.line}). Use a new id"
+        )
+    raise DecisionRefused("late", f"saga {saga!r} is already settled: {before.line}")

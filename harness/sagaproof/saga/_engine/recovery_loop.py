@@ -57,31 +57,36 @@ async def sweep(coordinator: Coordinator, on_running: _Handler, is_stopped: Call
         except Exception as error:  # noqa: BLE001 - the other sagas must not be stranded
             # Without the saga's records, the text of the error cannot be redacted.
             where = "".join(traceback.format_tb(error.__traceback__))
-            _LOG.error("the saga %r cannot be read: %s\n%s", saga, type(error).__name__, where)
+            _LOG.error(
+                "saga %r cannot be read; the recovery loop will try again: %s\n%s",
+                saga,
+                type(error).__name__,
+                where,
+            )
 
 
 async def _recover(coordinator: Coordinator, saga: str, on_running: _Handler) -> None:
     config = coordinator.config
-    state, broken = await config.access.run(read_partial_state, config.journal, saga)
+    state, read_error = await config.access.run(read_partial_state, config.journal, saga)
     seen = Core(config, state)
     is_asked = all(question.is_sent for question in state.questions if question.is_open)
-    if broken is None and _awaits_answer(seen) and is_asked:
+    if read_error is None and _awaits_decision(seen) and is_asked:
         return
     try:
-        core = await coordinator.take_abandoned(saga)
+        core = await coordinator.claim_abandoned(saga)
         if core is None:
             return
         seen = core
         try:
-            if core.state.status is None and not _awaits_answer(core):
+            if core.state.status is None and not _awaits_decision(core):
                 await on_running(core)
         finally:
             await core.release()  # another process may receive the request next
     except (Leased, Parked) as error:
-        _LOG.debug("not recovered: %s", error)
+        _LOG.debug("recovery skipped a saga: %s", error)
     except Exception:  # noqa: BLE001 - the other sagas must not be stranded
-        seen.log_error(f"the saga {saga!r} was not recovered; the loop will try again", trace=True)
+        seen.log_error("recovery failed; the recovery loop will try again", trace=True)
 
 
-def _awaits_answer(core: Core) -> bool:
+def _awaits_decision(core: Core) -> bool:
     return not core.is_over and any(question.is_open for question in core.state.questions)

@@ -52,7 +52,7 @@ def owed_steps(state: SagaState) -> Iterator[StepState]:
     """Yield the calls that must still be completed.
 
     These are the unsuccessful calls after the pivot; unknown calls, unless the saga is being compensated; and
-    calls found to have failed when the agent could no longer be told. Calls that a person has handled or had
+    calls found to have failed too late to report it to the agent. Calls that a person has handled or had
     reissued are excluded.
     """
     pivot = state.pivot
@@ -64,7 +64,11 @@ def owed_steps(state: SagaState) -> Iterator[StepState]:
         elif step.call_id in unknown:
             if is_past or not state.is_unwinding:
                 yield step
-        elif (is_past or step.untold) and step.outcome is Outcome.FAILED and not succeeded_later(state, step):
+        elif (
+            (is_past or step.is_resolved_late)
+            and step.outcome is Outcome.FAILED
+            and not succeeded_later(state, step)
+        ):
             yield step
         is_past = is_past or step is pivot
 
@@ -102,8 +106,8 @@ def _was_made_later(state: SagaState, note: Note) -> bool:
 def completion_problems(state: SagaState) -> list[str]:
     """Return the reasons why the saga cannot be reported as completed."""
     found = [
-        f"{step.tool} ({step.call_id}) {'is unknown' if step.is_unsettled else 'has failed'}: "
-        f"{step.error or 'nothing was heard of it'}"
+        f"{step.tool} ({step.call_id}) {'has an unknown outcome' if step.is_unsettled else 'failed'}: "
+        f"{step.error or 'no response was recorded'}"
         for step in owed_steps(state)
     ]
     return found + [note.body["text"] for note in missed_calls(state)]

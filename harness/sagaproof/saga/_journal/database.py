@@ -86,8 +86,8 @@ class OpenedFile:
             identity = (found.st_dev, found.st_ino)
         if identity != self._identity:
             raise UnreadableJournal(
-                f"the journal {self._path} was removed or replaced while it was open. Bring it back, or "
-                "settle its open sagas by hand; then open it anew"
+                f"the journal {self._path} was removed or replaced while it was open. Restore it, or settle "
+                "its open sagas manually, and then reopen it"
             )
 
 
@@ -205,8 +205,8 @@ def open_read_only(path: str) -> sqlite3.Connection:
     # The directory is read-only, and SQLite needs to write there unless the file is declared immutable.
     if (log := Path(f"{path}-wal")).exists():
         raise JournalError(
-            f"the journal {path} cannot be read where it is: nothing can be written there, and {log.name} "
-            "has to be read with it. Copy both into a folder that can be written"
+            f"the journal {path} cannot be read in a read-only directory, because it has the write-ahead "
+            f"log {log.name}. Copy both files to a writable directory"
         )
     try:
         return _connect_read_only(path, "immutable=1")
@@ -245,8 +245,8 @@ def _create(path: Path) -> None:
     """Build the file under a temporary name and link it into place, so that it is never seen incomplete."""
     if (log := Path(f"{path}-wal")).exists():
         raise UnreadableJournal(
-            f"{log} is there without {path}: the file that it belongs to is gone. Bring that back; "
-            f"only if no saga in it can be open, remove {log.name}"
+            f"the write-ahead log {log} exists, but its journal {path} is missing. Restore the journal. "
+            f"Remove {log.name} only if no saga can be open"
         )
     handle, made = tempfile.mkstemp(dir=path.parent, prefix=f"{path.name}.")
     os.close(handle)
@@ -337,19 +337,19 @@ def _validate(connection: sqlite3.Connection, path: str, *, whole: bool = True) 
         raise  # a lock or a read-only directory, not a corrupt file
     except (sqlite3.DatabaseError, UnicodeDecodeError) as error:  # SQLite quotes corrupt names verbatim
         raise UnreadableJournal(
-            f"{path} is no journal, or a broken one: {error}. {_UNCHANGED_HINT}"
+            f"{path} is corrupt or is not a journal: {error}. {_UNCHANGED_HINT}"
         ) from error
     if owner != APPLICATION_ID:
         raise UnreadableJournal(
-            f"{path} is no journal of sagas (application_id {owner:#x}). {_UNCHANGED_HINT}"
+            f"{path} is not a saga journal (application_id {owner:#x}). {_UNCHANGED_HINT}"
         )
     if version != VERSION and version not in _MIGRATIONS:
         raise UnreadableJournal(
-            f"{path} is a journal of version {version}, and this runtime knows {VERSION}. "
+            f"{path} is a journal of version {version}, but this runtime supports versions up to {VERSION}. "
             "Use the release that wrote it until its sagas are closed"
         )
     if problem != "ok":
-        raise UnreadableJournal(f"{path} is a broken journal: {problem}. {_UNCHANGED_HINT}")
+        raise UnreadableJournal(f"the journal {path} is corrupt: {problem}. {_UNCHANGED_HINT}")
 
 
-_UNCHANGED_HINT: Final = "It was left as it is: name another file, or bring back the right one"
+_UNCHANGED_HINT: Final = "The file was not changed. Check the path, or restore the file from a backup"

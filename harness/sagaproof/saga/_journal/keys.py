@@ -62,8 +62,8 @@ def _digest(text: str) -> str:
 def id_problem(name: object) -> str | None:
     """Return why a value cannot be used as an id; None if it can."""
     if not isinstance(name, str):
-        return "it is no text"
+        return "it is not a string"
     half = next((place for place, sign in enumerate(name, start=1) if "\ud800" <= sign <= "\udfff"), None)
     if half is None:
         return None
-    return f"character {half} is half a character (a lone surrogate). Use an id that UTF-8 can hold"
+    return f"character {half} is a lone surrogate. Use an id that can be encoded as UTF-8"

@@ -58,7 +58,7 @@ _PARKED: Final = (
     "SELECT saga, parked, attempts, epoch, told FROM lease "
     "WHERE parked IS NOT NULL AND settled IS NULL ORDER BY saga"
 )
-_TOLD: Final = "UPDATE lease SET told = 1 WHERE saga = ? AND epoch = ? AND parked IS NOT NULL"
+_MARK_REPORTED: Final = "UPDATE lease SET told = 1 WHERE saga = ? AND epoch = ? AND parked IS NOT NULL"
 
 _UNCLAIMED_ROW: Final = (0, "", 0.0, 0.0, 0, None, 0, None)
 
@@ -83,7 +83,7 @@ class LeaseTable:
         settled: Iterable[Lease] = (),
     ) -> Lease:
         """Claim a saga; see `LeasedJournal.claim`."""
-        with self.transaction(f"the saga {saga!r} was not claimed") as connection:
+        with self.transaction(f"could not claim saga {saga!r}") as connection:
             epoch, holder, since, until, attempts, reason, last, off = (
                 connection.execute(_ROW, (saga,)).fetchone() or _UNCLAIMED_ROW
             )
@@ -137,7 +137,7 @@ class LeaseTable:
     def confirm(self, lease: Lease) -> None:
         """Renew a lease if that is due; see `LeasedJournal.confirm`."""
         if lease.is_due(self.machine.now()):
-            with self.transaction(f"the lease of saga {lease.saga!r} was not renewed") as connection:
+            with self.transaction(f"could not renew the lease of saga {lease.saga!r}") as connection:
                 self.renew(connection, lease)
 
     def renew(self, connection: sqlite3.Connection, lease: Lease) -> None:
@@ -151,7 +151,7 @@ class LeaseTable:
     def settle(self, leases: Iterable[Lease]) -> None:
         """Reset the recovery attempts; see `LeasedJournal.settle`."""
         if leases := list(leases):
-            with self.transaction("what was recovered was not noted") as connection:
+            with self.transaction("could not reset the recovery attempts") as connection:
                 self._settle(connection, leases)
 
     def _settle(self, connection: sqlite3.Connection, leases: Iterable[Lease]) -> None:
@@ -161,30 +161,32 @@ class LeaseTable:
 
     def release(self, lease: Lease) -> None:
         """Release a lease; see `LeasedJournal.release`."""
-        with self.transaction(f"the saga {lease.saga!r} was not let go of") as connection:
+        with self.transaction(f"could not release the lease of saga {lease.saga!r}") as connection:
             connection.execute(_RELEASE, _identity(lease))
             connection.execute(_CLEAR_HOLDER, _identity(lease))
 
     def park(self, lease: Lease, reason: str) -> ParkedSaga:
         """Park a saga; see `LeasedJournal.park`."""
-        with self.transaction(f"the saga {lease.saga!r} was not parked") as connection:
+        with self.transaction(f"could not park saga {lease.saga!r}") as connection:
             if not connection.execute(_PARK, (reason, *_identity(lease))).rowcount:
                 raise Superseded(lease.saga)
         return ParkedSaga(lease.saga, reason, lease.attempts, lease.epoch)
 
     def parked(self) -> list[ParkedSaga]:
         """Return the parked sagas; see `LeasedJournal.parked`."""
-        with self.transaction("it cannot be asked for what is parked") as connection:
+        with self.transaction("could not list the parked sagas") as connection:
             rows = connection.execute(_PARKED).fetchall()
         return [
-            ParkedSaga(saga, reason, attempts, epoch, bool(told))
-            for saga, reason, attempts, epoch, told in rows
+            ParkedSaga(saga, reason, attempts, epoch, bool(is_reported))
+            for saga, reason, attempts, epoch, is_reported in rows
         ]
 
     def told(self, parked: ParkedSaga) -> None:
         """Record that the desk was notified; see `LeasedJournal.told`."""
-        with self.transaction("that the desk was told was not noted") as connection:
-            connection.execute(_TOLD, (parked.saga, parked.epoch))
+        with self.transaction(
+            f"could not record that the case of parked saga {parked.saga!r} was sent"
+        ) as connection:
+            connection.execute(_MARK_REPORTED, (parked.saga, parked.epoch))
 
     def _is_alive(self, process: str, holder: str) -> bool:
         if process == self.machine.process():
@@ -211,14 +213,14 @@ class WriteOffTable(LeaseTable):
     def write_off(self, saga: str, problem: str, decided: Decided) -> None:
         """Store a decision about an unreadable saga; see `WriteOffs.write_off`."""
         row = (saga, problem, to_text(asdict(decided)))
-        with self.transaction(f"what was decided about saga {saga!r} was not kept") as connection:
+        with self.transaction(f"could not record the decision about saga {saga!r}") as connection:
             self.refuse_held(connection, saga)
             if not connection.execute(_WRITE_OFF, row).rowcount:
                 raise Superseded(saga)
 
     def written_off(self) -> dict[str, Decided]:
         """Return the decisions about unreadable sagas, by saga id."""
-        with self.transaction("it cannot be asked for what was decided") as connection:
+        with self.transaction("could not read the decisions about unreadable sagas") as connection:
             return read_write_offs(connection)
 
 

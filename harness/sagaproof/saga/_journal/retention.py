@@ -56,7 +56,7 @@ class Retention(WriteOffTable):
         count = 0
         for batch in self._closed_before(time.time() - older_than.total_seconds()):
             finished = [(closed_at, saga) for closed_at, saga in batch if self._is_finished(saga)]
-            with self.transaction("finished sagas were not deleted") as connection:
+            with self.transaction("could not delete finished sagas") as connection:
                 for closed_at, saga in finished:
                     if connection.execute(_IS_UNTOUCHED, (closed_at, saga)).fetchone() is None:
                         continue
@@ -68,7 +68,7 @@ class Retention(WriteOffTable):
     def _closed_before(self, cutoff: float) -> Iterator[list[tuple[float, str]]]:
         after = (-math.inf, "")
         while True:
-            with self.transaction("finished sagas cannot be listed") as connection:
+            with self.transaction("could not list finished sagas") as connection:
                 batch = connection.execute(_CLOSED_BEFORE, (*after, cutoff, _BATCH)).fetchall()
             if not batch:
                 return

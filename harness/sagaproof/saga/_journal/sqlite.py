@@ -106,7 +106,9 @@ class SqliteJournal(Retention):
     def begin(self, saga: str, record: Record, seconds: float) -> Lease:
         """Append the first record of a saga and claim it; see `LeasedJournal.begin`."""
         row = _row(saga, 1, record)
-        with self.transaction(f"record 1 of saga {saga!r} was not kept", Superseded(saga, 1)) as connection:
+        with self.transaction(
+            f"could not write record 1 of saga {saga!r}", Superseded(saga, 1)
+        ) as connection:
             connection.execute(_APPEND, row)
             return self.grant(connection, saga, 1, seconds, number=1)
 
@@ -126,12 +128,12 @@ class SqliteJournal(Retention):
         except sqlite3.IntegrityError as error:
             raise Superseded(saga, number) from error
         except _FAILURES as error:
-            raise self._failed(f"record {number} of saga {saga!r} was not kept", error) from error
+            raise self._failed(f"could not write record {number} of saga {saga!r}", error) from error
 
     def _append_with_lease_update(self, saga: str, number: int, record: Record, lease: Lease) -> None:
         """Append a record, and renew or end the lease in the same transaction."""
         row = (*_row(saga, number, record), saga, lease.epoch, lease.holder)
-        what = f"record {number} of saga {saga!r} was not kept"
+        what = f"could not write record {number} of saga {saga!r}"
         with self.transaction(what, Superseded(saga, number)) as connection:
             if not connection.execute(_APPEND_HELD, row).rowcount:
                 raise Superseded(saga, number)
@@ -226,8 +228,8 @@ class SqliteJournal(Retention):
         """Return the connection. Call this outside the lock, which a fork may inherit as held forever."""
         if not self._in_memory and os.getpid() != self._process:
             raise JournalError(
-                f"the journal {self.path} was opened by process {self._process}, and this is its fork. "
-                "Open a SqliteJournal of its own in each process, after the fork"
+                f"the journal {self.path} was opened by process {self._process}, and cannot be used in a "
+                "forked child. Open a new SqliteJournal in each process, after the fork"
             )
         if self._file is not None:
             self._file.confirm()
@@ -239,7 +241,7 @@ class SqliteJournal(Retention):
         if number != expected:
             problem = f"record {expected} of saga {saga!r} is missing in {self.path}"
         elif checksum != _checksum(saga, number, kind, body):
-            problem = f"record {number} of saga {saga!r} in {self.path} is not what was written"
+            problem = f"record {number} of saga {saga!r} in {self.path} is corrupt"
         else:
             return Record(cast("Kind", kind), _decode(body))
         raise UnreadableJournal(f"{problem}. {_REPAIR_HINT}", before)
@@ -249,7 +251,7 @@ class SqliteJournal(Retention):
         try:
             yield
         except _FAILURES as error:
-            raise self._failed("it cannot be asked", error) from error
+            raise self._failed("could not read it", error) from error
 
     def _failed(self, what: str, error: Exception) -> JournalError:
         text = f"the journal {self.path}: {what}: {error}"
@@ -260,9 +262,7 @@ class SqliteJournal(Retention):
         return JournalError(text)
 
 
-_REPAIR_HINT: Final = (
-    "Restore the file from a copy, or settle its open sagas by hand, before anything goes on"
-)
+_REPAIR_HINT: Final = "Restore the file from a backup, or settle its open sagas manually, before continuing"
 
 
 def _row(saga: str, number: int, record: Record) -> tuple[str, int, str, str, int]:

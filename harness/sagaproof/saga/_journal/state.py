@@ -142,7 +142,7 @@ class StepState:
     undo_attempts: int = 0
     how: str = ""
     undoing_at: float = 0.0
-    untold: bool = False  # resolved when the agent could no longer be told
+    is_resolved_late: bool = False  # the outcome became known too late to report it to the agent
     handled: str = ""  # what a person did about it manually
     decision: int = 0  # the number of the decision that caused this call
     again: str | None = None  # the id of the call that this one reissues
@@ -230,8 +230,8 @@ class SagaState:
                 self.origins[record.body["call_id"]] = record.body["origin"]
         except (KeyError, TypeError) as error:
             raise UnreadableJournal(
-                f"record {self.number + 1} of saga {self.id!r}, {record.kind}, is not whole or does not "
-                f"follow from those before: {error!r}. Settle this saga by hand"
+                f"record {self.number + 1} of saga {self.id!r}, {record.kind}, is incomplete or "
+                f"inconsistent with earlier records: {error!r}. Settle this saga manually"
             ) from error
         self.number += 1
 
@@ -273,7 +273,7 @@ def _outcome(state: SagaState, body: dict[str, Any]) -> None:
     step.answer, step.ref, step.error = body["answer"], body["ref"], body["error"]
     step.partial = body.get("partial", False)
     goes_on = state.decision is not None and state.decision.choice == "go on"
-    step.untold = body.get("untold", False) or goes_on
+    step.is_resolved_late = body.get("untold", False) or goes_on
     if step.outcome is not Outcome.UNKNOWN:
         state.unsettled.pop(step.call_id, None)
     if step.outcome is Outcome.OK:

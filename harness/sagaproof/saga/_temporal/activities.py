@@ -103,7 +103,11 @@ def _classify(tool: Tool, hook: str, error: Exception) -> Verdict:
             return Verdict(verdict)
     except Exception as failure:  # noqa: BLE001 - a faulty hook must not stop compensation
         # No traceback: it would quote the unredacted error.
-        _LOG.error("the errors= of %s raised %s, and is ignored", tool.name, type(failure).__name__)
+        _LOG.error(
+            "the errors= hook of %s raised %s; the default classification applies",
+            tool.name,
+            type(failure).__name__,
+        )
     return classify_undo(error) if hook == "undo" else classify(error)
 
 

@@ -56,7 +56,7 @@ class _Request(BaseModel):
     def decision(self) -> Decision:
         """Return the decision. Raise `SagaMisuse` if the fields do not fit the choice."""
         if not self.by.strip():
-            raise SagaMisuse(f"by={self.by!r}: say who decides")
+            raise SagaMisuse(f"by={self.by!r} is blank. Pass the name of the person who decides")
         constructors = {
             "retry": lambda: Decision.retry(self.why, anyway=self.anyway),
             "go on": lambda: Decision.go_on(self.why),

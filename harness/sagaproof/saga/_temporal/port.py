@@ -73,8 +73,8 @@ class WorkflowPort:
     async def gather(self, work: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
         """Run each coroutine as a task, and wait for all."""
         if len(work) < 2:
-            return [await one for one in work]
-        tasks = [_start(one) for one in work]
+            return [await coroutine for coroutine in work]
+        tasks = [_start(coroutine) for coroutine in work]
         await workflow.wait_condition(lambda: all(task.done() for task in tasks))
         raise_most_severe(task.exception() for task in tasks)
         return [task.result() for task in tasks]

@@ -56,7 +56,7 @@ class WorkflowSaga(AsyncSaga):
         decisions = len(core.state.decisions)
         results = await uninterrupted(engine.call_all(core, named))
         for index, call in enumerate(named):
-            while results[index].waits and await self._await_answer(decisions):
+            while results[index].waits and await self._await_approval(decisions):
                 decisions = len(core.state.decisions)
                 results[index] = await uninterrupted(engine.call(core, call))
         return results
@@ -95,7 +95,7 @@ class WorkflowSaga(AsyncSaga):
             lambda: len(state.decisions) > decisions, lambda: state.case_sent, send_case
         )
 
-    async def _await_answer(self, decisions: int) -> bool:
+    async def _await_approval(self, decisions: int) -> bool:
         core = self._core
         return await self._await_person(
             lambda: len(core.state.decisions) > decisions or core.is_over,

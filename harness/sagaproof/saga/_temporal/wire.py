@@ -12,7 +12,7 @@ from temporalio import exceptions
 
 from sagaproof.saga._text import encodable
 from sagaproof.saga._tools.classify import Classified, Verdict
-from sagaproof.saga._tools.serialization import SerializedAnswer, holds_secret, serialize_answer
+from sagaproof.saga._tools.serialization import SerializedResponse, holds_secret, serialize_response
 from sagaproof.saga.errors import NotApplied, NothingToUndo, PartialEffect
 from sagaproof.saga.tool import EffectClass, Found, Tool, Unseen
 
@@ -25,7 +25,7 @@ PAYLOAD_MAX: Final = 1_500_000
 """Temporal rejects a payload above 2 MB, and may terminate the workflow that sent it."""
 
 KEPT_MAX: Final = 250_000
-"""The limit for the arguments, `before` value and answer of a write, which travel again to its undo."""
+"""The limit for the arguments, `before` value and response of a write, which travel again to its undo."""
 
 _TEXT_MAX: Final = 4000
 
@@ -48,9 +48,9 @@ def encode_result(tool: Tool, hook: str, result: object) -> dict[str, Any]:
     if hook == "before" or (hook == "call" and tool.cls is EffectClass.READ):
         return {"value": _whole(result, KEPT_MAX if hook == "before" else PAYLOAD_MAX)}
     if hook == "call":
-        return {"answer": _answer(result, tool.ref)}
+        return {"answer": _encode_response(result, tool.ref)}
     if isinstance(result, Found):
-        return {"found": _answer(result.answer, tool.ref)}
+        return {"found": _encode_response(result.answer, tool.ref)}
     if isinstance(result, Unseen):
         return {"unseen": result.value}
     # The engine rejects anything else, and only quotes it.
@@ -60,28 +60,28 @@ def encode_result(tool: Tool, hook: str, result: object) -> dict[str, Any]:
 def decode_result(result: dict[str, Any]) -> Any:
     """Rebuild what `encode_result` converted."""
     if "answer" in result:
-        return SerializedAnswer(*result["answer"])
+        return SerializedResponse(*result["answer"])
     if "found" in result:
-        return Found(SerializedAnswer(*result["found"]))
+        return Found(SerializedResponse(*result["found"]))
     if "unseen" in result:
         return Unseen(result["unseen"])
     return result["value"]
 
 
 def _whole(result: object, limit: int) -> Any:
-    value, _, lost = serialize_answer(result)
+    value, _, lost = serialize_response(result)
     problem = "it holds a secret type" if holds_secret(result) else lost or size_problem(value, limit)
     if problem:
         raise NotApplied(f"its result cannot reach the workflow ({problem}). Return only the JSON it needs")
     return value
 
 
-def _answer(answer: object, ref: str | None) -> list[Any]:
-    """Convert the answer of a write. It has been applied, so whatever is lost, the reference is kept."""
-    value, found, note = serialize_answer(answer, ref)
+def _encode_response(response: object, ref: str | None) -> list[Any]:
+    """Convert the response of a write. It has been applied, so whatever is lost, the reference is kept."""
+    value, found, note = serialize_response(response, ref)
     if problem := size_problem(value, KEPT_MAX):
         value = None if ref is None else {ref: found}
-        note = f"the answer was left out: it has {problem}"
+        note = f"the response was omitted: it has {problem}"
     return [value, found, note]
 
 
@@ -97,7 +97,7 @@ def encode_error(
         "retry_after": retry_after,
     }
     if isinstance(error, PartialEffect):
-        details["partial"] = _answer(error.answer, ref)
+        details["partial"] = _encode_response(error.answer, ref)
     elif isinstance(error, NothingToUndo):
         details["nothing_to_undo"] = True
     return exceptions.ApplicationError(f"{name} ({verdict})", details, type=_FAILED, non_retryable=True)
@@ -110,7 +110,9 @@ def decode_error(failure: exceptions.ActivityError) -> Classified:
         return _rebuild(cause.details[0])
     if isinstance(cause, exceptions.TimeoutError):
         if cause.type is exceptions.TimeoutType.SCHEDULE_TO_START:
-            return classified("ActivityTimeout", "no worker took it before its key expired", Verdict.DEFINITE)
+            return classified(
+                "ActivityTimeout", "no worker started it before its idempotency key expired", Verdict.DEFINITE
+            )
         return classified("ActivityTimeout", "its worker has died or is still running it", Verdict.AMBIGUOUS)
     if isinstance(cause, exceptions.ApplicationError) and _is_unregistered(cause, failure.activity_type):
         text = f"the worker has no {failure.activity_type}. Pass it activities=runtime.activities"
@@ -132,7 +134,7 @@ def _rebuild(details: dict[str, Any]) -> Classified:
     error = classified(details["name"], details["text"], Verdict(details["verdict"]), *bases)
     error.retry_after = details["retry_after"]
     if isinstance(error, PartialEffect):
-        error.answer = SerializedAnswer(*details["partial"])
+        error.answer = SerializedResponse(*details["partial"])
     return error
 
 

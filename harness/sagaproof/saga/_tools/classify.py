@@ -36,7 +36,7 @@ class Verdict(StrEnum):
 
 
 class Classified(Exception):
-    """Stands for an error that was classified where it was raised, in another process."""
+    """Represents an error that was classified where it was raised, in another process."""
 
     verdict: Verdict = Verdict.AMBIGUOUS
     retry_after: float | None = None

@@ -92,7 +92,7 @@ def attribute(holder: object, *path: str) -> Any:
 def frames(error: BaseException, library: str | None = None) -> list[FrameType]:
     """Return the frames that an error passed through, outermost first; optionally those of one package."""
     found = [frame for frame, _ in walk_tb(error.__traceback__)]
-    return [one for one in found if library in {None, package(one.f_globals.get("__name__") or "")}]
+    return [entry for entry in found if library in {None, package(entry.f_globals.get("__name__") or "")}]
 
 
 def local_values(found: list[FrameType], name: str) -> list[Any]:
@@ -121,7 +121,7 @@ def unwrapped(error: BaseException) -> Iterator[BaseException]:
         if not _is_wrapper(error):
             return
         held = [attribute(error, "reason"), *error.args, *(attribute(error, "kwargs") or {}).values()]
-        inner = next((one for one in held if isinstance(one, BaseException)), None)
+        inner = next((candidate for candidate in held if isinstance(candidate, BaseException)), None)
         inner = inner or error.__cause__ or error.__context__
         if inner is None:
             return
@@ -130,14 +130,14 @@ def unwrapped(error: BaseException) -> Iterator[BaseException]:
 
 def is_unsent(error: BaseException) -> bool:
     """Return whether the last request failed before the service could have seen it."""
-    for one in unwrapped(error):
-        if isinstance(one, ConnectionRefusedError | socket.gaierror) or is_a(one, *_UNSENT):
+    for cause in unwrapped(error):
+        if isinstance(cause, ConnectionRefusedError | socket.gaierror) or is_a(cause, *_UNSENT):
             return True
-        if is_a(one, "aiosmtplib.SMTPServerDisconnected") and _raised_in(one) == "data":
+        if is_a(cause, "aiosmtplib.SMTPServerDisconnected") and _raised_in(cause) == "data":
             return True  # it found the connection closed before it sent DATA
-        if isinstance(one, OSError) and (
-            any(frame.f_code.co_name == "connect" for frame in frames(one, "http"))
-            or smtp_commands(one) & _SMTP_BEFORE_DATA
+        if isinstance(cause, OSError) and (
+            any(frame.f_code.co_name == "connect" for frame in frames(cause, "http"))
+            or smtp_commands(cause) & _SMTP_BEFORE_DATA
         ):
             return True
     return False
@@ -152,15 +152,15 @@ def is_invalid(error: BaseException) -> bool:
     """Return whether the client itself refused to send the request, and would do so again."""
     if is_a(error, "stripe.AuthenticationError") and frames(error, "stripe"):
         return status_of(error) is None  # no API key is set
-    return any(is_a(one, *_INVALID) for one in unwrapped(error))
+    return any(is_a(cause, *_INVALID) for cause in unwrapped(error))
 
 
 def response_of(error: BaseException) -> Any:
     """Return the response behind an error, if it has one."""
-    for one in unwrapped(error):
-        if is_a(one, "urllib3.MaxRetryError") and is_a(attribute(one, "reason"), "urllib3.ResponseError"):
+    for cause in unwrapped(error):
+        if is_a(cause, "urllib3.MaxRetryError") and is_a(attribute(cause, "reason"), "urllib3.ResponseError"):
             # The error keeps only a text; the response that exhausted the retries is in `increment`.
-            return next((frame.f_locals.get("response") for frame in frames(one, "urllib3")[::-1]), None)
+            return next((frame.f_locals.get("response") for frame in frames(cause, "urllib3")[::-1]), None)
     for name in ("response", "raw_response"):
         if (response := attribute(error, name)) is not None:
             return response
@@ -220,7 +220,7 @@ def smtp_codes(error: BaseException) -> list[int]:
         return [code for code, _ in refused.values()] if isinstance(refused, Mapping) else []
     if is_a(error, "aiosmtplib.SMTPRecipientsRefused"):
         refused = attribute(error, "recipients")
-        return [attribute(one, "code") for one in refused] if isinstance(refused, list) else []
+        return [attribute(refusal, "code") for refusal in refused] if isinstance(refused, list) else []
     if is_a(error, *_AIOSMTP_REFUSALS):
         return [attribute(error, "code")]
     return [attribute(error, "smtp_code")] if is_a(error, *_SMTP_REFUSALS) else []

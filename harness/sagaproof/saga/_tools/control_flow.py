@@ -43,6 +43,6 @@ def flow_of(error: BaseException) -> Flow | None:
     return next((flow for flow, names in _EXCEPTIONS.items() if is_a(error, *names)), None)
 
 
-def is_parent_command(answer: object) -> bool:
+def is_parent_command(result: object) -> bool:
     """Return whether a tool has returned a LangGraph command for the parent graph."""
-    return attribute(answer, "graph") is not None and is_a(answer, "langgraph.Command")
+    return attribute(result, "graph") is not None and is_a(result, "langgraph.Command")

@@ -58,13 +58,13 @@ def earlier_requests(error: BaseException, is_refusal: IsRefusal) -> set[Earlier
     """
     found: set[Earlier] = set()
     wrapped = list(unwrapped(error))
-    for one in _chain(error):
-        found.update(_redirects(one), _of_httpx(one, is_refusal), _of_urllib3(one, is_refusal))
+    for cause in _chain(error):
+        found.update(_redirects(cause), _of_httpx(cause, is_refusal), _of_urllib3(cause, is_refusal))
         # The tool caught this one and made another request.
-        is_handled = one not in wrapped and _may_have_arrived(one, is_refusal)
-        if is_handled or any(retried(one) for retried in (_by_aiohttp, _by_botocore, _by_layer)):
+        is_handled = cause not in wrapped and _may_have_arrived(cause, is_refusal)
+        if is_handled or any(retried(cause) for retried in (_by_aiohttp, _by_botocore, _by_layer)):
             found.add(Earlier.RETRY)
-        if may_have_retried(one):
+        if may_have_retried(cause):
             found.add(Earlier.RETRY)
     return found
 
@@ -82,11 +82,11 @@ def _chain(error: BaseException) -> list[BaseException]:
     """Return the error and those that led to it, except one that was being handled outside the tool."""
     chain = [error]
     inside: set[FrameType] = set()
-    for one in chain:
-        inside.update(frames(one))
-        context = one.__context__
+    for cause in chain:
+        inside.update(frames(cause))
+        context = cause.__context__
         is_inside = context is not None and not inside.isdisjoint(frames(context)[:1])
-        for other in (*unwrapped(one), one.__cause__, context if is_inside else None):
+        for other in (*unwrapped(cause), cause.__cause__, context if is_inside else None):
             if other is not None and not any(other is known for known in chain):
                 chain.append(other)
     return chain
@@ -99,8 +99,8 @@ def _has(found: list[FrameType], function: str) -> bool:
 def _redirects(error: BaseException) -> Iterator[Earlier]:
     histories = [attribute(error, "history"), attribute(response_of(error), "history")]
     histories += local_values(frames(error, "httpx") + frames(error, "aiohttp"), "history")
-    responses = [one for history in histories if isinstance(history, list | tuple) for one in history]
-    statuses = [attribute(one, "status_code") or attribute(one, "status") for one in responses]
+    responses = [earlier for history in histories if isinstance(history, list | tuple) for earlier in history]
+    statuses = [attribute(earlier, "status_code") or attribute(earlier, "status") for earlier in responses]
     if any(isinstance(status, int) and 300 <= status < 400 for status in statuses):
         yield Earlier.REDIRECT
     if any(frame.f_code.co_name in _FOLLOW_A_REDIRECT for frame in frames(error)):
@@ -116,7 +116,7 @@ def _of_httpx(error: BaseException, is_refusal: IsRefusal) -> Iterator[Earlier]:
     if is_a(error, "httpx.HTTPStatusError"):
         histories.append(attribute(error, "response", "history"))
     for history in histories:
-        statuses = [one.status_code for one in history] if isinstance(history, list) else []
+        statuses = [earlier.status_code for earlier in history] if isinstance(history, list) else []
         if any(status >= 400 and not is_refusal(status) for status in statuses):
             yield Earlier.RETRY
 
@@ -154,7 +154,9 @@ def _by_botocore(error: BaseException) -> bool:
     if is_a(error, "botocore.ClientError"):
         return bool(attribute(error, "response").get("ResponseMetadata", {}).get("RetryAttempts"))
     # Its HTTP session makes one attempt; the retries are in the layers above.
-    inside = [one for one in frames(error, "botocore") if "httpsession" not in one.f_globals["__name__"]]
+    inside = [
+        frame for frame in frames(error, "botocore") if "httpsession" not in frame.f_globals["__name__"]
+    ]
     is_network = is_a(error, "botocore.ConnectionError", "botocore.HTTPClientError")
     is_sending = _has(inside, "make_request") or (bool(inside) and is_network)
     return is_sending and set(local_values(inside, "attempts")) != {1}

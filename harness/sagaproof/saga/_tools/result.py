@@ -21,8 +21,8 @@ class Outcome(StrEnum):
 
 
 _ADVICE = (
-    "It may have been applied or may be applied later. Do not decide as if it were one or the other: "
-    "repeat the same call with the same arguments, finish, or give up."
+    "It may have been applied or may be applied later. Do not assume that it succeeded or failed: repeat "
+    "the same call with the same arguments, finish, or give up."
 )
 
 

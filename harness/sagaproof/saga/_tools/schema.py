@@ -87,8 +87,8 @@ class Schema:
             raise BadArguments(f"an argument is not JSON: {error}") from None
         if changed:
             raise BadArguments(
-                f"{', '.join(changed)}: the value would be read back from the journal as another one. "
-                "Pass plain JSON, or annotate the parameter with the exact type of the value"
+                f"{', '.join(changed)}: the value would change when read back from the journal. Pass plain "
+                "JSON, or annotate the parameter with the exact type of the value"
             )
         return self._kwargs(model), plain
 
@@ -171,8 +171,8 @@ def _parameters(function: Callable[..., Any], name: str) -> list[inspect.Paramet
     for p in found:
         if p.name == KEY:
             raise ToolMistake(
-                f"tool {name!r}: the agent would have to make up the parameter {KEY!r}. Make it keyword-only "
-                f"(`*, {KEY}: str`) to be given the idempotency key, or call it by another name"
+                f"tool {name!r}: the agent would have to supply the parameter {KEY!r}. Make it keyword-only "
+                f"(`*, {KEY}: str`) to receive the idempotency key, or rename it"
             )
         if p.kind not in {p.POSITIONAL_OR_KEYWORD, p.KEYWORD_ONLY}:
             raise ToolMistake(

@@ -45,7 +45,7 @@ NEWEST: Final = {
 
 def may_have_retried(error: BaseException) -> bool:
     """Return whether a library that the error passed through cannot rule out an earlier request."""
-    if _is_stripes_answer_for_the_key(error):
+    if _is_stripes_response_for_the_key(error):
         return _by_tenacity(error, frames(error, "tenacity"))  # an outer retry may have had another key
     modules = {
         frame.f_globals.get("__name__") or ""
@@ -82,8 +82,8 @@ def _installed_version(distribution: str) -> str | None:
         return None
 
 
-def _is_stripes_answer_for_the_key(error: BaseException) -> bool:
-    """Stripe's SDK repeats a POST with the same key, so the endpoint's answer holds for all attempts.
+def _is_stripes_response_for_the_key(error: BaseException) -> bool:
+    """Stripe's SDK repeats a POST with the same key, so the endpoint's response holds for all attempts.
 
     Credentials, permissions and rate limits are checked before the key is looked up, and a DELETE has no key.
     """
@@ -102,10 +102,10 @@ def _by_stripe(error: BaseException, inside: list[FrameType]) -> bool:
         return False
     # A response does not record the number of attempts, so only a client without retries gives proof.
     setting = "max_network_retries"
-    limits = [one.get(setting) for one in local_values(inside, "options") if isinstance(one, dict)]
-    defaults = [attribute(one, "_options") for one in local_values(inside, "self")]
-    defaults = [one for one in defaults if hasattr(one, setting)]
-    limits += [getattr(one, setting) for one in defaults]
+    limits = [given.get(setting) for given in local_values(inside, "options") if isinstance(given, dict)]
+    defaults = [attribute(instance, "_options") for instance in local_values(inside, "self")]
+    defaults = [options for options in defaults if hasattr(options, setting)]
+    limits += [getattr(options, setting) for options in defaults]
     return not defaults or next((limit for limit in limits if limit is not None), 0) != 0
 
 
@@ -122,7 +122,7 @@ def _by_formance(_error: BaseException, inside: list[FrameType]) -> bool:
 
 def _by_resend(_error: BaseException, inside: list[FrameType]) -> bool:
     """Resend's own HTTP clients make one attempt. An application can replace them."""
-    is_async = any(is_a(one, "resend.AsyncRequest") for one in local_values(inside, "self"))
+    is_async = any(is_a(instance, "resend.AsyncRequest") for instance in local_values(inside, "self"))
     setting = "default_async_http_client" if is_async else "default_http_client"
     client = attribute(sys.modules.get("resend"), setting)
     return client is not None and not type(client).__module__.startswith("resend.")
@@ -143,8 +143,14 @@ def _by_twilio(error: BaseException, inside: list[FrameType]) -> bool:
     """Twilio's errors keep no response, so only the settings of its session give proof."""
     if not is_a(error, "twilio.TwilioException"):
         return False
-    clients = [attribute(one, "domain", "twilio", "http_client") for one in local_values(inside, "self")]
-    own = [one for one in clients if type(one).__module__.startswith("twilio.") and hasattr(one, "session")]
+    clients = [
+        attribute(instance, "domain", "twilio", "http_client") for instance in local_values(inside, "self")
+    ]
+    own = [
+        client
+        for client in clients
+        if type(client).__module__.startswith("twilio.") and hasattr(client, "session")
+    ]
     if not own:
         return True
     session, method = own[0].session, attribute(error, "method")

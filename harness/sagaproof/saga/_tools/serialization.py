@@ -19,35 +19,35 @@ _SECRETS: Final = ("pydantic.SecretStr", "pydantic.SecretBytes", "pydantic.Secre
 _CONTAINERS: Final = (list, tuple, set, frozenset)
 
 
-class SerializedAnswer(NamedTuple):
-    """An answer as JSON, its reference, and a note on what was left out."""
+class SerializedResponse(NamedTuple):
+    """A response as JSON, its reference, and a note on what was left out."""
 
     value: Any
     ref: Any
     note: str | None
 
 
-def serialize_answer(answer: object, ref: str | None = None) -> SerializedAnswer:
+def serialize_response(response: object, ref: str | None = None) -> SerializedResponse:
     """Convert a response to JSON, omitting only the parts that have no JSON form. Never raises.
 
     `ref` names the field or attribute that holds the reference.
     """
-    if isinstance(answer, SerializedAnswer):  # by the process that made the call
-        return answer
+    if isinstance(response, SerializedResponse):  # by the process that made the call
+        return response
     lost: dict[tuple[str, ...], str] = {}
-    value = _convert(answer, (), (), lost)
+    value = _convert(response, (), (), lost)
     found = None
     if ref is not None:
         found = value.get(ref) if isinstance(value, dict) and (ref,) not in lost else None
-        original = _read_field(answer, ref)
+        original = _read_field(response, ref)
         if holds_secret(original):
             found = None
         elif found is None and original is not None and (found := _as_reference(original)) is not None:
             lost.pop((ref,), None)
             value = {**value, ref: found} if isinstance(value, dict) else {ref: found}
     parts = ", ".join(f"{'.'.join(path) or 'the object'} ({kind})" for path, kind in list(lost.items())[:5])
-    return SerializedAnswer(
-        value, found, f"left out, since it cannot be kept as JSON: {parts}" if lost else None
+    return SerializedResponse(
+        value, found, f"omitted, because it cannot be stored as JSON: {parts}" if lost else None
     )
 
 
@@ -59,7 +59,7 @@ def holds_secret(value: object, depth: int = _DEPTH_MAX, seen: set[int] | None =
     seen.add(id(value))
     fields = _fields(value)
     inner = fields.values() if fields is not None else value if isinstance(value, _CONTAINERS) else ()
-    return is_a(value, *_SECRETS) or any(holds_secret(one, depth - 1, seen) for one in inner)
+    return is_a(value, *_SECRETS) or any(holds_secret(item, depth - 1, seen) for item in inner)
 
 
 def _convert(
@@ -105,17 +105,17 @@ def _key_text(key: object) -> str:
     return key if type(key) is str else next(iter(to_jsonable_python({key: None}, fallback=str)))
 
 
-def _read_field(answer: Any, name: str) -> Any:
-    if isinstance(answer, Mapping):
+def _read_field(response: Any, name: str) -> Any:
+    if isinstance(response, Mapping):
         with suppress(Exception):  # a caller's mapping
-            return answer.get(name)
-    found = attribute(answer, name)
+            return response.get(name)
+    found = attribute(response, name)
     return None if callable(found) else found
 
 
 def _as_reference(value: object) -> Any:
     """Return the JSON form of a reference, or the text of an id class that defines one, such as ObjectId."""
-    plain, _, note = serialize_answer(value)
+    plain, _, note = serialize_response(value)
     if note is None:
         return plain
     if any("__str__" in vars(kind) for kind in type(value).__mro__[:-1]):
@@ -129,7 +129,7 @@ _MASKED: Final = (
     "it as str and name it in Runtime(redact=...)"
 )
 _EXCLUDED: Final = "is excluded from serialization, so the journal would lack it. Remove exclude="
-_LAZY: Final = "is an iterator, which journalling it would use up. Annotate it as a list"
+_LAZY: Final = "is an iterator, which journalling would consume. Annotate it as a list"
 _NOT_A_SCHEMA: Final = frozenset({"default", "metadata", "expected", "serialization", "config"})
 
 
