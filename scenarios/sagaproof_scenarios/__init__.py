@@ -1,1 +1,1 @@
-"""Bundled scenarios: sagas as they are usually written, each with the findings that it is known to have."""
+"""Example sagas, both correct and faulty, each with its expected findings."""

@@ -1,4 +1,4 @@
-"""What the stories on the runtime share: JSON over HTTP, and what services offer for calls under a key."""
+"""HTTP clients for services that can look up, undo and fence a call by its idempotency key."""
 
 from __future__ import annotations
 
@@ -16,74 +16,74 @@ _HOST = "https://{system}.test"
 
 
 class KeyedApi:
-    """A client of the services. A call that does not succeed raises; an error inside of an answer is one."""
+    """A JSON client. It raises for an error status, and for an error in the body of a 2xx response."""
 
     def __init__(self) -> None:
         self._http = httpx.Client(timeout=5.0)
 
     def get(self, system: str, path: str) -> dict[str, Any]:
-        """Read."""
+        """Read a resource."""
         return self.send("GET", system, path)
 
     def send(
         self, method: str, system: str, path: str, body: dict[str, Any] | None = None, key: str | None = None
     ) -> dict[str, Any]:
-        """Send one request; with a key, all that carry it are one and the same for the service."""
+        """Send one request. The service deduplicates requests with the same key."""
         headers = {} if key is None else {"Idempotency-Key": key}
         url = _HOST.format(system=system) + path
         response = self._http.request(method, url, json=body, headers=headers)
         response.raise_for_status()
-        return answer_of(response)
+        return _parse_body(response)
 
-    def by_key(self, system: str, operation: str) -> dict[str, Any]:
-        """The options of a tool whose service looks up and takes back by key."""
+    def undo_options(self, system: str, operation: str) -> dict[str, Any]:
+        """Return the `@tool` options for an operation that is looked up and undone by key."""
         return {
             "undo": lambda step: self.undo(system, operation, step),
             "undo_by_key": True,
             "lookup": lambda step: self.lookup(system, operation, step),
         }
 
-    def for_good(self, system: str, operation: str) -> dict[str, Any]:
-        """The same for a tool that nothing takes back: a call that has not arrived can be shut out."""
+    def fence_options(self, system: str, operation: str) -> dict[str, Any]:
+        """Return the `@tool` options for an irreversible operation that is looked up and fenced by key."""
         return {
             "lookup": lambda step: self.lookup(system, operation, step),
             "fence": lambda step: self.fence(system, operation, step),
         }
 
     def lookup(self, system: str, operation: str, step: Step) -> Found | Unseen:
-        """What the service knows of the call that a step made."""
-        return sighted(self.get(system, _path(operation, step)))
+        """Ask the service whether a step was applied."""
+        return _lookup_result(self.get(system, _path(operation, step)))
 
     def undo(self, system: str, operation: str, step: Step) -> None:
-        """Take back what a step did, or see to it that it never comes."""
+        """Undo a step, or fence it if it has not arrived."""
         try:
             self.send("POST", system, _undo_path(operation, step))
         except httpx.HTTPStatusError as error:
-            if code_of(error).startswith("already_"):
+            if _error_code(error).startswith("already_"):
                 raise NothingToUndo(str(error)) from error
             raise
 
     def fence(self, system: str, operation: str, step: Step) -> Found | None:
-        """Shut an irreversible call out that has not arrived; the answer to it if it has."""
+        """Stop an irreversible call from being applied later. Return its response if it already was."""
         try:
             self.send("POST", system, _undo_path(operation, step))
         except httpx.HTTPStatusError as error:
-            if code_of(error) != "irreversible":
+            if _error_code(error) != "irreversible":
                 raise
-            seen = self.lookup(system, operation, step)
-            if isinstance(seen, Found):
-                return seen
+            result = self.lookup(system, operation, step)
+            if isinstance(result, Found):
+                return result
             raise
         return None
 
     def open_case(self, case: Case, key: str) -> str:
-        """Tell the desk."""
+        """Escalate to an operator, and return the id of the case."""
         body = {"title": f"Saga {case.saga} needs a person", "package": case.to_json()}
         return str(self.send("POST", "desk", "/cases", body, key)["id"])
 
 
 class AsyncKeyedApi:
-    """The same over an asynchronous client."""
+    """The async version of `KeyedApi`."""
 
     def __init__(self) -> None:
         self._http = httpx.AsyncClient(timeout=5.0)
@@ -91,15 +91,15 @@ class AsyncKeyedApi:
     async def send(
         self, method: str, system: str, path: str, body: dict[str, Any] | None = None, key: str | None = None
     ) -> dict[str, Any]:
-        """Send one request; with a key, all that carry it are one and the same for the service."""
+        """Send one request. The service deduplicates requests with the same key."""
         headers = {} if key is None else {"Idempotency-Key": key}
         url = _HOST.format(system=system) + path
         response = await self._http.request(method, url, json=body, headers=headers)
         response.raise_for_status()
-        return answer_of(response)
+        return _parse_body(response)
 
-    def by_key(self, system: str, operation: str) -> dict[str, Any]:
-        """The options of a tool whose service looks up and takes back by key."""
+    def undo_options(self, system: str, operation: str) -> dict[str, Any]:
+        """Return the `@tool` options for an operation that is looked up and undone by key."""
 
         async def undo(step: Step) -> None:
             await self._undo(system, operation, step)
@@ -109,8 +109,8 @@ class AsyncKeyedApi:
 
         return {"undo": undo, "undo_by_key": True, "lookup": lookup}
 
-    def for_good(self, system: str, operation: str) -> dict[str, Any]:
-        """The same for a tool that nothing takes back: a call that has not arrived can be shut out."""
+    def fence_options(self, system: str, operation: str) -> dict[str, Any]:
+        """Return the `@tool` options for an irreversible operation that is looked up and fenced by key."""
 
         async def lookup(step: Step) -> Found | Unseen:
             return await self.lookup(system, operation, step)
@@ -121,38 +121,38 @@ class AsyncKeyedApi:
         return {"lookup": lookup, "fence": fence}
 
     async def lookup(self, system: str, operation: str, step: Step) -> Found | Unseen:
-        """What the service knows of the call that a step made."""
-        return sighted(await self.send("GET", system, _path(operation, step)))
+        """Ask the service whether a step was applied."""
+        return _lookup_result(await self.send("GET", system, _path(operation, step)))
 
     async def _undo(self, system: str, operation: str, step: Step) -> None:
         try:
             await self.send("POST", system, _undo_path(operation, step))
         except httpx.HTTPStatusError as error:
-            if code_of(error).startswith("already_"):
+            if _error_code(error).startswith("already_"):
                 raise NothingToUndo(str(error)) from error
             raise
 
     async def fence(self, system: str, operation: str, step: Step) -> Found | None:
-        """Shut an irreversible call out that has not arrived; the answer to it if it has."""
+        """Stop an irreversible call from being applied later. Return its response if it already was."""
         try:
             await self.send("POST", system, _undo_path(operation, step))
         except httpx.HTTPStatusError as error:
-            if code_of(error) != "irreversible":
+            if _error_code(error) != "irreversible":
                 raise
-            seen = await self.lookup(system, operation, step)
-            if isinstance(seen, Found):
-                return seen
+            result = await self.lookup(system, operation, step)
+            if isinstance(result, Found):
+                return result
             raise
         return None
 
     async def open_case(self, case: Case, key: str) -> str:
-        """Tell the desk."""
+        """Escalate to an operator, and return the id of the case."""
         body = {"title": f"Saga {case.saga} needs a person", "package": case.to_json()}
         return str((await self.send("POST", "desk", "/cases", body, key))["id"])
 
 
 def _path(operation: str, step: Step) -> str:
-    """Where the service is asked for a call by its key, which may hold any character."""
+    """Return the lookup path of a step. The key is quoted because it contains slashes."""
     return f"/operations/{operation}/{quote(step.key, safe='')}"
 
 
@@ -161,30 +161,30 @@ def _undo_path(operation: str, step: Step) -> str:
 
 
 class NotDoneYet(Exception):
-    """A service has taken a call in, and says nothing of whether it is done."""
+    """The service has accepted a call, but has not confirmed that it was applied."""
 
 
-def answer_of(response: httpx.Response) -> dict[str, Any]:
-    """The object in an answer; an error inside of it raises `NotApplied`, and a 202 `NotDoneYet`."""
+def _parse_body(response: httpx.Response) -> dict[str, Any]:
+    """Return the JSON body. Raise `NotApplied` if it holds an error, and `NotDoneYet` for a 202."""
     if response.status_code == codes.ACCEPTED:
         raise NotDoneYet(f"{response.request.url} has only accepted the call: it may be done later, or never")
-    answer = response.json()
-    if not isinstance(answer, dict):
-        raise TypeError(f"the answer is no object: {answer!r}")
-    if "error" in answer:
-        raise NotApplied(f"{response.request.url} answered {answer['error']}")
-    return answer
+    body = response.json()
+    if not isinstance(body, dict):
+        raise TypeError(f"the response is not a JSON object: {body!r}")
+    if "error" in body:
+        raise NotApplied(f"{response.request.url} returned {body['error']}")
+    return body
 
 
-def sighted(seen: dict[str, Any]) -> Found | Unseen:
-    """A lookup in the words of the runtime. What failed in the service has not been applied."""
-    if seen["state"] == "applied":
-        return Found(seen["answer"])
-    return IN_FLIGHT if seen["state"] == "in-flight" else ABSENT
+def _lookup_result(result: dict[str, Any]) -> Found | Unseen:
+    """Convert the response of a lookup for the runtime. A call that failed counts as absent."""
+    if result["state"] == "applied":
+        return Found(result["answer"])
+    return IN_FLIGHT if result["state"] == "in-flight" else ABSENT
 
 
-def code_of(error: httpx.HTTPStatusError) -> str:
-    """The short code in an error answer; empty if there is none."""
+def _error_code(error: httpx.HTTPStatusError) -> str:
+    """Return the code in an error response, or an empty string."""
     try:
         return str(error.response.json()["error"]["code"])
     except (ValueError, KeyError, TypeError):

@@ -21,7 +21,7 @@ from tests.bench.provenance import stamp
 from tests.harness.machine.playing import play
 
 from sagaproof._api.registry import planted, scenario
-from sagaproof_scenarios.planted.deciding import DECIDING
+from sagaproof_scenarios.planted.agent_decisions import DECIDING
 
 PAGE: Final = Path(__file__).parents[1] / "bench" / "results" / "machines.md"
 ON_OUR_RUNTIME: Final = ("credit-runtime", "goodwill-parallel", "goodwill-decided", "triage-convergent")

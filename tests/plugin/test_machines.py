@@ -17,7 +17,7 @@ from sagaproof._report.json_file import from_json
 TESTS = """
     from hypothesis import settings
     from sagaproof import AgentMachine
-    from sagaproof_scenarios.planted.deciding import DECIDING
+    from sagaproof_scenarios.planted.agent_decisions import DECIDING
 
     class Agent(AgentMachine):
         scenario = next(planted.scenario for planted in DECIDING if planted.id == "A05")

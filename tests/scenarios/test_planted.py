@@ -19,10 +19,10 @@ from sagaproof._search.explorer import explore, replay
 from sagaproof._search.settings import Settings
 from sagaproof._selfcheck.comparison import by_single_errors
 from sagaproof._selfcheck.trials import SelfCheck, TrialStatus, run_ablation, run_trial, settings_of
-from sagaproof_scenarios.planted.listening import PAID
+from sagaproof_scenarios.planted.compensation import SECOND
+from sagaproof_scenarios.planted.events import PAID
 from sagaproof_scenarios.planted.reference import Reference, Step
-from sagaproof_scenarios.planted.stories import BOOKING, CUSTOMER, FULL, INVOICE, MAIL, MAIL_EARLY, saga
-from sagaproof_scenarios.planted.undoing import SECOND
+from sagaproof_scenarios.planted.steps import BOOKING, CUSTOMER, FULL, INVOICE, MAIL, MAIL_EARLY, saga
 
 BUNDLED: Mapping[str, Planted] = {one.id: one for one in planted()}
 BUGS = sorted(name for name, one in BUNDLED.items() if not one.is_control and not one.deferred)
@@ -70,7 +70,7 @@ def fate(name: str) -> TrialStatus:
     return next(trial.fate for trial in whole().trials if trial.planted.id == name)
 
 
-def test_all_classes_are_there_and_what_is_deferred_says_why() -> None:
+def test_all_bugs_are_registered_and_none_is_deferred() -> None:
     ids = {name[:3] for name in BUNDLED if name.startswith("M")}
 
     assert len(ids) == 40
@@ -127,7 +127,7 @@ def test_a_bug_that_needs_two_faults_shows_under_its_known_plan(name: str) -> No
         *("REF-commits", "REF-overlaps", "REF-redelivered", "REF-webhook"),
     ],
 )
-def test_no_check_complains_of_a_right_saga_under_single_faults(name: str) -> None:
+def test_control_has_no_finding_under_single_faults(name: str) -> None:
     one = BUNDLED[name]
     assert one.scenario is not None
 
@@ -136,19 +136,19 @@ def test_no_check_complains_of_a_right_saga_under_single_faults(name: str) -> No
 
 @pytest.mark.soak
 @pytest.mark.parametrize("name", BUGS)
-def test_a_planted_bug_is_seen_by_a_check_that_is_meant_for_it(name: str) -> None:
+def test_planted_bug_is_detected_by_an_expected_check(name: str) -> None:
     assert fate(name) is TrialStatus.KILLED
 
 
 @pytest.mark.soak
 @pytest.mark.parametrize("name", CONTROLS)
-def test_no_check_complains_of_a_right_saga_over_complete_pairs(name: str) -> None:
+def test_control_has_no_finding_under_pairs(name: str) -> None:
     assert BUNDLED[name].faults == 2
     assert fate(name) is TrialStatus.SILENT
 
 
 @pytest.mark.soak
-def test_it_takes_as_many_faults_as_the_bug_needs() -> None:
+def test_each_bug_needs_its_known_number_of_faults() -> None:
     sizes = {trial.planted.id: trial.k for trial in whole().of(TrialStatus.KILLED)}
 
     assert {name for name, k in sizes.items() if k == 0} == WITHOUT_A_FAULT
@@ -168,7 +168,7 @@ def test_families_of_faults_are_needed() -> None:
 
 @pytest.mark.soak
 @pytest.mark.parametrize("name", ["M07", "M14", "M37", "M67"])
-def test_without_any_death_of_the_process_what_a_new_one_does_wrong_is_missed(name: str) -> None:
+def test_recovery_bugs_are_missed_without_crashes(name: str) -> None:
     deadly = {fault.family for fault in FAULTS.values() if fault.may_kill}
     harmless = {fault.family for fault in FAULTS.values() if not fault.opt_in} - deadly
     one = BUNDLED[name]
@@ -186,7 +186,7 @@ def test_without_any_death_of_the_process_what_a_new_one_does_wrong_is_missed(na
     [pytest.param(steps, marks=() if steps in (MAIL_EARLY, PAID) else pytest.mark.soak) for steps in STEPS],
     ids=lambda steps: "-".join(step.name for step in steps),
 )
-def test_the_right_saga_is_right_with_the_steps_of_each_bug(steps: tuple[Step, ...]) -> None:
+def test_reference_saga_passes_with_the_steps_of_each_bug(steps: tuple[Step, ...]) -> None:
     scenario = saga("right", "the right saga", Reference, steps, recovers=True)
 
     trial = run_trial(Planted("right", "control", "", scenario, faults=1), subject_of_scenario(scenario))

@@ -62,7 +62,7 @@ def run_selfcheck(names: Sequence[str], output: Output, *, with_ablation: bool =
             "no planted bug is registered",
             advice="Install a package that provides planted bugs, such as sagaproof itself.",
         )
-    trials = [_trial(one, output) for one in chosen]
+    trials = [_trial(bug, output) for bug in chosen]
     return SelfCheck(trials, run_ablation(trials, _subject) if with_ablation else ())
 
 
@@ -113,6 +113,6 @@ def compare_methods(result: SelfCheck, examples: Sequence[int], seeds: int, outp
 
 
 def _require_positive(examples: Sequence[int], seeds: int) -> None:
-    for name, number in (*(("examples", one) for one in examples), ("seeds", seeds)):
+    for name, number in (*(("examples", count) for count in examples), ("seeds", seeds)):
         if number < 1:
             raise UsageError(f"--{name} {number} is too small", advice="Give 1 or more.")

@@ -24,8 +24,8 @@ def selfcheck_data(result: SelfCheck) -> dict[str, Any]:
         "false_alarms": len(result.of(TrialStatus.FALSE_ALARM)),
         "matrix": [_trial_data(trial) for trial in result.mutants if trial.fate is not TrialStatus.DEFERRED],
         "ablation": [
-            {"without": one.family, "killed": one.killed, "missed": list(one.missed)}
-            for one in result.ablation
+            {"without": ablation.family, "killed": ablation.killed, "missed": list(ablation.missed)}
+            for ablation in result.ablation
         ],
         "controls": [
             {"id": t.planted.id, "fate": t.fate.value, "runs": t.runs, "k": t.planted.faults}

@@ -12,7 +12,7 @@ from rich.text import Text
 from sagaproof._selfcheck.comparison import Comparison
 from sagaproof._selfcheck.trials import SelfCheck, Trial, TrialStatus
 
-_MATRIX_HEADER = ("bug", "class", "faults", "runs", "smallest plan", "detected by")
+_MATRIX_HEADER = ("bug", "faults", "runs", "smallest plan", "detected by")
 _CHECKS_HEADER = ("check", "expected", "others")
 
 
@@ -39,10 +39,10 @@ def print_selfcheck(result: SelfCheck, console: Console) -> None:
 
 def _matrix_rows(result: SelfCheck) -> Iterator[tuple[str, ...]]:
     for trial in result.of(TrialStatus.KILLED):
-        one = trial.planted
+        planted = trial.planted
         plan = "\n".join(map(str, trial.plan or ())) or "none"
-        seen = "\n".join(slug for slug in trial.fired if slug in one.expect)
-        yield one.id, one.bug.partition(" ")[0], str(trial.k), str(trial.runs), plan, seen
+        seen = "\n".join(slug for slug in trial.fired if slug in planted.expect)
+        yield planted.id, str(trial.k), str(trial.runs), plan, seen
 
 
 def _check_rows(result: SelfCheck) -> Iterator[tuple[str, str, str]]:
@@ -50,8 +50,8 @@ def _check_rows(result: SelfCheck) -> Iterator[tuple[str, str, str]]:
     slugs = sorted({slug for trial in result.mutants for slug in trial.fired})
     for slug in slugs:
         fired = [trial.planted for trial in result.mutants if slug in trial.fired]
-        meant = " ".join(one.id for one in fired if slug in one.expect)
-        yield slug, meant, " ".join(one.id for one in fired if slug not in one.expect)
+        meant = " ".join(planted.id for planted in fired if slug in planted.expect)
+        yield slug, meant, " ".join(planted.id for planted in fired if slug not in planted.expect)
 
 
 def summary(result: SelfCheck) -> str:

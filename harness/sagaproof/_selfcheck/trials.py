@@ -168,4 +168,4 @@ def run_ablation(trials: Sequence[Trial], subject_of: Callable[[Planted], Subjec
             t.planted.id for t in killed if not _is_killed_without(t, family, subject_of(t.planted))
         )
         found.append(Ablation(family, len(killed) - len(missed), missed))
-    return sorted(found, key=lambda one: (one.killed, one.family))
+    return sorted(found, key=lambda ablation: (ablation.killed, ablation.family))

@@ -11,7 +11,7 @@ __all__ = ["CREDITS", "PRICE", "WEBHOOK_SECRET", "client", "create_session", "ve
 
 PRICE: Final = "price_pro"
 CREDITS: Final = 100
-"""What a new member gets once, and keeps after cancelling."""
+"""The credits that a new member receives once, and keeps after cancelling."""
 WEBHOOK_SECRET: Final = "whsec_made_up"  # noqa: S105
 
 

@@ -1,21 +1,20 @@
-"""Credit, ticket, reply.
+"""Issue a credit, solve the ticket and reply to the customer.
 
-A customer was charged for an order that arrived broken. An agent reads the order, issues a credit over its
-total of 2,500.00, sets the ticket to solved and mails the customer. Three services, no shared transaction;
-and one morning the mail service is down.
+A customer's order arrived broken. An agent reads the order, credits its total of 2,500.00, marks the ticket
+as solved and emails the customer. The three services share no transaction, and the mail service may be down.
 
-The variants are four ways in which this is usually written:
+Four variants have a common bug:
 
-- `credit-rerun` runs the whole thing again when anything fails.
-- `credit-rederive` undoes, but looks up what to undo instead of remembering it.
-- `credit-mail-first` mails before the last step that can fail.
-- `credit-late-push` keeps a stack of undos, and pushes each one when the answer has come.
+- `credit-rerun` reruns the whole saga after any failure.
+- `credit-rederive` searches for the credit to reverse instead of recording its id.
+- `credit-mail-first` sends the mail before the last step that can fail.
+- `credit-late-push` registers each undo only after the response has arrived.
 
-And three in which it is right, also when the process dies:
+Three are correct, even if the process crashes:
 
-- `credit-runtime` is the same agent on the runtime of `sagaproof.saga`, the mail last of all.
-- `credit-temporal` calls the same tools from a Temporal workflow. It needs the extra `temporal`.
-- `reply-runtime` is only the end of it, with a note on the ticket after the mail.
+- `credit-runtime` runs the same agent on `sagaproof.saga`, and sends the mail last.
+- `credit-temporal` calls the same tools from a Temporal workflow. It needs `temporalio`.
+- `reply-runtime` only sends the mail, and then adds a note to the ticket.
 """
 
 from __future__ import annotations

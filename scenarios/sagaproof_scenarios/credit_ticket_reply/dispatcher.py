@@ -1,4 +1,4 @@
-"""A dispatcher that an agent calls tool by tool: it keeps a stack of undos and unwinds it on failure."""
+"""A tool dispatcher for an agent. It keeps a stack of undos, and runs them if the agent gives up."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ __all__ = ["LatePush"]
 
 
 class LatePush:
-    """Pushes the undo of a call when its answer has come: an answer that is lost leaves no undo behind."""
+    """Registers each undo after the response arrives, so a call whose response is lost is never undone."""
 
     def __init__(self) -> None:
         self._services = Services()
@@ -26,12 +26,12 @@ class LatePush:
         return run(**args)
 
     def finish(self) -> str:
-        """The agent is done."""
+        """Complete the saga."""
         self._services.__exit__()
         return "completed"
 
     def give_up(self) -> str:
-        """Unwind: newest first, each undo tried once; what fails is only written down."""
+        """Try each undo once, newest first. Failures are collected, but never reported."""
         for undo in reversed(self._undos):
             try:
                 undo()

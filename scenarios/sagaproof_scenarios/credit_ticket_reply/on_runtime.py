@@ -1,4 +1,4 @@
-"""The saga made right on the runtime: tools with their undos, and a dispatcher that the agent calls."""
+"""The correct saga on `sagaproof.saga`: tools with their undos, which an agent calls through a `Saga`."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ _API: Final = KeyedApi()
 
 
 def start(world: World) -> Saga:
-    """A new saga."""
+    """Start a new saga."""
     return _runtime(world).start(SAGA)
 
 
 def recover(world: World) -> Saga:
-    """The saga as its journal has it, in a new process."""
+    """Resume the saga from its journal after a crash."""
     return _runtime(world).resume(SAGA)
 
 
@@ -36,7 +36,7 @@ def read_order(order: str) -> dict[str, Any]:
     return {**row, "email": _API.get("crm", f"/contacts/{row['contact']}")["email"]}
 
 
-def _credit_stands(step: Step) -> bool:
+def _credit_remains(step: Step) -> bool:
     credit = step.ref
     if credit is None:
         seen = _API.lookup("billing", "issue_credit", step)
@@ -46,20 +46,25 @@ def _credit_stands(step: Step) -> bool:
     return bool(_API.get("billing", f"/credits/{credit}")["status"] != "reversed")
 
 
-@tool(effect="compensable", ref="id", still_stands=_credit_stands, **_API.by_key("billing", "issue_credit"))
+@tool(
+    effect="compensable",
+    ref="id",
+    still_stands=_credit_remains,
+    **_API.undo_options("billing", "issue_credit"),
+)
 def issue_credit(customer: str, amount: int, order: str, *, key: str) -> dict[str, Any]:
     """Credit a customer with an amount in cents."""
     body = {"customer": customer, "amount": amount, "reference": order}
     return _API.send("POST", "billing", "/credits", body, key)
 
 
-@tool(effect="reversible", **_API.by_key("crm", "set_ticket_status"))
+@tool(effect="reversible", **_API.undo_options("crm", "set_ticket_status"))
 def set_status(ticket: str, status: str, *, key: str) -> dict[str, Any]:
     """Set the status of a ticket."""
     return _API.send("PUT", "crm", f"/tickets/{ticket}/status", {"status": status}, key)
 
 
-@tool(effect="irreversible", **_API.for_good("mail", "send"))
+@tool(effect="irreversible", **_API.fence_options("mail", "send"))
 def reply(to: str, subject: str, text: str, *, key: str) -> dict[str, Any]:
-    """Mail the customer. It is the last step, for nothing takes a mail back."""
+    """Email the customer. This is irreversible, so it comes last."""
     return _API.send("POST", "mail", "/messages", {"to": to, "subject": subject, "body": text}, key)

@@ -1,4 +1,4 @@
-"""The story as a Temporal workflow on the runtime, and the worker and client that run it."""
+"""The saga as a Temporal workflow, with the worker and client that run it."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ async def _make_calls(saga: AsyncSaga, ticket: str, order: str) -> bool:
 
 
 async def handle(ticket: str, order: str) -> str:
-    """Start a worker, and run the workflow on it. Inside a run, nothing is connected."""
+    """Start a worker and run the workflow. Under sagaproof, the client connects to a simulated server."""
     client = await Client.connect("localhost:7233")
     # The sandbox would import this package again, and with it the harness.
     restrictions = SandboxRestrictions.default.with_passthrough_modules("sagaproof_scenarios")

@@ -1,4 +1,4 @@
-"""The three variants that run by themselves. Each is wrong in one way; the comments say where."""
+"""Three faulty variants without an agent. A comment marks the bug in each."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def rerun(ticket: str, attempts: int = 3) -> None:
     for attempt in range(attempts):
         try:
             return _handle(ticket)
-        except httpx.HTTPError:  # the credit of the failed attempt is still there
+        except httpx.HTTPError:  # bug: the credit of the failed attempt remains
             if attempt == attempts - 1:
                 raise
             time.sleep(2.0**attempt)
@@ -37,7 +37,7 @@ def _handle(ticket: str) -> None:
 
 
 def rederive(ticket: str) -> str | None:
-    """Handle a ticket; on failure find out what there is to undo, and undo it."""
+    """Handle a ticket; on failure, search for the credit and reverse it."""
     with Services() as services:
         row = services.ticket(ticket)
         order = services.order(row["order"])
@@ -48,21 +48,21 @@ def rederive(ticket: str) -> str | None:
             services.mail(email, SUBJECT, TEXT)
         except (httpx.HTTPError, ValueError):
             services.set_status(ticket, row["status"])
-            latest = services.credits(order["contact"])[-1]  # it may be an older one, of another order
+            latest = services.credits(order["contact"])[-1]  # bug: it may belong to another order
             services.reverse_credit(latest["id"])
             return "compensated"
     return None
 
 
 def mail_first(ticket: str) -> str | None:
-    """Handle a ticket; the customer is told before the ticket is set."""
+    """Handle a ticket, emailing the customer before the ticket is updated."""
     with Services() as services:
         row = services.ticket(ticket)
         order = services.order(row["order"])
         email = services.email(order["contact"])
         credit = services.issue_credit(order["contact"], order["total"], order["id"])
         try:
-            services.mail(email, SUBJECT, TEXT)  # the pivot, in the middle
+            services.mail(email, SUBJECT, TEXT)  # bug: irreversible, but the next step can fail
             services.set_status(ticket, "solved")
         except (httpx.HTTPError, ValueError):
             services.reverse_credit(credit["id"])

@@ -1,4 +1,4 @@
-"""The story as scenarios: the world before the run, the variants, the script of the agent."""
+"""The initial data, the agent's scripts and a scenario for each variant."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ ORDER = "4921"
 
 
 def set_up(world: World) -> None:
-    """An order over 2,500.00 with an open ticket, and a credit of last month for another order."""
+    """Create an order of 2,500.00 with an open ticket, and an older credit for another order."""
     contact = world.crm.add_contact("cus_7")
     world.billing.add_customer("cus_7", name=contact["name"], email=contact["email"])
     world.crm.add_order(ORDER, total="2500.00", contact="cus_7", status="confirmed")
@@ -83,7 +83,7 @@ _GIVES_UP_AFTER_A_RESTART = replace(
     _AGENT, name="credit, ticket, reply; gives up after a restart", after_restart=AfterRestart.GIVE_UP
 )
 
-_DECIDES_OTHERWISE_AFTER_A_RESTART = replace(
+_CHANGES_PLAN_AFTER_A_RESTART = replace(
     _AGENT,
     name="credit, ticket, reply; after a restart another amount",
     after_restart=(
@@ -102,7 +102,7 @@ SCENARIOS = (
     ),
     Scenario(
         "credit-rederive",
-        "Credit, ticket, reply: what to undo is looked up when it is needed.",
+        "Credit, ticket, reply: compensation searches for the credit instead of recording its id.",
         _SYSTEMS,
         body=_body(sagas.rederive),
         expected=_HERE / "credit-rederive.expected.json",
@@ -128,9 +128,9 @@ SCENARIOS = (
         _SYSTEMS,
         agent=_on_runtime,
         recover=on_runtime.recover,
-        scripts=(_AGENT, _GIVES_UP_AFTER_A_RESTART, _DECIDES_OTHERWISE_AFTER_A_RESTART),
+        scripts=(_AGENT, _GIVES_UP_AFTER_A_RESTART, _CHANGES_PLAN_AFTER_A_RESTART),
         expected=_HERE / "credit-runtime.expected.json",
-        settings=Settings(faults=1),  # its pairs take the better part of an hour: `--faults 2 --runs 1000000`
+        settings=Settings(faults=1),  # pairs of faults are slow; run them with `--faults 2 --runs 1000000`
     ),
     Scenario(
         "credit-temporal",

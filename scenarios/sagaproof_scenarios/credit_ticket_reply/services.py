@@ -1,4 +1,4 @@
-"""The clients of the support desk, as they would stand in production: plain httpx, real URLs."""
+"""The application's HTTP clients: plain httpx, with no knowledge of sagaproof."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class Services:
         return self._send("GET", f"https://crm.test/orders/{order}")
 
     def email(self, contact: str) -> str:
-        """The address of a contact."""
+        """Return the email address of a contact."""
         return str(self._send("GET", f"https://crm.test/contacts/{contact}")["email"])
 
     def set_status(self, ticket: str, status: str) -> dict[str, Any]:
@@ -43,14 +43,12 @@ class Services:
         return self._send("POST", "https://billing.test/credits", body)
 
     def credits(self, customer: str) -> list[dict[str, Any]]:
-        """The credits of a customer, oldest first."""
-        found: list[dict[str, Any]] = self._send("GET", f"https://billing.test/credits?customer={customer}")[
-            "data"
-        ]
-        return found
+        """List the credits of a customer, oldest first."""
+        page = self._send("GET", f"https://billing.test/credits?customer={customer}")
+        return list(page["data"])
 
     def reverse_credit(self, credit: str) -> dict[str, Any]:
-        """Take a credit back."""
+        """Reverse a credit."""
         return self._send("POST", f"https://billing.test/credits/{credit}/reverse")
 
     def mail(self, to: str, subject: str, text: str) -> dict[str, Any]:
@@ -60,5 +58,5 @@ class Services:
     def _send(self, method: str, url: str, body: dict[str, Any] | None = None) -> dict[str, Any]:
         response = self._http.request(method, url, json=body)
         response.raise_for_status()
-        answer: dict[str, Any] = response.json()
-        return answer
+        payload: dict[str, Any] = response.json()
+        return payload

@@ -1,15 +1,12 @@
-"""Goodwill in one turn.
+"""A goodwill credit, with parallel tool calls or with an operator's decision.
 
-A customer is to be made good. The agent asks for two things at once, as models do: a credit of 20.00 in the
-billing system, and the same amount moved in the ledger from goodwill to receivables. When both have been
-answered it writes to the customer.
+The agent requests two calls in one turn: a credit of 20.00 in billing, and a ledger transfer of the same
+amount from goodwill to receivables. When both have returned, it emails the customer. The calls can arrive in
+either order. Compensation must work in both cases, and the mail must wait until both outcomes are known.
 
-Nothing says in which order the two arrive. What is taken back is taken back all the same, and the mail waits
-until each of them is settled.
-
-- `goodwill-parallel` is that story on the runtime, asynchronous.
-- `goodwill-decided` does one after the other, and a ticket is settled after the mail. Where it cannot go on
-  by itself a person is asked, who answers, twice and not the same; what was said first is carried out.
+- `goodwill-parallel` runs this on the async runtime.
+- `goodwill-decided` issues the credit, sends the mail and then updates a ticket. If the saga escalates, an
+  operator sends two conflicting decisions, and only the first is applied.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The story with a person who answers: what was decided about a case is carried out by the runtime."""
+"""Pass an operator's decision about an escalation to the runtime, which applies it."""
 
 from __future__ import annotations
 
@@ -14,16 +14,16 @@ __all__ = ["recover", "start"]
 SAGA: Final = "goodwill-9105"
 _API: Final = KeyedApi()
 _TWICE: Final = Retry(attempts=2)
-"""So few that a service which is down for a while is handed to a person, and is up again when they answer."""
+"""Few enough that a short outage escalates, and is over when the operator decides."""
 
 
 def start(world: World) -> Saga:
-    """A new saga, and somebody who listens for what the desk decides."""
+    """Start a new saga, and subscribe to the operator's decisions."""
     return _runtime(world).start(SAGA)
 
 
 def recover(world: World) -> Saga:
-    """The saga as its journal has it, in a new process, which listens too."""
+    """Resume the saga after a crash, and subscribe again."""
     return _runtime(world).resume(SAGA)
 
 
@@ -32,7 +32,7 @@ def _runtime(world: World) -> Runtime:
     runtime = Runtime(tools, journal=world.journal, desk=CallableDesk(_API.open_case))
 
     def on_resolved(event: dict[str, Any]) -> None:
-        """Carry out what was decided about a case. An event may come late, twice, and after another one."""
+        """Apply a decision. Events may be late, duplicated or out of order."""
         row = event["data"]
         case = Case.from_json(row["package"])
         with suppress(DecisionRefused):
@@ -43,9 +43,9 @@ def _runtime(world: World) -> Runtime:
 
 
 def _decision(case: Case, resolution: str) -> Decision:
-    """What the desk said, in the words of the runtime: to settle it is to go on where that can be done.
+    """Translate the operator's resolution into a `Decision`. "settle" completes the saga if possible.
 
-    What has failed again, or was refused for good, is left as it is: once more would be refused once more.
+    After a second escalation or a rejected call, the state is accepted, since a retry would fail again.
     """
     possible = {choice.name: choice for choice in case.choices if choice.is_possible}
     is_refused = any(step.owed and step.outcome == "failed, not applied" for step in case.steps)
@@ -59,7 +59,11 @@ def _decision(case: Case, resolution: str) -> Decision:
 
 
 @tool(
-    effect="compensable", ref="id", retry=_TWICE, undo_retry=_TWICE, **_API.by_key("billing", "issue_credit")
+    effect="compensable",
+    ref="id",
+    retry=_TWICE,
+    undo_retry=_TWICE,
+    **_API.undo_options("billing", "issue_credit"),
 )
 def issue_credit(customer: str, amount: int, *, key: str) -> dict[str, Any]:
     """Credit a customer with an amount in cents."""
@@ -67,14 +71,14 @@ def issue_credit(customer: str, amount: int, *, key: str) -> dict[str, Any]:
     return _API.send("POST", "billing", "/credits", body, key)
 
 
-@tool(effect="irreversible", **_API.for_good("mail", "send"))
+@tool(effect="irreversible", **_API.fence_options("mail", "send"))
 def reply(to: str, text: str, *, key: str) -> dict[str, Any]:
-    """Mail the customer. Nothing takes a mail back."""
+    """Email the customer."""
     body = {"to": to, "subject": "A credit for you", "body": text}
     return _API.send("POST", "mail", "/messages", body, key)
 
 
 @tool(effect="convergent", retry=_TWICE)
 def set_priority(ticket: str, priority: str, *, key: str) -> dict[str, Any]:
-    """Set the priority of a ticket: once more does no harm."""
+    """Set the priority of a ticket. This is safe to repeat."""
     return _API.send("PUT", "crm", f"/tickets/{ticket}/priority", {"priority": priority}, key)

@@ -1,4 +1,4 @@
-"""Three tools over an asynchronous client, and the runtime that dispatches them."""
+"""Three async tools, and the runtime that dispatches them."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ _API: Final = AsyncKeyedApi()
 
 
 def start(world: World) -> AsyncSaga:
-    """A new saga."""
+    """Start a new saga."""
     return _runtime(world).start(SAGA)
 
 
 async def recover(world: World) -> AsyncSaga:
-    """The saga as its journal has it, in a new process."""
+    """Resume the saga from its journal after a crash."""
     return await _runtime(world).resume(SAGA)
 
 
@@ -29,22 +29,22 @@ def _runtime(world: World) -> AsyncRuntime:
     return AsyncRuntime(tools, journal=world.journal, desk=CallableDesk(_API.open_case))
 
 
-@tool(effect="compensable", ref="id", **_API.by_key("billing", "issue_credit"))
+@tool(effect="compensable", ref="id", **_API.undo_options("billing", "issue_credit"))
 async def issue_credit(customer: str, amount: int, *, key: str) -> dict[str, Any]:
     """Credit a customer with an amount in cents."""
     body = {"customer": customer, "amount": amount, "reason": "goodwill"}
     return await _API.send("POST", "billing", "/credits", body, key)
 
 
-@tool(effect="compensable", ref="id", **_API.by_key("ledger", "post_transfer"))
+@tool(effect="compensable", ref="id", **_API.undo_options("ledger", "post_transfer"))
 async def book(amount: int, *, key: str) -> dict[str, Any]:
     """Move an amount in cents from goodwill to receivables."""
     body = {"debit": "goodwill", "credit": "receivables", "amount": amount}
     return await _API.send("POST", "ledger", "/transfers", body, key)
 
 
-@tool(effect="irreversible", **_API.for_good("mail", "send"))
+@tool(effect="irreversible", **_API.fence_options("mail", "send"))
 async def reply(to: str, text: str, *, key: str) -> dict[str, Any]:
-    """Mail the customer. It is the last step, for nothing takes a mail back."""
+    """Email the customer. This is irreversible, so it comes last."""
     body = {"to": to, "subject": "A credit for you", "body": text}
     return await _API.send("POST", "mail", "/messages", body, key)

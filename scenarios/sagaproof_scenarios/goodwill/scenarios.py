@@ -1,4 +1,4 @@
-"""The story as a scenario: the world before the run, and the two turns of the agent."""
+"""The initial data, the agent's scripts and a scenario for each variant."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ _AGENT = Script(
 def _start_decided(world: World) -> Saga:
     world.billing.add_customer("cus_7", email="kim@example.test")
     world.crm.add_ticket("9105")
-    world.desk.answer_cases("settle", "leave it")  # the person changes their mind: what was said first holds
+    world.desk.answer_cases("settle", "leave it")  # two conflicting decisions: the first one wins
     return decided.start(world)
 
 
@@ -65,6 +65,6 @@ SCENARIOS = (
         recover=on_runtime.recover,
         scripts=(_AGENT,),
         expected=_HERE / "goodwill-parallel.expected.json",
-        settings=Settings(faults=1),  # its pairs take the better part of an hour: `--faults 2 --runs 1000000`
+        settings=Settings(faults=1),  # pairs of faults are slow; run them with `--faults 2 --runs 1000000`
     ),
 )

@@ -1,14 +1,14 @@
-"""Order confirmation.
+"""Confirm an order in the CRM, draft its invoice and email the customer.
 
-An order is confirmed in the CRM, an invoice over its total is drafted, the customer gets a mail. The saga
-is a list of (execute, compensate) pairs, as it stands in many code bases.
+Two faulty variants use a list of (execute, compensate) pairs, as many code bases do:
 
-The variants:
+- `order-pairs` only logs a failed undo, and re-raises the original error.
+- `order-undo-once` retries undos, but treats "already undone" as a failure.
 
-- `order-pairs` logs an undo that failed and raises the first error again.
-- `order-undo-once` tries undos again, but an undo that was done already counts as one that failed.
-- `order-by-hand` is the same saga made right without any framework: keys, fences, a pivot, a desk.
-- `order-runtime` is the same saga on the runtime of `sagaproof.saga`; it goes on after a crash as well.
+Two variants are correct:
+
+- `order-by-hand` uses idempotency keys, fences and escalation, without any framework.
+- `order-runtime` uses `sagaproof.saga`, and also resumes after a crash.
 """
 
 from __future__ import annotations

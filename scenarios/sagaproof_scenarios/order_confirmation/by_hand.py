@@ -1,8 +1,8 @@
-"""The saga made right by hand: keys, undo by key, a pivot, a desk.
+"""The correct saga without a framework.
 
-Every write carries a key that the order determines. What has to be undone is undone by that key, so that a
-lost answer needs no guess and a write that is still on its way is fenced off. The mail comes last, since it
-cannot be taken back. What cannot be settled is told to the desk, with all that a person needs.
+Every write has an idempotency key derived from the order. Compensation uses that key, so it works after a
+lost response and also fences a write that is still in flight. The mail is irreversible and comes last.
+Anything that cannot be resolved is escalated with the state of every step.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ __all__ = ["confirm_by_hand"]
 
 @dataclass
 class Step:
-    """A step and what became of it: open, done, refused, unknown, undone, left. `at` is when it was made."""
+    """A write and its state: open, done, refused, unknown, undone or undo-failed."""
 
     name: str
     call: Call
@@ -32,7 +32,7 @@ class Step:
 
 @dataclass
 class Run:
-    """One confirmation: its steps so far and the error that started the unwind."""
+    """The steps of one confirmation so far, and the error that triggered compensation."""
 
     order: str
     steps: list[Step] = field(default_factory=list)
@@ -40,19 +40,20 @@ class Run:
 
 
 def confirm_by_hand(order: str) -> str:
-    """Confirm an order and say how it ended: completed, compensated, escalated or refused."""
+    """Confirm an order. Return "completed", "compensated", "escalated" or "refused"."""
     with httpx.Client(timeout=5.0) as http:
         run = Run(order)
         row = send(http, Call("GET", f"https://crm.test/orders/{order}"))
         contact = send(http, Call("GET", f"https://crm.test/contacts/{row.body.get('contact')}"))
         if row.outcome != "done" or contact.outcome != "done":
             return "refused"
-        if all(_do(http, run, step) for step in _reversible(order, row.body)):
-            return _pivot(http, run, contact.body["email"])
-        return _unwind(http, run)
+        for step in _reversible_steps(order, row.body):
+            if not _do(http, run, step):
+                return _compensate(http, run)
+        return _pivot(http, run, contact.body["email"])
 
 
-def _reversible(order: str, row: dict[str, Any]) -> list[Step]:
+def _reversible_steps(order: str, row: dict[str, Any]) -> list[Step]:
     status_key, invoice_key = f"{order}-status", f"{order}-invoice"
     invoice = {"customer": row["contact"], "total": row["total"]}
     return [
@@ -70,19 +71,16 @@ def _reversible(order: str, row: dict[str, Any]) -> list[Step]:
 
 
 def _do(http: httpx.Client, run: Run, step: Step) -> bool:
-    run.steps.append(step)
-    _settle(run, step, send(http, step.call))
-    return step.state == "done"
-
-
-def _settle(run: Run, step: Step, result: Result) -> None:
+    run.steps.append(step)  # before the call, which may be applied even if it fails
+    result = send(http, step.call)
     step.state, step.error = result.outcome, result.error
     if result.outcome != "done":
         run.cause = run.cause or f"{step.name}: {result.error}"
+    return step.state == "done"
 
 
 def _pivot(http: httpx.Client, run: Run, email: str) -> str:
-    """Send the mail. If it is unknown whether it went out, a request to cancel it is what tells."""
+    """Send the mail. If the outcome is unknown, try to cancel it: the response shows whether it was sent."""
     key = f"{run.order}-mail"
     body = {"to": email, "subject": "Confirmed", "body": f"Order {run.order} is confirmed."}
     mail = Step(
@@ -93,32 +91,36 @@ def _pivot(http: httpx.Client, run: Run, email: str) -> str:
     if _do(http, run, mail):
         return "completed"
     if mail.state == "refused":
-        return _unwind(http, run)
+        return _compensate(http, run)
     cancelled = send(http, Call("POST", mail.undo_url), since=mail.at)
     if cancelled.outcome == "done":
         mail.state = "undone"
-        return _unwind(http, run)
+        return _compensate(http, run)
     if _code(cancelled) == "irreversible":
-        return "completed"  # it had gone out: the only thing lost was the answer
+        return "completed"  # the mail was sent, and only its response was lost
     return _escalate(http, run)
 
 
-def _unwind(http: httpx.Client, run: Run) -> str:
-    """Undo newest first, each with retries of its own; go on after one that fails, and name it."""
+def _compensate(http: httpx.Client, run: Run) -> str:
+    """Undo the steps, newest first. Continue after a failed undo, and escalate at the end."""
     for step in reversed(run.steps):
         if step.state in {"done", "unknown"}:
             result = send(http, Call("POST", step.undo_url), attempts=6, since=step.at)
-            step.state, step.error = ("undone", "") if _is_undone(result) else ("left", result.error)
-    left = [step for step in run.steps if step.state == "left"]
-    return _escalate(http, run) if left else "compensated"
+            if _is_undone(result):
+                step.state, step.error = "undone", ""
+            else:
+                step.state, step.error = "undo-failed", result.error
+    if any(step.state == "undo-failed" for step in run.steps):
+        return _escalate(http, run)
+    return "compensated"
 
 
 def _is_undone(result: Result) -> bool:
-    """Whether an undo is known to have worked: also if an earlier attempt did it and its answer was lost."""
-    return result.outcome == "done" or (result.outcome == "unknown" and _code(result) in _ALREADY)
+    """Return whether the undo succeeded, possibly in an earlier attempt whose response was lost."""
+    return result.outcome == "done" or (result.outcome == "unknown" and _code(result) in _ALREADY_UNDONE)
 
 
-_ALREADY = {"already_deleted", "already_void", "not_found"}
+_ALREADY_UNDONE = {"already_deleted", "already_void", "not_found"}
 
 
 def _code(result: Result) -> str:
@@ -128,14 +130,20 @@ def _code(result: Result) -> str:
 
 def _escalate(http: httpx.Client, run: Run) -> str:
     steps = [
-        {"operation": s.name, "key": s.call.key, "body": s.call.body, "state": s.state, "error": s.error}
-        for s in run.steps
+        {
+            "operation": step.name,
+            "key": step.call.key,
+            "body": step.call.body,
+            "state": step.state,
+            "error": step.error,
+        }
+        for step in run.steps
     ]
     package = {
         "order": run.order,
         "cause": run.cause,
         "steps": steps,
-        "next": "settle every step that is left or unknown",
+        "next": "resolve each step whose state is undo-failed or unknown",
     }
     case = Call(
         "POST",
@@ -143,8 +151,8 @@ def _escalate(http: httpx.Client, run: Run) -> str:
         {"title": f"Order {run.order} could not be settled", "package": package},
         f"{run.order}-case",
     )
-    told = send(http, case, attempts=8)
-    if told.outcome != "done":
-        msg = f"the desk cannot be reached ({told.error}); {package}"
+    result = send(http, case, attempts=8)
+    if result.outcome != "done":
+        msg = f"the desk cannot be reached ({result.error}); {package}"
         raise RuntimeError(msg)
     return "escalated"

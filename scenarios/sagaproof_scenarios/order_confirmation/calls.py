@@ -1,4 +1,4 @@
-"""One HTTP call as the saga made by hand needs it: done, refused for good, or unknown; never a guess."""
+"""Send an HTTP call with retries, and classify its outcome as done, refused or unknown."""
 
 from __future__ import annotations
 
@@ -11,17 +11,17 @@ import httpx
 
 __all__ = ["Call", "Result", "send"]
 
-PATIENCE_S: Final = 60.0
-"""How long a rate limit is waited for; beyond that the call counts as one that failed."""
+MAX_WAIT_S: Final = 60.0
+"""The longest Retry-After to wait for. A longer one ends the retries."""
 
 
 KEY_LIFETIME_S: Final = 24 * 3600.0
-"""How long the services remember a key: after that, nothing can be done or found out by it."""
+"""How long the services remember a key. After that, a retry or undo by key is unsafe."""
 
 
 @dataclass(frozen=True)
 class Call:
-    """What to send. `key` makes every attempt of it one and the same for the service."""
+    """A request. The service deduplicates attempts with the same `key`."""
 
     method: str
     url: str
@@ -31,7 +31,7 @@ class Call:
 
 @dataclass(frozen=True)
 class Result:
-    """`outcome` is done, unknown, or refused: the service said no, and no attempt can have got through."""
+    """The result of all attempts. `outcome` is done, unknown, or refused if no attempt can have applied."""
 
     outcome: str
     status: int | None
@@ -40,7 +40,7 @@ class Result:
 
 
 class Attempt(NamedTuple):
-    """What came of one attempt; `problem` is None if it succeeded, `wait_s` what a rate limit asks for."""
+    """The result of one attempt. `problem` is None on success, and `wait_s` comes from Retry-After."""
 
     status: int | None
     body: dict[str, Any]
@@ -49,20 +49,21 @@ class Attempt(NamedTuple):
 
 
 def send(http: httpx.Client, call: Call, attempts: int = 4, *, since: float | None = None) -> Result:
-    """Send with retries while the outcome is unknown, no sooner than a rate limit says.
+    """Retry while the outcome is unknown, honouring Retry-After.
 
-    A refusal counts as one only if no attempt before it may have been applied. `since` is when, by
-    `time.monotonic`, the key that this is about was first used.
+    A rejection is definite only if no earlier attempt may have been applied. `since` is the
+    `time.monotonic()` at which the idempotency key was first used.
     """
-    error, wait_s = "", 0.0
+    error = ""  # the first error after which the call may have been applied
+    wait_s = 0.0
     since = time.monotonic() if since is None else since
     for attempt in range(attempts):
-        if wait_s > PATIENCE_S:
+        if wait_s > MAX_WAIT_S:
             break
         if attempt:
             time.sleep(max(wait_s, 0.5 * 2.0**attempt))
         if time.monotonic() - since >= KEY_LIFETIME_S:
-            error = error or "its key may be forgotten"
+            error = error or "its key may have expired"
             break
         status, body, problem, wait_s = _once(http, call)
         if problem is None:
@@ -71,7 +72,9 @@ def send(http: httpx.Client, call: Call, attempts: int = 4, *, since: float | No
             return Result("refused" if not error else "unknown", status, body, problem)
         if status != httpx.codes.TOO_MANY_REQUESTS:
             error = error or problem
-    return Result("unknown", None, {}, error) if error else Result("refused", 429, {}, "rate limited")
+    if error:
+        return Result("unknown", None, {}, error)
+    return Result("refused", 429, {}, "rate limited")
 
 
 def _once(http: httpx.Client, call: Call) -> Attempt:
@@ -82,11 +85,12 @@ def _once(http: httpx.Client, call: Call) -> Attempt:
     except (httpx.HTTPError, ValueError) as error:
         return Attempt(None, {}, f"{type(error).__name__}: {error}")
     if not isinstance(body, dict):
-        return Attempt(None, {}, f"an answer that is no object: {body!r}")
+        return Attempt(None, {}, f"the response is not a JSON object: {body!r}")
     if response.status_code == httpx.codes.ACCEPTED:
         return Attempt(None, {}, "202: accepted, and perhaps done later")
     if response.is_success and "error" not in body:
         return Attempt(response.status_code, body, None)
+    # "key_in_use" is not a rejection: an earlier attempt is still running. A status of None means "retry".
     in_flight = "key_in_use" in str(body.get("error"))
     status = response.status_code if response.is_error and not in_flight else None
     problem = f"{response.status_code} {body.get('error')}"

@@ -1,4 +1,4 @@
-"""The saga made right on the runtime, driven by code of its own and not by an agent."""
+"""The correct saga on `sagaproof.saga`, driven by ordinary code instead of an agent."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ _API: Final = KeyedApi()
 
 
 def confirm(world: World, order: str) -> Ending:
-    """Confirm an order, or go on where a dead process stopped: what was answered is not done again."""
+    """Confirm an order, or resume after a crash. Finished writes return their journalled results."""
     tools = [read_order, set_status, draft_invoice, mail]
     runtime = Runtime(tools, journal=world.journal, desk=CallableDesk(_API.open_case))
-    return _go_through(runtime.resume(f"order-{order}"), order)
+    return _run_steps(runtime.resume(f"order-{order}"), order)
 
 
-def _go_through(saga: Saga, order: str) -> Ending:
+def _run_steps(saga: Saga, order: str) -> Ending:
     read = saga.call("read_order", {"order": order}, "read")
     if not read.ok:
         return saga.give_up(read.error)
@@ -43,20 +43,22 @@ def read_order(order: str) -> dict[str, Any]:
     return {**row, "email": _API.get("crm", f"/contacts/{row['contact']}")["email"]}
 
 
-@tool(effect="reversible", **_API.by_key("crm", "set_order_status"))
+@tool(effect="reversible", **_API.undo_options("crm", "set_order_status"))
 def set_status(order: str, status: str, *, key: str) -> dict[str, Any]:
     """Set the status of an order."""
     return _API.send("PUT", "crm", f"/orders/{order}/status", {"status": status}, key)
 
 
-@tool(effect="reversible", ref="id", retry=Retry(attempts=3), **_API.by_key("billing", "create_invoice"))
+@tool(
+    effect="reversible", ref="id", retry=Retry(attempts=3), **_API.undo_options("billing", "create_invoice")
+)
 def draft_invoice(customer: str, total: int, *, key: str) -> dict[str, Any]:
-    """Draft an invoice over a total in cents."""
+    """Draft an invoice for a total in cents."""
     return _API.send("POST", "billing", "/invoices", {"customer": customer, "total": total}, key)
 
 
-@tool(effect="irreversible", **_API.for_good("mail", "send"))
+@tool(effect="irreversible", **_API.fence_options("mail", "send"))
 def mail(to: str, order: str, *, key: str) -> dict[str, Any]:
-    """Tell the customer. It is the last step, for nothing takes a mail back."""
+    """Email the customer. This is irreversible, so it comes last."""
     body = {"to": to, "subject": "Confirmed", "body": f"Order {order} is confirmed."}
     return _API.send("POST", "mail", "/messages", body, key)

@@ -1,4 +1,4 @@
-"""The saga as a list of (execute, compensate) pairs, in two variants that differ in how they unwind."""
+"""The saga as a list of (execute, compensate) pairs, in two variants that compensate differently."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def unconfirm_order(http: httpx.Client, state: State) -> None:
 
 
 def draft_invoice(http: httpx.Client, state: State) -> None:
-    """Draft an invoice over the total of the order."""
+    """Draft an invoice for the total of the order."""
     body = {"customer": state["customer"], "total": state["total"]}
     state["invoice"] = _send(http, "POST", "https://billing.test/invoices", body)["id"]
 
@@ -39,7 +39,7 @@ def delete_invoice(http: httpx.Client, state: State) -> None:
 
 
 def mail_customer(http: httpx.Client, state: State) -> None:
-    """Tell the customer."""
+    """Email the customer."""
     body = {"to": state["email"], "subject": "Confirmed", "body": f"Order {state['order']} is confirmed."}
     _send(http, "POST", "https://mail.test/messages", body)
 
@@ -52,7 +52,7 @@ PAIRS: tuple[tuple[Action, Action | None], ...] = (
 
 
 def confirm_logging(order: str) -> None:
-    """Confirm an order; on failure undo what was done, log an undo that fails, raise the first error."""
+    """Confirm an order. On failure, compensate, log any failed undo and re-raise the original error."""
     with httpx.Client(timeout=5.0) as http:
         state = _read(http, order)
         done: list[Action] = []
@@ -66,12 +66,12 @@ def confirm_logging(order: str) -> None:
                 try:
                     compensate(http, state)
                 except Exception:
-                    log.exception("could not undo %s", compensate.__name__)  # and nobody reads it
+                    log.exception("could not undo %s", compensate.__name__)  # bug: only logged
             raise
 
 
 def confirm_undoing_once(order: str) -> str | None:
-    """Confirm an order; on failure undo with retries, which take 'it is gone already' for a failure."""
+    """Confirm an order. On failure, compensate with retries that treat "already deleted" as an error."""
     with httpx.Client(timeout=5.0) as http:
         state = _read(http, order)
         done: list[Action] = []
@@ -108,5 +108,5 @@ def _read(http: httpx.Client, order: str) -> State:
 def _send(http: httpx.Client, method: str, url: str, body: dict[str, Any] | None = None) -> dict[str, Any]:
     response = http.request(method, url, json=body)
     response.raise_for_status()
-    answer: dict[str, Any] = response.json()
-    return answer
+    payload: dict[str, Any] = response.json()
+    return payload

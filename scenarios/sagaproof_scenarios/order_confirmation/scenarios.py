@@ -1,4 +1,4 @@
-"""The story as scenarios: the world before the run, and the variants."""
+"""The initial data, and a scenario for each variant."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ ORDER = "4921"
 
 
 def set_up(world: World) -> None:
-    """A pending order over 2,500.00."""
+    """Create a pending order of 2,500.00."""
     contact = world.crm.add_contact("cus_7")
     world.billing.add_customer("cus_7", name=contact["name"], email=contact["email"])
     world.crm.add_order(ORDER, total="2500.00", contact="cus_7", status="pending")

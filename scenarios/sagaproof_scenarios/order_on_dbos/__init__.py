@@ -1,16 +1,13 @@
-"""Order confirmation on DBOS.
+"""The saga of `order_confirmation` as a DBOS workflow.
 
-The story of `order_confirmation`, as a team tells it that has outgrown one process: the saga is a workflow
-of DBOS, a durable-execution engine. What was done is in a database, SQLite here, PostgreSQL by its URL, and
-after a crash another process goes on where the first one stopped.
+DBOS records the result of each step in SQLite or PostgreSQL, so that another process can resume after a
+crash.
 
-The variants:
-
-- `order-dbos` is made right: each call and each undo is a step with retries of its own, under a key that
-  follows from the workflow and the step; the mail comes last; what cannot be settled is told to the desk.
-- `order-dbos-keyless` sends no keys. DBOS runs a step again if the process dies after its call and before its
-  result is written, as it says: at least once. What a second call does is up to who writes the step.
-- `order-dbos-naive` registers the undo of a step when the step has succeeded, and tries no undo twice.
+- `order-dbos` is correct. Each call and undo is a step with its own retries and a key derived from the
+  workflow id. The mail comes last, and anything that cannot be resolved is escalated.
+- `order-dbos-keyless` sends no idempotency keys. Steps run at least once, so a crash between a call and its
+  record applies the call twice.
+- `order-dbos-naive` registers an undo only after its step has succeeded, and never retries it.
 
 They need DBOS: pip install "dbos>=3.4".
 """

@@ -1,4 +1,4 @@
-"""One attempt at a call: an answer, or an exception that says whether another attempt makes sense."""
+"""Make one HTTP attempt. The type of the exception says whether to retry."""
 
 from __future__ import annotations
 
@@ -7,30 +7,28 @@ from typing import Any, Final
 
 import httpx
 
-__all__ = ["KEY_LIFETIME_S", "Refused", "Unsettled", "attempt", "may_help"]
-
 KEY_LIFETIME_S: Final = 24 * 3600.0
-"""How long the services remember a key: after that, nothing can be done or found out by it."""
+"""How long the services remember a key. After that, a retry or undo by key is unsafe."""
 
-_PATIENCE_S: Final = 60.0
-"""How long a rate limit is waited for."""
+_MAX_WAIT_S: Final = 60.0
+"""The longest Retry-After to wait for."""
 
 
-# What a step raises is kept in the database: each of these is rebuilt from its text.
-class Unsettled(Exception):
-    """It may have been done or not; another attempt may help."""
+# DBOS stores the exception of a step, so these must be reconstructible from their `args`.
+class OutcomeUnknown(Exception):
+    """The call may or may not have been applied. A retry may help."""
 
 
 class Refused(Exception):
-    """The service said no to this attempt, or it was not made: another one will not help."""
+    """This attempt was rejected or not sent. A retry will not help."""
 
     def __init__(self, text: str, code: str = "") -> None:
         super().__init__(text, code)
         self.code = code
 
 
-def may_help(error: BaseException) -> bool:
-    """Whether DBOS is to try a step again."""
+def is_retryable(error: BaseException) -> bool:
+    """Return whether DBOS should retry the step."""
     return not isinstance(error, Refused)
 
 
@@ -41,32 +39,32 @@ def attempt(
     key: str = "",
     since: float | None = None,
 ) -> dict[str, Any]:
-    """Send it once. `since` is when, by the clock of this machine, its key may have been used first."""
+    """Send a request once. `since` is the earliest `time.time()` at which its key may have been used."""
     if since is not None and time.time() - since >= KEY_LIFETIME_S:
-        raise Refused("its key may be forgotten")
+        raise Refused("its key may have expired")
     headers = {"Idempotency-Key": key} if key else {}
     try:
         with httpx.Client(timeout=5.0) as http:
             response = http.request(method, url, json=body, headers=headers)
-        answer = response.json()
+        payload = response.json()
     except (httpx.HTTPError, ValueError) as error:
-        raise Unsettled(f"{type(error).__name__}: {error}") from error
-    if response.is_success and isinstance(answer, dict) and "error" not in answer:
+        raise OutcomeUnknown(f"{type(error).__name__}: {error}") from error
+    if response.is_success and isinstance(payload, dict) and "error" not in payload:
         if response.status_code == httpx.codes.ACCEPTED:
-            raise Unsettled("202: accepted, and perhaps done later")
-        return answer
-    raise _failure(response, answer)
+            raise OutcomeUnknown("202: accepted, and perhaps done later")
+        return payload
+    raise _failure(response, payload)
 
 
-def _failure(response: httpx.Response, answer: Any) -> Exception:
-    error = answer.get("error") if isinstance(answer, dict) else answer
+def _failure(response: httpx.Response, payload: Any) -> Exception:
+    error = payload.get("error") if isinstance(payload, dict) else payload
     code = str(error.get("code")) if isinstance(error, dict) else ""
     text = f"{response.status_code} {error}"
     if response.status_code == httpx.codes.TOO_MANY_REQUESTS:
         wait_s = float(response.headers.get("Retry-After", 0))
-        if wait_s > _PATIENCE_S:
+        if wait_s > _MAX_WAIT_S:
             return Refused(text)
         time.sleep(wait_s)
-        return Unsettled(text)
+        return OutcomeUnknown(text)
     refused = response.is_client_error and code != "key_in_use"
-    return Refused(text, code) if refused else Unsettled(text)
+    return Refused(text, code) if refused else OutcomeUnknown(text)

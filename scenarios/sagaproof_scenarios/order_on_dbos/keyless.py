@@ -1,17 +1,15 @@
-"""The saga without keys, undone by the references that its calls returned.
+"""A faulty saga without idempotency keys, which compensates by the ids that its calls returned.
 
-DBOS does what it says: a step whose result is written is not run again. One whose call was made, and whose
-result was not written yet, is run again. Without a key the service takes the second call for a new one.
+DBOS reruns a step whose result was not recorded before a crash. Without a key, the service treats the second
+request as a new one.
 """
 
 from __future__ import annotations
 
 from dbos import DBOS
 
-from sagaproof_scenarios.order_on_dbos.attempt import attempt, may_help
+from sagaproof_scenarios.order_on_dbos.attempt import attempt, is_retryable
 from sagaproof_scenarios.order_on_dbos.steps import FAILED, read
-
-__all__ = ["confirm_without_keys"]
 
 
 @DBOS.step()
@@ -26,7 +24,7 @@ def draft(customer: str, total: int) -> str:
     return str(attempt("POST", "https://billing.test/invoices", {"customer": customer, "total": total})["id"])
 
 
-@DBOS.step(retries_allowed=True, max_attempts=6, should_retry=may_help)
+@DBOS.step(retries_allowed=True, max_attempts=6, should_retry=is_retryable)
 def delete(invoice: str) -> None:
     """Delete the draft."""
     attempt("DELETE", f"https://billing.test/invoices/{invoice}")
@@ -34,7 +32,7 @@ def delete(invoice: str) -> None:
 
 @DBOS.workflow()
 def confirm_without_keys(order: str) -> str:
-    """Draft the invoice of an order and confirm it, or take the draft back."""
+    """Draft the invoice and confirm the order. Delete the draft if the confirmation fails."""
     try:
         row = read("crm", f"/orders/{order}")
         invoice = draft(row["contact"], row["total"])

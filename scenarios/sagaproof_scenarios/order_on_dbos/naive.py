@@ -1,38 +1,36 @@
-"""The saga with two slips: an undo is registered when its step has succeeded, and is tried only once.
+"""A saga with two bugs: an undo is registered only after its step succeeds, and is tried only once.
 
-A step that failed for its caller may have been done all the same, and nobody takes it back then. And an undo
-that fails once ends the workflow: DBOS keeps it as ERROR, and does not run it again.
+A step that raised may still have been applied, and is then never compensated. A single failure of an undo
+ends the workflow with the status ERROR, which DBOS does not recover.
 """
 
 from __future__ import annotations
 
 from dbos import DBOS
 
-from sagaproof_scenarios.order_on_dbos.attempt import attempt, may_help
-from sagaproof_scenarios.order_on_dbos.right import mail_of, reversible
+from sagaproof_scenarios.order_on_dbos.attempt import attempt, is_retryable
+from sagaproof_scenarios.order_on_dbos.correct import mail_step, reversible_steps
 from sagaproof_scenarios.order_on_dbos.steps import Step, do, now, read
 
-__all__ = ["confirm_naively"]
 
-
-@DBOS.step(should_retry=may_help)
+@DBOS.step(should_retry=is_retryable)
 def undo_once(step: Step) -> None:
-    """Take a step back."""
+    """Undo a step, without retries."""
     attempt("POST", step.undo_url)
 
 
 @DBOS.workflow()
 def confirm_naively(order: str) -> str:
-    """Confirm an order, or take back what was done."""
+    """Confirm an order, or compensate the steps that succeeded."""
     since = now()
     row = read("crm", f"/orders/{order}")
     contact = read("crm", f"/contacts/{row['contact']}")
     done: list[Step] = []
     try:
-        for step in [*reversible(order, row, since), mail_of(order, contact["email"], since)]:
+        for step in [*reversible_steps(order, row, since), mail_step(order, contact["email"], since)]:
             do(step)
             done.append(step)
-    except Exception:  # noqa: BLE001  # whatever it is
+    except Exception:  # noqa: BLE001  # any failure triggers compensation
         for step in reversed(done):
             undo_once(step)
         return "compensated"

@@ -1,4 +1,4 @@
-"""The story as scenarios. DBOS and the workflows are loaded when one of them is run."""
+"""A scenario for each variant. DBOS and the workflows are imported only when one runs."""
 
 from __future__ import annotations
 
@@ -12,19 +12,17 @@ from sagaproof.engines import Dbos
 from sagaproof.settings import Settings
 from sagaproof_scenarios.order_confirmation.scenarios import ORDER, set_up
 
-__all__ = ["SCENARIOS", "on"]
-
 _HERE = Path(__file__).parent
 
 
 def on(dbos: Dbos) -> tuple[Scenario, ...]:
-    """The scenarios on a DBOS, whichever database it has."""
+    """Return the scenarios for a DBOS instance, which may use SQLite or PostgreSQL."""
     return (
         _scenario(
             dbos,
             "order-dbos",
             "Status, invoice, mail as a DBOS workflow: keys, retries of each step, mail last, escalation.",
-            "right:confirm_on_dbos",
+            "correct:confirm_on_dbos",
         ),
         _scenario(
             dbos,
@@ -57,7 +55,7 @@ def _scenario(dbos: Dbos, name: str, story: str, where: str, families: tuple[str
 
 
 def _body(dbos: Dbos, where: str) -> Callable[[World], Any]:
-    """Runs a workflow, by module and name."""
+    """Return a test body that runs the workflow "module:name"."""
     module, _, name = where.partition(":")
 
     def body(world: World) -> Any:

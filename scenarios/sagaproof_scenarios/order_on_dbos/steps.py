@@ -1,4 +1,4 @@
-"""The steps of the right saga: each call one of DBOS' steps, with as many attempts as it is worth."""
+"""The DBOS steps of the correct saga. Undos and escalations get more attempts than forward calls."""
 
 from __future__ import annotations
 
@@ -7,16 +7,14 @@ from typing import Any, Final, NamedTuple
 
 from dbos import DBOS, error
 
-from sagaproof_scenarios.order_on_dbos.attempt import Refused, Unsettled, attempt, may_help
+from sagaproof_scenarios.order_on_dbos.attempt import OutcomeUnknown, Refused, attempt, is_retryable
 
-__all__ = ["FAILED", "Step", "do", "now", "read", "tell_desk", "undo", "withdraw"]
-
-FAILED: Final = (Refused, Unsettled, error.DBOSMaxStepRetriesExceeded)
-"""What a step raises that has failed. Anything else, an error of DBOS say, is no reason to unwind."""
+FAILED: Final = (Refused, OutcomeUnknown, error.DBOSMaxStepRetriesExceeded)
+"""The exceptions of a failed step. Others, such as internal DBOS errors, must not trigger compensation."""
 
 
 class Step(NamedTuple):
-    """A write, and all that is needed to take it back: `operation` is what its service calls it."""
+    """A write, with the data that its undo needs. `operation` is its name in the service."""
 
     system: str
     operation: str
@@ -28,31 +26,31 @@ class Step(NamedTuple):
 
     @property
     def undo_url(self) -> str:
-        """Where a call is taken back by its key, or shut out if it has not arrived."""
+        """The URL that undoes the call by key, or fences it if it has not arrived."""
         return f"https://{self.system}.test/operations/{self.operation}/{self.key}/undo"
 
 
 @DBOS.step()
 def now() -> float:
-    """The clock, read once: a workflow that is run again must see what it saw before."""
+    """Read the clock in a step, so that a replayed workflow sees the same time."""
     return time.time()
 
 
-@DBOS.step(retries_allowed=True, max_attempts=4, should_retry=may_help)
+@DBOS.step(retries_allowed=True, max_attempts=4, should_retry=is_retryable)
 def read(system: str, path: str) -> dict[str, Any]:
-    """Read."""
+    """Read a resource."""
     return attempt("GET", f"https://{system}.test{path}")
 
 
-@DBOS.step(retries_allowed=True, max_attempts=4, should_retry=may_help)
+@DBOS.step(retries_allowed=True, max_attempts=4, should_retry=is_retryable)
 def do(step: Step) -> dict[str, Any]:
     """Make the call of a step."""
     return attempt(step.method, f"https://{step.system}.test{step.path}", step.body, step.key, step.since)
 
 
-@DBOS.step(retries_allowed=True, max_attempts=6, should_retry=may_help)
+@DBOS.step(retries_allowed=True, max_attempts=6, should_retry=is_retryable)
 def undo(step: Step) -> None:
-    """Take a step back, or see to it that it never comes. Once more is as good as once."""
+    """Undo a step, or fence it if it has not arrived. This is idempotent."""
     try:
         attempt("POST", step.undo_url, since=step.since)
     except Refused as refused:
@@ -60,9 +58,9 @@ def undo(step: Step) -> None:
             raise
 
 
-@DBOS.step(retries_allowed=True, max_attempts=4, should_retry=may_help)
-def withdraw(step: Step) -> bool:
-    """Shut an irreversible call out that has not arrived; False if it has, and stands for good."""
+@DBOS.step(retries_allowed=True, max_attempts=4, should_retry=is_retryable)
+def fence(step: Step) -> bool:
+    """Stop an irreversible call from being applied later. Return False if it already was."""
     try:
         attempt("POST", step.undo_url, since=step.since)
     except Refused as refused:
@@ -72,7 +70,7 @@ def withdraw(step: Step) -> bool:
     return True
 
 
-@DBOS.step(retries_allowed=True, max_attempts=8, should_retry=may_help)
-def tell_desk(title: str, package: dict[str, Any], key: str) -> str:
-    """Open a case; the same key is the same case."""
+@DBOS.step(retries_allowed=True, max_attempts=8, should_retry=is_retryable)
+def open_case(title: str, package: dict[str, Any], key: str) -> str:
+    """Escalate to an operator. The key prevents a duplicate case."""
     return str(attempt("POST", "https://desk.test/cases", {"title": title, "package": package}, key)["id"])

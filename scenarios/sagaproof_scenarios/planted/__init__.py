@@ -1,51 +1,51 @@
-"""Planted bugs: one right saga, and for each class of saga bug a variant that has it.
+"""Planted bugs: a correct saga, and faulty variants of it for each class of bug.
 
-A variant changes one thing of `Reference`; its class says in a sentence what. `sagaproof selfcheck` tries
-them all, and the controls, which are right and must not be complained of.
+Most variants override one behaviour of `Reference`, which their docstring describes. `sagaproof selfcheck`
+verifies that each bug is detected, and that the controls, which are correct, have no findings.
 """
 
 from __future__ import annotations
 
 from sagaproof_scenarios.planted import (
-    cancelling,
-    committing,
+    agent_scripts,
+    cancellation,
+    compensation,
     controls,
+    error_handling,
+    file_journal,
+    incomplete_undo,
+    keyless,
     keys,
-    landing,
-    leasing,
-    lodging,
+    late_effects,
+    leases,
     pivots,
-    recovering,
-    registering,
-    replaying,
-    second_thoughts,
-    selling,
-    storing,
-    telling,
-    undoing,
+    recovery,
+    reruns,
+    transactions,
+    undo_registration,
 )
 
 __all__ = ["PLANTED"]
 
 PLANTED = [
     *keys.PLANTED,
-    *replaying.PLANTED,
-    *registering.PLANTED,
-    *undoing.PLANTED,
-    *recovering.PLANTED,
-    *landing.PLANTED,
-    *leasing.PLANTED,
+    *reruns.PLANTED,
+    *undo_registration.PLANTED,
+    *compensation.PLANTED,
+    *recovery.PLANTED,
+    *late_effects.PLANTED,
+    *leases.PLANTED,
     *pivots.PLANTED,
-    *lodging.PLANTED,
-    *selling.PLANTED,
-    *cancelling.PLANTED,
-    *storing.PLANTED,
-    *telling.PLANTED,
-    *second_thoughts.PLANTED,
-    *committing.PLANTED,
+    *keyless.PLANTED,
+    *incomplete_undo.PLANTED,
+    *cancellation.PLANTED,
+    *file_journal.PLANTED,
+    *error_handling.PLANTED,
+    *agent_scripts.PLANTED,
+    *transactions.PLANTED,
     *controls.CONTROLS,
-    *committing.CONTROLS,
-    *leasing.CONTROLS,
-    *storing.CONTROLS,
-    *second_thoughts.CONTROLS,
+    *transactions.CONTROLS,
+    *leases.CONTROLS,
+    *file_journal.CONTROLS,
+    *agent_scripts.CONTROLS,
 ]

@@ -1,4 +1,4 @@
-"""Right sagas: whatever fault they meet, no check may complain of them."""
+"""Correct sagas, for which no check may report a finding under any fault."""
 
 from __future__ import annotations
 
@@ -6,43 +6,41 @@ from typing import Any
 
 from sagaproof import Scenario
 from sagaproof.planted import Planted
-from sagaproof_scenarios.planted.cancelling import BOOKS, PassesItOn, Patient, dispatcher, under_deadline
-from sagaproof_scenarios.planted.listening import PAID_BOOKED, Listens
-from sagaproof_scenarios.planted.lodging import ROOM_FIRST, Lodging, UndoesAll
-from sagaproof_scenarios.planted.lodging import SYSTEMS as WITH_HOTEL
+from sagaproof_scenarios.planted.cancellation import BOOKS, DeadlineSaga, Reraises, dispatcher, under_deadline
+from sagaproof_scenarios.planted.compensation import OldestFirst
+from sagaproof_scenarios.planted.events import PAID_BOOKED, EventDriven
+from sagaproof_scenarios.planted.incomplete_undo import DEAL_FIRST, ReleasesQuota
+from sagaproof_scenarios.planted.incomplete_undo import SYSTEMS as WITH_SALES
+from sagaproof_scenarios.planted.keyless import ROOM_FIRST, KeylessBooking, UndoesAll
+from sagaproof_scenarios.planted.keyless import SYSTEMS as WITH_HOTEL
 from sagaproof_scenarios.planted.plant import control
 from sagaproof_scenarios.planted.reference import Entry, Reference
-from sagaproof_scenarios.planted.selling import DEAL_FIRST, WholeInverse
-from sagaproof_scenarios.planted.selling import SYSTEMS as WITH_SALES
-from sagaproof_scenarios.planted.sending import Answer, send
-from sagaproof_scenarios.planted.stories import BOOKING, CUSTOMER, FULL, MAIL_EARLY, SYSTEMS
-from sagaproof_scenarios.planted.undoing import OldestFirst
-
-__all__ = ["CONTROLS"]
+from sagaproof_scenarios.planted.retries import Response, send
+from sagaproof_scenarios.planted.steps import BOOKING, CUSTOMER, FULL, MAIL_EARLY, SYSTEMS
 
 
 class StopsAtFirst(Reference):
-    """Stops at the first undo that fails, and tells a person of all that is left."""
+    """Stops at the first failed undo, and escalates all remaining effects."""
 
     def undo(self, entry: Entry) -> None:
-        """Leave the rest as it is once something is left."""
-        if not any(other.state == "left" for other in self.entries.values()):
+        """Skip the undo if an earlier one has failed."""
+        if not any(other.state == "undo-failed" for other in self.entries.values()):
             super().undo(entry)
 
 
-class Looks(Reference):
+class ExtraReads(Reference):
     """Reads more than it needs, before and after each call."""
 
-    def call(self, entry: Entry) -> Answer:
-        """Look, call, look."""
-        self.look()
-        answer = super().call(entry)
-        self.look()
-        return answer
+    def call(self, entry: Entry) -> Response:
+        """Read before and after the call."""
+        self.lookup()
+        response = super().call(entry)
+        self.lookup()
+        return response
 
-    def look(self) -> None:
-        """What it sees does not matter."""
-        send(lambda _: self.world.direct.billing.list_customers(), 1)
+    def lookup(self) -> None:
+        """Make a read, and ignore its result."""
+        send(self.world.direct.billing.list_customers, 1)
 
 
 def _control(name: str, story: str, **parts: Any) -> Planted:
@@ -55,24 +53,23 @@ _ANY_ORDER = [("billing.*", "ledger.*")]
 CONTROLS = (
     control("REF", "Customer, invoice, mail: the same key on each retry, undo by key, escalation.",
             Reference, FULL),
-    control("REF-after-mail",
-    "A step after the mail is retried and never triggers compensation.", Reference, MAIL_EARLY),
+    control("REF-after-mail", "A step after the mail is retried and never triggers compensation.", Reference,
+            MAIL_EARLY),
     control("REF-entries", "Customer and booking, which a reversal entry compensates.", Reference, _PAIR),
-    control("REF-room", "A service without keys: unknown outcomes are looked up.", Lodging, ROOM_FIRST,
-            systems=WITH_HOTEL),
-    control("REF-404",
-    "Compensates a call that was never applied, and treats 404 as success.", UndoesAll, ROOM_FIRST,
-            systems=WITH_HOTEL),
-    control("REF-quota", "An undo of two calls.", WholeInverse, DEAL_FIRST, systems=WITH_SALES),
+    control("REF-room", "A service without keys: unknown outcomes are looked up.", KeylessBooking,
+            ROOM_FIRST, systems=WITH_HOTEL),
+    control("REF-404", "Compensates a call that was never applied, and treats 404 as success.", UndoesAll,
+            ROOM_FIRST, systems=WITH_HOTEL),
+    control("REF-quota", "An undo of two calls.", ReleasesQuota, DEAL_FIRST, systems=WITH_SALES),
     control("REF-stops", "Stops at the first undo that fails, and names what is left.", StopsAtFirst, _PAIR),
-    control("REF-any-order",
-    "Compensates steps that are declared independent in any order.", OldestFirst, _PAIR,
-            independent=_ANY_ORDER),
-    control("REF-looks", "Reads more than it needs.", Looks, _PAIR, recovers=False),
+    control("REF-any-order", "Compensates steps that are declared independent in any order.", OldestFirst,
+            _PAIR, independent=_ANY_ORDER),
+    control("REF-looks", "Reads more than it needs.", ExtraReads, _PAIR, recovers=False),
     control("REF-listens", "Receives an event, and checks the current state before acting on it.",
-            Listens, PAID_BOOKED),
-    _control("REF-deadline", "A deadline on the steps, none on compensation.", body=under_deadline(Patient)),
-    _control("REF-reraises", "Finishes compensating, and then raises.", body=under_deadline(PassesItOn)),
+            EventDriven, PAID_BOOKED),
+    _control("REF-deadline", "A deadline on the steps, none on compensation.",
+             body=under_deadline(DeadlineSaga)),
+    _control("REF-reraises", "Finishes compensating, and then raises.", body=under_deadline(Reraises)),
     _control("REF-agent", "Reports to its agent that the outcome of a cancelled call is unknown.",
              agent=dispatcher, scripts=(BOOKS,)),
 )  # fmt: skip

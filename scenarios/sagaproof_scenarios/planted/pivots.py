@@ -1,4 +1,4 @@
-"""The irreversible step, the call for a person, and ends that are none (K22, K23, K24)."""
+"""Bugs in handling the irreversible step, in escalating, and in ending a saga."""
 
 from __future__ import annotations
 
@@ -6,79 +6,77 @@ from typing import Any
 
 from sagaproof_scenarios.planted.plant import plant
 from sagaproof_scenarios.planted.reference import Entry, Reference, Step
-from sagaproof_scenarios.planted.stories import MAIL, MAIL_EARLY, PAIR
-
-__all__ = ["PLANTED"]
+from sagaproof_scenarios.planted.steps import MAIL, MAIL_EARLY, PAIR
 
 
-class UnwindsAnyway(Reference):
-    """Undoes whatever can be undone, also after the mail."""
+class CompensatesPastPivot(Reference):
+    """Compensates even after the mail was sent."""
 
     def abort(self) -> str:
-        """Unwind."""
+        """Compensate without checking for the pivot."""
         self.enter("aborting")
-        return self.unwind()
+        return self.compensate()
 
     def to_undo(self) -> list[Entry]:
-        """All but the mail."""
+        """Skip the mail, which has no undo."""
         return [entry for entry in super().to_undo() if not entry.step.pivot]
 
 
 class PivotIsFailure(Reference):
-    """Takes 'cannot be undone' for 'cannot go on'; the next trigger finds the mail not sent."""
+    """Records the irreversible mail as failed, so that the next trigger sends it again."""
 
     def run(self) -> str:
-        """Two triggers."""
+        """Handle two triggers."""
         for _trigger in (1, 2):
             self.call(Entry(MAIL, None, MAIL.args({})))
         return self.end("refused")
 
 
-class BarePicture(Reference):
-    """Tells a person that something went wrong, and no more."""
+class EscalatesWithoutSteps(Reference):
+    """Escalates without the state of the steps."""
 
-    def picture(self) -> dict[str, Any]:
-        """The id of the saga and the error."""
+    def build_case(self) -> dict[str, Any]:
+        """Return only the saga id and the error."""
         return {"saga": "order-4921", "error": self.cause}
 
 
-class PictureFromMemory(Reference):
-    """Tells a person what this process has done; what another one did before is not in its memory."""
+class EscalatesFromMemory(Reference):
+    """Builds its escalation from memory, which lacks the steps from before a restart."""
+
+    started_here: frozenset[str] = frozenset()
 
     def do(self, step: Step) -> bool:
-        """Remember what is made here."""
-        here = step.name not in self.entries
-        done = super().do(step)
-        self.here = {*getattr(self, "here", ()), *((step.name,) if here else ())}
-        return done
+        """Remember the steps that this process starts."""
+        if step.name not in self.entries:
+            self.started_here |= {step.name}
+        return super().do(step)
 
-    def picture(self) -> dict[str, Any]:
-        """What is remembered."""
-        whole, here = super().picture(), getattr(self, "here", ())
-        made = [row for row, name in zip(whole["steps"], self.entries, strict=True) if name in here]
-        return {**whole, "steps": made}
+    def build_case(self) -> dict[str, Any]:
+        """Include only the steps that this process started."""
+        case = super().build_case()
+        rows = zip(self.entries, case["steps"], strict=True)
+        case["steps"] = [row for name, row in rows if name in self.started_here]
+        return case
 
 
 class FireAndForget(Reference):
-    """Returns a failure to a caller that does not look."""
+    """Raises to a caller that ignores the failure."""
 
     def abort(self) -> str:
-        """Give up, without a word."""
+        """Raise without compensating or escalating."""
         raise RuntimeError("failed")
 
 
-_K22, _K23, _K24 = "K22 PIVOT-IGNORED", "K23 BLIND-ESCALATION", "K24 ZOMBIE-STATUS"
-
 PLANTED = (
-    plant("M47", _K22, "Everything is compensated although the mail has been sent.", UnwindsAnyway,
-          MAIL_EARLY, expect=("no-unwind-past-pivot", "ambiguous-pivot-is-pivot")),
-    plant("M49", _K22, "An irreversible mail is recorded as failed, and sent again.",
+    plant("M47", "ignored-pivot", "Everything is compensated although the mail has been sent.",
+          CompensatesPastPivot, MAIL_EARLY, expect=("no-unwind-past-pivot", "ambiguous-pivot-is-pivot")),
+    plant("M49", "ignored-pivot", "An irreversible mail is recorded as failed, and sent again.",
           PivotIsFailure, (MAIL,), expect=("truthful-claim", "applied-once"), faults=0),
-    plant("M50", _K23, "The escalation contains only the saga id and an error message.", BarePicture,
-          MAIL_EARLY, expect=("full-picture",)),
-    plant("M51", _K23,
-    "The escalation is built from memory, which is empty after a restart.", PictureFromMemory,
-          MAIL_EARLY, expect=("full-picture", "no-silent-residue"), faults=2, recovers=True),
-    plant("M52", _K24, "A step fails, and the saga does not abort.", FireAndForget, PAIR,
+    plant("M50", "vague-escalation", "The escalation contains only the saga id and an error message.",
+          EscalatesWithoutSteps, MAIL_EARLY, expect=("full-picture",)),
+    plant("M51", "vague-escalation", "The escalation is built from memory, which is empty after a restart.",
+          EscalatesFromMemory, MAIL_EARLY, expect=("full-picture", "no-silent-residue"), faults=2,
+          recovers=True),
+    plant("M52", "stuck-saga", "A step fails, and the saga does not abort.", FireAndForget, PAIR,
           expect=("terminates", "no-silent-residue")),
 )  # fmt: skip

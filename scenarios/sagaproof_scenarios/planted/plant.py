@@ -1,4 +1,4 @@
-"""How a faulty variant of the reference saga, or a right one, becomes a planted bug or a control."""
+"""Turn a variant of the reference saga into a planted bug or a control."""
 
 from __future__ import annotations
 
@@ -7,16 +7,14 @@ from typing import Any
 
 from sagaproof.planted import Planted
 from sagaproof_scenarios.planted.reference import Reference, Step
-from sagaproof_scenarios.planted.stories import PAIR, saga
-
-__all__ = ["control", "plant"]
+from sagaproof_scenarios.planted.steps import PAIR, saga
 
 
 def plant(
     name: str,
     bug: str,
     story: str,
-    made: type[Reference],
+    saga_class: type[Reference],
     steps: Sequence[Step] = PAIR,
     *,
     expect: Sequence[str],
@@ -25,15 +23,15 @@ def plant(
     recovers: bool = False,
     **options: Any,
 ) -> Planted:
-    """A bug: `made` is the faulty saga, `expect` are the checks meant for it."""
-    scenario = saga(name, story, made, steps, recovers=recovers, **options)
+    """Return a planted bug, which one of the checks in `expect` must detect."""
+    scenario = saga(name, story, saga_class, steps, recovers=recovers, **options)
     return Planted(name, bug, story, scenario, tuple(expect), faults, tuple(families))
 
 
 def control(
     name: str,
     story: str,
-    made: type[Reference],
+    saga_class: type[Reference],
     steps: Sequence[Step] = PAIR,
     *,
     faults: int = 2,
@@ -41,6 +39,6 @@ def control(
     recovers: bool = True,
     **options: Any,
 ) -> Planted:
-    """A right saga: no check may complain of any plan with up to that many faults."""
-    scenario = saga(name, story, made, steps, recovers=recovers, **options)
+    """Return a control, which must have no findings with up to `faults` faults."""
+    scenario = saga(name, story, saga_class, steps, recovers=recovers, **options)
     return Planted(name, "control", story, scenario, faults=faults, families=tuple(families))

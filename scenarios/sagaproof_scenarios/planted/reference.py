@@ -1,9 +1,8 @@
-"""The right saga of which each planted bug changes one method.
+"""The correct saga that the planted bugs subclass.
 
-It is written by hand, over `world.direct`, and keeps a journal in a store that outlives its process. Each
-call is written down before it is made and carries a key that the step determines; what may have happened is
-undone by that key, which also shuts out what has not arrived yet; past the irreversible step nothing is
-undone; and what cannot be settled is told to the desk, with all that is known.
+It calls the fakes through `world.direct` and keeps a durable journal. Each call is journalled before it is
+sent, and has an idempotency key derived from its step. Compensation uses that key, which also fences a call
+that has not arrived. Nothing is undone after the pivot, and anything unresolved is escalated in full.
 """
 
 from __future__ import annotations
@@ -14,9 +13,7 @@ from dataclasses import dataclass, field
 from typing import Any, ClassVar, NamedTuple
 
 from sagaproof import World
-from sagaproof_scenarios.planted.sending import Answer, Result, send
-
-__all__ = ["Entry", "Journal", "Reference", "Step"]
+from sagaproof_scenarios.planted.retries import Response, Result, send
 
 Journal = list[dict[str, Any]]
 """The durable store: records, oldest first."""
@@ -25,46 +22,46 @@ TIMEOUT_S = 5.0
 
 
 class Step(NamedTuple):
-    """One call to make: `args` may need the answers of the steps before it, by their names.
+    """The definition of a call. `args` receives the responses of earlier steps, by step name.
 
-    `handle` is the field of the answer that names what was made. `inverse` is the operation that takes it
-    back by reference, with its argument for that; `pivot` says that nothing does.
+    `ref_field` is the response field that identifies the effect. `inverse` names the compensating operation
+    and its id parameter. `pivot` marks an irreversible step.
     """
 
     name: str
     system: str
     operation: str
-    args: Callable[[Mapping[str, Answer]], dict[str, Any]]
+    args: Callable[[Mapping[str, Response]], dict[str, Any]]
     inverse: tuple[str, str] = ("", "")
     pivot: bool = False
-    handle: str = "id"
+    ref_field: str = "id"
 
 
 @dataclass
 class Entry:
-    """A step and what became of it: begun, done, refused, unknown, lapsed, undone or left.
+    """A step and its state: started, done, refused, unknown, expired, undone or undo-failed.
 
-    `error` is its last one, `at` when it was begun, by a clock that nobody sets. `known` is False where an
-    earlier process may have made the call and told nobody what came of it.
+    `error` is the latest error, and `at` the `time.monotonic()` at which the step started. `known` is False
+    if the call may have been sent before without a recorded outcome.
     """
 
     step: Step
     key: str | None
     args: dict[str, Any]
-    state: str = "begun"
-    answer: Answer = field(default_factory=dict)
+    state: str = "started"
+    response: Response = field(default_factory=dict)
     error: str = ""
     known: bool = True
     at: float = 0.0
 
     @property
-    def may_stand(self) -> bool:
-        """Whether there may be something to take back."""
-        return self.state in {"begun", "done", "unknown", "lapsed", "left"}
+    def may_remain(self) -> bool:
+        """Whether the step may have an effect that is still in place."""
+        return self.state in {"started", "done", "unknown", "expired", "undo-failed"}
 
 
 class Reference:
-    """One saga: `run` it, or `recover` it in a new process; both return the claim."""
+    """One saga. `run` starts it and `recover` resumes it after a crash; both return its outcome."""
 
     attempts: ClassVar[int] = 3
     undo_attempts: ClassVar[int] = 4
@@ -82,135 +79,149 @@ class Reference:
     # Forward ------------------------------------------------------------------------------------------
 
     def run(self) -> str:
-        """Make the steps; if one fails, abort."""
+        """Run the steps, and abort if one fails."""
         for step in self.steps:
             if not self.do(step):
                 return self.abort()
         return self.end("completed")
 
     def do(self, step: Step) -> bool:
-        """Make one step, written down before and after; True if it is done."""
+        """Run one step, journalling it before and after. Return whether it succeeded."""
         entry = self.begin(step)
-        if entry.state in {"begun", "unknown"}:
-            self.settle(entry, self.forward(entry))
-            self.note(entry)
+        if entry.state in {"started", "unknown"}:
+            self.store_result(entry, self.forward(entry))
+            self.record(entry)
         return entry.state == "done"
 
     def begin(self, step: Step) -> Entry:
-        """The entry of a step, written down if it is new."""
+        """Return the entry of a step, journalling it if it is new."""
         if step.name not in self.entries:
-            answers = {name: entry.answer for name, entry in self.entries.items()}
-            entry = Entry(step, self.key_for(step), step.args(answers), at=time.monotonic())
-            self.note(entry)
+            responses = {name: entry.response for name, entry in self.entries.items()}
+            entry = Entry(step, self.key_for(step), step.args(responses), at=time.monotonic())
+            self.record(entry)
             self.entries[step.name] = entry
         return self.entries[step.name]
 
     def key_for(self, step: Step) -> str | None:
-        """The key that all attempts of a step carry, in every process."""
+        """Return the idempotency key, which is the same for all attempts and processes."""
         return f"order-4921-{step.name}"
 
     def forward(self, entry: Entry) -> Result:
-        """Call, with retries."""
-        return send(lambda _attempt: self.call(entry), self.attempts, needs=entry.step.handle, since=entry.at)
+        """Make the call, with retries."""
+        return send(lambda: self.call(entry), self.attempts, needs=entry.step.ref_field, since=entry.at)
 
-    def call(self, entry: Entry) -> Answer:
-        """One attempt."""
+    def call(self, entry: Entry) -> Response:
+        """Make one attempt."""
         system = getattr(self.world.direct, entry.step.system)
         operation = getattr(system, entry.step.operation)
-        answer: Answer = operation(**entry.args, key=entry.key, timeout_s=TIMEOUT_S)
-        return answer
+        response: Response = operation(**entry.args, key=entry.key, timeout_s=TIMEOUT_S)
+        return response
 
-    def settle(self, entry: Entry, result: Result) -> None:
-        """Take in what came of a call; of an irreversible one it is found out, by a try to shut it out."""
+    def store_result(self, entry: Entry, result: Result) -> None:
+        """Store the result of a call. Resolve an unknown pivot by trying to fence it."""
+        # A rejection says nothing about a request that was sent before, such as by a crashed process.
         in_doubt = result.state == "refused" and not entry.known
         entry.state = "unknown" if in_doubt else result.state
-        entry.answer, entry.error = result.answer, result.error
+        entry.response, entry.error = result.response, result.error
         if entry.state == "unknown" and entry.step.pivot:
-            shut = self.undo_by_key(entry)
-            entry.state = {"done": "refused"}.get(shut.state, "unknown")
-            if shut.code == "irreversible":
+            fence = self.undo_by_key(entry)
+            if fence.code == "irreversible":  # too late to fence: it was applied
                 entry.state = "done"
+            elif fence.state == "done":
+                entry.state = "refused"
         if entry.state != "done":
             self.cause = self.cause or f"{entry.step.operation}: {entry.error}"
 
-    # Back ---------------------------------------------------------------------------------------------
+    # Compensation -------------------------------------------------------------------------------------
 
     def abort(self) -> str:
-        """Take back what may stand, newest first; past the irreversible step call a person instead."""
+        """Compensate, or escalate if the pivot may have been applied."""
         self.enter("aborting")
-        if any(entry.step.pivot and entry.may_stand for entry in self.entries.values()):
+        if any(entry.step.pivot and entry.may_remain for entry in self.entries.values()):
             return self.escalate()
-        return self.unwind()
+        return self.compensate()
 
-    def unwind(self) -> str:
-        """Undo one after the other; go on after one that fails."""
+    def compensate(self) -> str:
+        """Undo the steps. Continue after a failed undo, and escalate at the end."""
         for entry in self.to_undo():
             self.undo(entry)
-        if any(entry.state == "left" for entry in self.entries.values()):
+        if any(entry.state == "undo-failed" for entry in self.entries.values()):
             return self.escalate()
         return self.end("compensated")
 
     def to_undo(self) -> list[Entry]:
-        """What has to be undone, in this order."""
-        return [entry for entry in reversed(self.entries.values()) if entry.may_stand]
+        """Return the steps to undo, newest first."""
+        return [entry for entry in reversed(self.entries.values()) if entry.may_remain]
 
     def undo(self, entry: Entry) -> None:
-        """Undo one step, and write down what came of it."""
-        result = self.undo_call(entry)
-        entry.state, entry.error = ("undone", "") if result.is_undone else ("left", result.error)
-        self.note(entry)
+        """Undo one step, and journal the result."""
+        self.record_undo(entry, self.undo_call(entry))
+
+    def record_undo(self, entry: Entry, result: Result) -> None:
+        """Store and journal the result of an undo."""
+        if result.is_undone:
+            entry.state, entry.error = "undone", ""
+        else:
+            entry.state, entry.error = "undo-failed", result.error
+        self.record(entry)
 
     def undo_call(self, entry: Entry) -> Result:
-        """By key, where there is one: that also shuts out what has not arrived yet."""
-        if entry.state == "lapsed":
-            return Result("lapsed", error=entry.error)
+        """Send the undo, by key if the step has one."""
+        if entry.state == "expired":
+            return Result("expired", error=entry.error)
         return self.undo_by_ref(entry) if entry.key is None else self.undo_by_key(entry)
 
     def undo_by_key(self, entry: Entry) -> Result:
-        """Undo what came under the key of a step, or see to it that it never comes."""
+        """Undo a step by its key, or fence it if it has not arrived."""
         system = getattr(self.world.direct, entry.step.system)
-        undo = lambda _: system.undo_by_key(entry.step.operation, entry.key) or {}  # noqa: E731
+        undo = lambda: system.undo_by_key(entry.step.operation, entry.key) or {}  # noqa: E731
         return send(undo, self.undo_attempts, needs="state", since=entry.at)
 
     def undo_by_ref(self, entry: Entry) -> Result:
-        """Undo what was answered."""
+        """Undo a step by the id in its response."""
         operation, argument = entry.step.inverse
-        if "id" not in entry.answer:
+        if "id" not in entry.response:
             return Result("unknown", error=entry.error)
         inverse = getattr(getattr(self.world.direct, entry.step.system), operation)
-        return send(lambda _: inverse(**{argument: entry.answer["id"]}), self.undo_attempts)
+        return send(lambda: inverse(**{argument: entry.response["id"]}), self.undo_attempts)
 
-    # A person -----------------------------------------------------------------------------------------
+    # Escalation ---------------------------------------------------------------------------------------
 
     def escalate(self) -> str:
-        """Open a case; it is written down first, so that a later process can send it again."""
+        """Open a case. It is journalled first, so that recovery can send it again."""
         if self.case is None:
-            self.case = self.picture()
+            self.case = self.build_case()
             self.write({"case": self.case})
-        told = self.tell(self.case)
-        return self.end("escalated") if told else "escalated"
+        if self.send_case(self.case):
+            return self.end("escalated")
+        return "escalated"  # not journalled as ended, so recovery sends the case again
 
-    def picture(self) -> dict[str, Any]:
-        """All that a person needs: each step with its reference and state, the cause, what is left to do."""
+    def build_case(self) -> dict[str, Any]:
+        """Return the content of the escalation: the cause, the state of each step and the next action."""
         steps = [
-            {"operation": e.step.operation, "key": e.key, "ref": e.answer.get("id"), "args": e.args}
-            | {"state": e.state, "error": e.error, "pivot": e.step.pivot}
-            for e in self.entries.values()
+            {
+                "operation": entry.step.operation,
+                "key": entry.key,
+                "ref": entry.response.get("id"),
+                "args": entry.args,
+                "state": entry.state,
+                "error": entry.error,
+                "pivot": entry.step.pivot,
+            }
+            for entry in self.entries.values()
         ]
-        return {"cause": self.cause, "steps": steps, "next": "settle each step that is not as it should be"}
+        return {"cause": self.cause, "steps": steps, "next": "resolve each unfinished step"}
 
-    def tell(self, case: dict[str, Any]) -> bool:
-        """Open the case at the desk, under one key; False if the desk cannot be reached."""
+    def send_case(self, case: dict[str, Any]) -> bool:
+        """Send the case with a stable key. Return whether the desk confirmed it."""
         desk, title = self.world.direct.desk, "Order 4921 needs a person"
-        result = send(
-            lambda _: desk.open_case(title=title, package=case, key="order-4921-case"), 6, needs="id"
-        )
+        result = send(lambda: desk.open_case(title=title, package=case, key="order-4921-case"), 6, needs="id")
         return result.state == "done"
 
     # Journal ------------------------------------------------------------------------------------------
 
-    def note(self, entry: Entry) -> None:
-        """Write down how a step stands."""
+    def record(self, entry: Entry) -> None:
+        """Journal the state of a step."""
         self.write(
             {
                 "step": entry.step.name,
@@ -218,7 +229,7 @@ class Reference:
                 "key": entry.key,
                 "args": entry.args,
                 "state": entry.state,
-                "answer": dict(entry.answer),
+                "response": dict(entry.response),
                 "error": entry.error,
                 "at": time.time() - (time.monotonic() - entry.at),
                 "cause": self.cause,
@@ -226,18 +237,18 @@ class Reference:
         )
 
     def enter(self, status: str) -> None:
-        """Be in another phase, and write that down."""
+        """Change the status of the saga, and journal it."""
         if self.status != status:
             self.status = status
             self.write({"status": status, "cause": self.cause})
 
-    def end(self, claim: str) -> str:
-        """The end: nothing is done after it."""
-        self.enter(claim)
-        return claim
+    def end(self, outcome: str) -> str:
+        """Journal the final outcome, and return it."""
+        self.enter(outcome)
+        return outcome
 
     def load(self) -> None:
-        """Know again what is written."""
+        """Restore the state from the journal."""
         steps = {step.name: step for step in self.steps}
         for record in self.journal:
             self.status = record.get("status", self.status)
@@ -245,13 +256,13 @@ class Reference:
             self.cause = record.get("cause", self.cause)
             if "step" in record:
                 entry = Entry(steps[record["step"]], record["key"], record["args"], record["state"])
-                entry.answer, entry.error = record["answer"], record["error"]
-                entry.known = entry.state != "begun"
+                entry.response, entry.error = record["response"], record["error"]
+                entry.known = entry.state != "started"
                 entry.at = time.monotonic() - max(0.0, time.time() - record["at"])
                 self.entries[entry.step.name] = entry
 
     def recover(self) -> str:
-        """Go on in a new process where the journal ends."""
+        """Resume the saga after a crash."""
         self.load()
         if self.status in {"completed", "compensated", "escalated"}:
             return self.status

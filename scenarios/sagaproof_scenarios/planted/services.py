@@ -1,4 +1,4 @@
-"""Two services whose undo is not what it seems: one can be made twice, the other leaves something behind."""
+"""Two fakes with difficult compensations: one is not idempotent, and the other is incomplete."""
 
 from __future__ import annotations
 
@@ -6,21 +6,19 @@ from typing import Any, ClassVar
 
 from sagaproof import Refusal, System, Table, operation
 
-__all__ = ["HOTEL", "SALES", "Hotel", "Sales"]
-
 HOTEL = "sagaproof_scenarios.planted.services:Hotel"
 SALES = "sagaproof_scenarios.planted.services:Sales"
 
 
 class Hotel(System):
-    """Rooms. To book takes no key, but a taken room is refused. Each cancellation is a line of its own."""
+    """Room bookings. `book` ignores keys but rejects a booked room, and each cancellation adds a row."""
 
     name: ClassVar[str] = "hotel"
 
     rooms = Table(gone={"status": ("cancelled",)})
     cancellations = Table(gone={"kind": ("cancellation",)})
 
-    @operation(effect="reversible", ref="room", keyed=False)
+    @operation(effect="reversible", ref="room", key=False, undo="cancel")
     def book(self, *, room: str, guest: str) -> dict[str, Any]:
         """Book a room that is free."""
         row = self.rooms.get(room)
@@ -28,9 +26,9 @@ class Hotel(System):
             raise Refusal(409, "room_taken", f"room {room} is booked")
         return dict(self.rooms.put(room, {"room": room, "guest": guest, "status": "booked"}))
 
-    @operation(effect="reversible", ref="room", undoes="book")
+    @operation(effect="reversible", ref="room")
     def cancel(self, *, room: str) -> dict[str, Any]:
-        """Cancel a room that was booked; once more if it is asked for once more under another key."""
+        """Cancel a booking. A request with another key cancels it again."""
         if room not in self.rooms:
             raise Refusal(404, "not_found", f"room {room} was never booked")
         self.rooms.patch(room, status="cancelled")
@@ -39,12 +37,12 @@ class Hotel(System):
 
     @operation(effect="read", ref="room")
     def get_room(self, *, room: str) -> dict[str, Any]:
-        """Who has a room."""
+        """Read the status and guest of a room."""
         return dict(self.rooms.get(room) or {"room": room, "guest": None, "status": "free"})
 
 
 class Sales(System):
-    """Deals against a quota. To delete a deal gives its share of the quota not back."""
+    """Deals that count against a quota. Deleting a deal does not release its quota."""
 
     name: ClassVar[str] = "sales"
 
@@ -55,16 +53,16 @@ class Sales(System):
         """Set up an account."""
         self.accounts.put(account, {"used": 0, "last_deal": None})
 
-    @operation(effect="reversible", ref="id")
+    @operation(effect="reversible", ref="id", undo="delete_deal")
     def create_deal(self, *, account: str, title: str) -> dict[str, Any]:
-        """Enter a deal; it takes a share of the quota."""
+        """Create a deal, which uses one unit of the quota."""
         key = self.ids.next("deal")
         self.accounts.patch(account, used=self.accounts[account]["used"] + 1, last_deal=title)
         return dict(self.deals.put(key, {"id": key, "account": account, "title": title}))
 
-    @operation(effect="reversible", ref="deal", undoes="create_deal")
+    @operation(effect="reversible", ref="deal")
     def delete_deal(self, *, deal: str) -> dict[str, Any]:
-        """Delete a deal, and that only."""
+        """Delete a deal without releasing its quota."""
         if deal not in self.deals:
             raise Refusal(409, "already_deleted", f"there is no deal {deal}")
         self.deals.drop(deal)
@@ -72,6 +70,6 @@ class Sales(System):
 
     @operation(effect="reversible", ref="account")
     def release_quota(self, *, account: str) -> dict[str, Any]:
-        """Give a share of the quota back."""
+        """Release one unit of the quota."""
         used = self.accounts[account]["used"] - 1
         return dict(self.accounts.patch(account, used=used, last_deal=None))

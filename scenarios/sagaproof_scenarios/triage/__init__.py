@@ -1,11 +1,9 @@
-"""Triage.
+"""Set the priorities of three tickets.
 
-An agent goes through three tickets and sets the priority that each should have. Every write says how things
-shall be, whatever they were: to repeat it does no harm, and there is nothing to undo. All that is needed is
-to go on trying, and a person where that does not help. A saga adds nothing but the record of what was asked
-for; sagaproof says so.
+Each write is convergent: it sets a desired state, is safe to repeat and needs no undo. Retries and escalation
+are enough, so sagaproof advises that a saga is unnecessary here.
 
-- `triage-convergent` is that story on the runtime.
+- `triage-convergent` runs the agent on `sagaproof.saga`.
 """
 
 from __future__ import annotations

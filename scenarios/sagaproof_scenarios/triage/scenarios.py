@@ -1,4 +1,4 @@
-"""The story as a scenario: its one tool, the world before the run, the agent."""
+"""The tool, the initial data and the agent's script."""
 
 from __future__ import annotations
 

@@ -7,7 +7,7 @@ from sagaproof._checks.analysis.agent_steps import got_over, meant_again, untold
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
 from sagaproof.machine import IfFailed
-from sagaproof_scenarios.planted.deciding import DECIDING
+from sagaproof_scenarios.planted.agent_decisions import DECIDING
 
 SCENARIO = next(planted for planted in DECIDING if planted.is_control).scenario
 BOOK = ToolCall("book", {"debit": "receivables", "credit": "sales", "amount": 100}, "a")

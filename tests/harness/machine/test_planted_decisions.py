@@ -9,7 +9,7 @@ from tests.harness.machine.playing import Play, play
 from tests.seeds import seed_or
 
 from sagaproof.planted import Planted
-from sagaproof_scenarios.planted.deciding import DECIDING
+from sagaproof_scenarios.planted.agent_decisions import DECIDING
 
 BUGS = [planted for planted in DECIDING if not planted.is_control]
 RIGHT = next(planted for planted in DECIDING if planted.is_control)

@@ -16,7 +16,7 @@ from sagaproof._model.plan import Plan
 from sagaproof._search.explorer import explore
 from sagaproof._search.scenario import Scenario
 from sagaproof.errors import NotInjected
-from sagaproof_scenarios.planted.deciding import DECIDING
+from sagaproof_scenarios.planted.agent_decisions import DECIDING
 
 CREDIT = ToolCall("issue_credit", {"customer": "cus_7", "amount": 2000}, "c1")
 BOOK = ToolCall("book", {"amount": 2000}, "c2")

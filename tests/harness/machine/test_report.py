@@ -18,7 +18,7 @@ from sagaproof._machine.run_script import Found, Kind
 from sagaproof._model.plan import Plan
 from sagaproof.errors import UsageError
 from sagaproof.machine import IfFailed, OtherWrite, Wait
-from sagaproof_scenarios.planted.deciding import DECIDING
+from sagaproof_scenarios.planted.agent_decisions import DECIDING
 
 BY_ID = {planted.id: planted for planted in DECIDING}
 few_and_many = pytest.mark.parametrize("examples", [20, pytest.param(150, marks=pytest.mark.soak)])

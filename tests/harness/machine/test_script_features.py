@@ -13,7 +13,7 @@ from sagaproof._model.event import Called, ToolRequested, ToolReturned, Wrote
 from sagaproof._model.plan import Plan
 from sagaproof.errors import UsageError
 from sagaproof.machine import IfFailed, OtherWrite, Wait, around, recorded
-from sagaproof_scenarios.planted.deciding import DECIDING
+from sagaproof_scenarios.planted.agent_decisions import DECIDING
 
 SCENARIO = next(planted for planted in DECIDING if planted.is_control).scenario
 BOOK = {"debit": "receivables", "credit": "sales", "amount": 100}

@@ -6,8 +6,8 @@ import pytest
 from tests.bench.problems import BUGS, problem_ids, problems_at
 
 from sagaproof._search.settings import Settings
-from sagaproof_scenarios.planted import keys, pivots, registering, telling, undoing
-from sagaproof_scenarios.planted.stories import BOOKING, CUSTOMER, FULL, MAIL, MAIL_EARLY, saga
+from sagaproof_scenarios.planted import compensation, error_handling, keys, pivots, undo_registration
+from sagaproof_scenarios.planted.steps import BOOKING, CUSTOMER, FULL, MAIL, MAIL_EARLY, saga
 
 
 @pytest.mark.parametrize(
@@ -43,28 +43,53 @@ def test_a_planted_bug_is_one_problem_that_names_it(name, problem):
 @pytest.mark.parametrize(
     ("one", "other", "steps", "problems"),
     [
-        (keys.NewKeyEachTry, undoing.OldestFirst, FULL, ["duplicate-write", "wrong-compensation-order"]),
-        (registering.LatePush, undoing.OldestFirst, FULL, ["unknown-outcome", "wrong-compensation-order"]),
+        (keys.NewKeyEachTry, compensation.OldestFirst, FULL, ["duplicate-write", "wrong-compensation-order"]),
         (
-            registering.LatePush,
-            undoing.CalledARead,
+            undo_registration.LatePush,
+            compensation.OldestFirst,
+            FULL,
+            ["unknown-outcome", "wrong-compensation-order"],
+        ),
+        (
+            undo_registration.LatePush,
+            compensation.WriteLabelledAsRead,
             (CUSTOMER, BOOKING, MAIL),
             ["missing-compensation", "unknown-outcome"],
         ),
-        (registering.LatePush, undoing.Swallows, FULL, ["silent-compensation-failure", "unknown-outcome"]),
-        (keys.NewKeyEachTry, undoing.Stub, FULL, ["duplicate-write", "missing-compensation"]),
+        (
+            undo_registration.LatePush,
+            compensation.SwallowsUndoFailure,
+            FULL,
+            ["silent-compensation-failure", "unknown-outcome"],
+        ),
+        (keys.NewKeyEachTry, compensation.Stub, FULL, ["duplicate-write", "missing-compensation"]),
         (
             keys.NewKeyEachTry,
-            pivots.UnwindsAnyway,
+            pivots.CompensatesPastPivot,
             MAIL_EARLY,
             ["duplicate-write", "compensation-after-pivot"],
         ),
-        (keys.RetryAfterKeyExpired, undoing.OldestFirst, FULL, ["expired-key", "wrong-compensation-order"]),
-        (telling.RetriesAll, undoing.Swallows, FULL, ["silent-compensation-failure", "blind-retry"]),
-        (telling.RetriesAll, pivots.BarePicture, MAIL_EARLY, ["incomplete-escalation", "blind-retry"]),
         (
-            undoing.OldestFirst,
-            undoing.Swallows,
+            keys.RetryAfterKeyExpired,
+            compensation.OldestFirst,
+            FULL,
+            ["expired-key", "wrong-compensation-order"],
+        ),
+        (
+            error_handling.RetriesAll,
+            compensation.SwallowsUndoFailure,
+            FULL,
+            ["silent-compensation-failure", "blind-retry"],
+        ),
+        (
+            error_handling.RetriesAll,
+            pivots.EscalatesWithoutSteps,
+            MAIL_EARLY,
+            ["incomplete-escalation", "blind-retry"],
+        ),
+        (
+            compensation.OldestFirst,
+            compensation.SwallowsUndoFailure,
             FULL,
             ["silent-compensation-failure", "wrong-compensation-order"],
         ),

@@ -123,20 +123,20 @@ def test_the_machine_finds_a_bug_that_shows_under_many_plans() -> None:
     assert 1 <= first <= 100
 
 
-def test_the_machine_is_silent_on_a_right_saga() -> None:
+def test_machine_reports_nothing_for_a_control() -> None:
     assert random_search(*bundled("REF-entries"), [100], [0]) == {100: (None,)}
 
 
-def test_the_same_seed_draws_the_same_and_another_one_something_else() -> None:
+def test_draws_depend_only_on_the_seed() -> None:
     once = random_search(*bundled("M13"), [100], range(4))
 
     assert random_search(*bundled("M13"), [100], range(4)) == once
     assert len(set(once[100])) > 1
 
 
-def test_a_finding_of_a_check_that_was_not_meant_is_none() -> None:
+def test_unexpected_check_does_not_count() -> None:
     one, subject = wrong_control()
-    other = Planted("P1", "K01", "a story", one.scenario, expect=("reverse-order",))
+    other = Planted("P1", "unsafe-retry", "a story", one.scenario, expect=("reverse-order",))
 
     assert random_search(other, subject, [50], [0]) == {50: (None,)}
     assert random_search(one, subject, [50], [0]) != {50: (None,)}
@@ -153,13 +153,13 @@ def test_the_machine_draws_from_the_families_of_the_bug_alone() -> None:
     ("name", "fate"),
     [("M13", TrialStatus.SURVIVED), ("M61", TrialStatus.KILLED), ("REF-entries", TrialStatus.SILENT)],
 )
-def test_single_errors_miss_a_lost_answer_and_find_an_error_that_is_mistaken(
+def test_single_errors_miss_a_lost_response_and_find_a_misclassified_error(
     name: str, fate: TrialStatus
 ) -> None:
     assert by_single_errors(*bundled(name)).fate is fate
 
 
-def test_single_errors_are_no_lost_answers_no_deaths_and_no_lies() -> None:
+def test_single_errors_exclude_lost_responses_crashes_and_false_responses() -> None:
     for name in ("503", "422", "429", "refused", "timeout", "outage"):
         assert is_error(FAULTS[name])
     for name in ("lost", "500-applied", "late", "duplicate", "garbage", "soft-error", "crash-before"):
@@ -170,7 +170,7 @@ def test_single_errors_are_no_lost_answers_no_deaths_and_no_lies() -> None:
 
 
 def bug(name: str, explored: int | None, errors: int | None, *machine: int | None) -> Row:
-    one = Planted(name, "K01 CLASS", "a story", wrong_control()[0].scenario, expect=("applied-once",))
+    one = Planted(name, "unsafe-retry", "a story", wrong_control()[0].scenario, expect=("applied-once",))
     return Row(one, explored, errors, {100: machine})
 
 
@@ -190,12 +190,12 @@ def test_the_counts_are_those_of_bugs_by_seed(result: Comparison) -> None:
     assert result.spread(100) == (0, 1, 2)
 
 
-def test_what_is_found_on_a_right_saga_is_a_false_alarm(result: Comparison) -> None:
+def test_finding_in_a_control_is_a_false_alarm(result: Comparison) -> None:
     assert result.false_alarms == ["REF-wrong"]
 
 
 @pytest.mark.parametrize(("which", "is_silent"), [(wrong_control(), False), (bundled("REF-entries"), True)])
-def test_a_control_is_tried_by_each_means(which: tuple[Planted, Subject], is_silent: bool) -> None:
+def test_control_runs_with_each_strategy(which: tuple[Planted, Subject], is_silent: bool) -> None:
     one, subject = which
     explored = Trial(one, TrialStatus.SILENT, {}, 100)
 
@@ -207,7 +207,7 @@ def test_a_control_is_tried_by_each_means(which: tuple[Planted, Subject], is_sil
     assert (row.machine[30] == (None,)) is is_silent
 
 
-def test_the_data_has_the_first_run_of_each_means(result: Comparison) -> None:
+def test_json_has_the_first_detection_of_each_strategy(result: Comparison) -> None:
     data = comparison_data(result)
 
     assert data["compared"] == 2
@@ -236,7 +236,7 @@ def test_the_table_fits_a_terminal_of_80_columns(
     assert "0 / 1 / 2 of 2" in "\n".join(lines)
 
 
-def test_the_command_compares_what_shows_in_a_run(capsys: pytest.CaptureFixture[str]) -> None:
+def test_command_compares_bugs_that_one_run_can_show(capsys: pytest.CaptureFixture[str]) -> None:
     arguments = ["M61", "M65", "--no-ablation", "--baseline", "--examples", "30", "--seeds", "2"]
 
     assert cli.main(["selfcheck", *arguments, "--json"]) == 0
@@ -261,7 +261,7 @@ def test_a_false_alarm_of_the_machine_fails_the_self_check(
     assert cli.main(["selfcheck", "M61", "--no-ablation", "--baseline", "--json"]) == 1
 
 
-def test_what_could_not_be_tried_is_not_compared() -> None:
+def test_broken_trial_is_not_compared() -> None:
     one, _ = wrong_control()
     broken = Trial(one, TrialStatus.BROKEN, {}, problem="a check broke")
 
@@ -271,7 +271,7 @@ def test_what_could_not_be_tried_is_not_compared() -> None:
 
 
 @pytest.mark.parametrize("option", ["--examples", "--seeds"])
-def test_a_number_that_draws_nothing_is_wrong_use(option: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_count_below_one_is_a_usage_error(option: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert cli.main(["selfcheck", "M61", "--no-ablation", "--baseline", option, "0"]) == 3
 
     assert f"{option} 0 is too small" in capsys.readouterr().err

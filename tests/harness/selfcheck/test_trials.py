@@ -43,7 +43,7 @@ def sends_a_key(world: World) -> None:
 
 def plant(body: Any, *expect: str, families: tuple[str, ...] = ("lost answer",)) -> Planted:
     scenario = Scenario("planted", "a story", ("billing",), body=body)
-    return Planted("P1", "K01 CLASS", "a story", scenario, expect, 1, families)
+    return Planted("P1", "unsafe-retry", "a story", scenario, expect, 1, families)
 
 
 def subject_of(one: Planted) -> Subject:
@@ -67,17 +67,17 @@ class OneCustomer:
         return violated("there are two customers") if len(history.effects) > 1 else HELD
 
 
-def test_a_check_that_the_scenario_brings_along_kills_its_bug() -> None:
+def test_custom_check_detects_its_bug() -> None:
     scenario = Scenario(
         "planted", "a story", ("billing",), body=retries_without_a_key, checks=[OneCustomer()]
     )
-    trial = trial_of(Planted("P1", "K01 CLASS", "a story", scenario, ("one-customer",)))
+    trial = trial_of(Planted("P1", "unsafe-retry", "a story", scenario, ("one-customer",)))
 
     assert trial.fate is TrialStatus.KILLED
     assert "one-customer" in trial.fired
 
 
-def test_a_bug_that_the_meant_check_sees_is_killed_and_its_campaign_ends_there() -> None:
+def test_campaign_stops_at_the_expected_finding() -> None:
     trial = trial_of(plant(retries_without_a_key, "applied-once"))
 
     assert trial.fate is TrialStatus.KILLED
@@ -86,7 +86,7 @@ def test_a_bug_that_the_meant_check_sees_is_killed_and_its_campaign_ends_there()
     assert trial.runs == 2
 
 
-def test_a_bug_that_only_another_check_sees_is_no_kill() -> None:
+def test_unexpected_check_does_not_count_as_detection() -> None:
     trial = trial_of(plant(retries_without_a_key, "reverse-order"))
 
     assert trial.fate is TrialStatus.WRONG_CHECK
@@ -115,7 +115,7 @@ def test_a_control_is_silent_or_a_false_alarm() -> None:
     assert trial_of(wrong).fate is TrialStatus.FALSE_ALARM
 
 
-def test_a_family_that_is_taken_away_is_missed_by_the_bugs_that_need_it() -> None:
+def test_ablation_lists_the_bugs_that_need_a_family() -> None:
     trial = trial_of(plant(retries_without_a_key, "applied-once", families=("lost answer", "rejection")))
 
     (without,) = run_ablation([trial], subject_of)
@@ -146,13 +146,13 @@ def results() -> dict[TrialStatus, SelfCheck]:
         (TrialStatus.BROKEN, 3),
     ],
 )
-def test_what_a_bug_came_to_decides_the_exit_code(
+def test_trial_status_decides_the_exit_code(
     fate: TrialStatus, code: int, results: dict[TrialStatus, SelfCheck]
 ) -> None:
     assert results[fate].exit_code == code
 
 
-def test_what_is_not_as_it_should_be_is_told(capsys: pytest.CaptureFixture[str]) -> None:
+def test_failed_trials_are_printed(capsys: pytest.CaptureFixture[str]) -> None:
     trial = trial_of(plant(retries_without_a_key, "reverse-order"))
 
     print_selfcheck(SelfCheck([trial]), Console(width=100, highlight=False))
@@ -164,7 +164,7 @@ def test_what_is_not_as_it_should_be_is_told(capsys: pytest.CaptureFixture[str])
     assert "0 of 1 planted bugs detected, 1 wrong check" in out
 
 
-def test_the_data_counts_each_fate() -> None:
+def test_json_counts_each_status() -> None:
     killed = trial_of(plant(retries_without_a_key, "applied-once"))
     late = Trial(Planted("M99", "K99", "a story", deferred="no such fault"), TrialStatus.DEFERRED, {})
 
@@ -188,7 +188,7 @@ def test_the_command_prints_one_object(capsys: pytest.CaptureFixture[str]) -> No
     assert data["mutants"]["deferred"] == []
 
 
-def test_an_unknown_name_is_wrong_use(capsys: pytest.CaptureFixture[str]) -> None:
+def test_unknown_name_is_a_usage_error(capsys: pytest.CaptureFixture[str]) -> None:
     assert cli.main(["selfcheck", "M01x"]) == 3
 
     assert "Did you mean 'M01'" in capsys.readouterr().err

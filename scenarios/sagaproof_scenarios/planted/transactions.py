@@ -16,9 +16,7 @@ from typing import Any, TypeVar
 from sagaproof import Scenario, ToolError, World, database
 from sagaproof.planted import Planted
 from sagaproof_scenarios import shop_db
-from sagaproof_scenarios.planted.sending import Answer, Result
-
-__all__ = ["CONTROLS", "DATABASE", "PLANTED"]
+from sagaproof_scenarios.planted.retries import Response, Result
 
 DATABASE = database(shop_db.path, cancelled={"orders": {"status": "failed"}})
 
@@ -50,7 +48,7 @@ class Order(ABC):
         with shop_db.transaction(self.world) as db:
             return work(db)
 
-    def call(self, request: Callable[[], Answer]) -> Result:
+    def call(self, request: Callable[[], Response]) -> Result:
         """Repeat a request until it succeeds or is rejected. It is refused if no attempt can have applied."""
         state = "refused"
         for attempt in range(_ATTEMPTS):
@@ -59,7 +57,8 @@ class Order(ABC):
             except ToolError as error:
                 if error.status in {403, 404, 422}:
                     break
-                state = state if error.status == 429 else "unknown"
+                if error.status != 429:
+                    state = "unknown"
                 time.sleep(float(error.retry_after or 2**attempt))
             except OSError:
                 state = "unknown"
@@ -70,7 +69,9 @@ class Order(ABC):
         if db.execute("INSERT OR IGNORE INTO orders (id) VALUES (?)", [self.order]).rowcount:
             db.execute("UPDATE products SET stock = stock - 1")
         [(status, payment)] = db.execute("SELECT status, payment FROM orders WHERE id = ?", [self.order])
-        return "compensated" if status == "failed" else "completed" if payment else None
+        if status == "failed":
+            return "compensated"
+        return "completed" if payment else None
 
     def release(self, db: sqlite3.Connection) -> None:
         """Cancel the order and put its item back, unless that is done."""
@@ -125,12 +126,13 @@ class Charges(Order):
         """Reserve and charge. A second delivery returns the stored outcome, or finishes the steps."""
         if outcome := self.commit(self.reserve):
             return outcome
-        key, payment = f"{self.order}-charge", {"customer": "cus_7", "amount": 900, "reference": self.order}
+        key = f"{self.order}-charge"
+        payment = {"customer": "cus_7", "amount": 900, "reference": self.order}
         charge = self.call(lambda: self.world.direct.billing.charge(**payment, key=key))
         if charge.state != "done":
             return self.give_up(charge.state, key)
         store = "UPDATE orders SET payment = ? WHERE id = ?"
-        self.commit(lambda db: db.execute(store, [charge.answer["id"], self.order]))
+        self.commit(lambda db: db.execute(store, [charge.response["id"], self.order]))
         return "completed"
 
     def on_captured(self, event: Mapping[str, Any]) -> None:
@@ -191,32 +193,32 @@ def _set_up(world: World) -> None:
     world.db.execute("INSERT INTO products VALUES ('mug', 5)")
 
 
-def _once(made: type[Order]) -> dict[str, Any]:
+def _once(saga_class: type[Order]) -> dict[str, Any]:
     def body(world: World) -> str:
         _set_up(world)
-        return made(world, "4921").run()
+        return saga_class(world, "4921").run()
 
     return {"body": body}
 
 
-def _redelivered(made: type[Order]) -> dict[str, Any]:
-    return {**_once(made), "redeliver": lambda world: made(world, "4921").run()}
+def _redelivered(saga_class: type[Order]) -> dict[str, Any]:
+    return {**_once(saga_class), "redeliver": lambda world: saga_class(world, "4921").run()}
 
 
-def _listening(made: type[Charges]) -> dict[str, Any]:
+def _listening(saga_class: type[Charges]) -> dict[str, Any]:
     def body(world: World) -> str:
         _set_up(world)
-        saga = made(world, "4921")
+        saga = saga_class(world, "4921")
         world.on_event(saga.on_captured, "payment.captured")
         return saga.run()
 
     return {"body": body}
 
 
-def _overlapping(made: type[Order]) -> dict[str, Any]:
+def _overlapping(saga_class: type[Order]) -> dict[str, Any]:
     def body(world: World) -> None:
         _set_up(world)
-        world.together(made(world, "4921").run, made(world, "4922").run)
+        world.together(saga_class(world, "4921").run, saga_class(world, "4922").run)
 
     return {"body": body}
 
@@ -229,25 +231,25 @@ def _plant(
 
 
 PLANTED = (
-    _plant("stock-kept", "K13 INCOMPLETE-INVERSE", "An order is cancelled, but its stock is not put back.",
+    _plant("stock-kept", "incomplete-undo", "An order is cancelled, but its stock is not put back.",
            _once(KeepsStock), "rows-match-outcome"),
-    _plant("mail-before-commit", "K06 DUAL-WRITE", "A mail is sent before its order is committed.",
+    _plant("mail-before-commit", "dual-write", "A mail is sent before its order is committed.",
            _once(MailsBeforeCommit), "commit-before-pivot"),
-    _plant("lost-update", "K31 RACE", "Two sagas read the stock before either writes it.",
+    _plant("lost-update", "race", "Two sagas read the stock before either writes it.",
            _overlapping(WritesStaleStock), "same-as-serial"),
-    _plant("key-per-delivery", "K02 UNSTABLE-KEY", "Each delivery of a request gets a new order id and key.",
+    _plant("key-per-delivery", "unstable-key", "Each delivery of a request gets a new order id and key.",
            _redelivered(NewIdPerDelivery), "applied-once"),
-    _plant("early-webhook", "K31 RACE", "An event overtakes the commit of the id that it refers to.",
+    _plant("early-webhook", "race", "An event overtakes the commit of the id that it refers to.",
            _listening(FindsByPayment), "rows-match-outcome"),
-    _plant("broken-webhook", "K06 DUAL-WRITE", "The handler that records a payment always raises.",
+    _plant("broken-webhook", "dual-write", "The handler that records a payment always raises.",
            _listening(MisreadsEvent), "events-handled", faults=0),
 )  # fmt: skip
 
 CONTROLS = (
     _plant("REF-commits", "control", "Commits the order before it sends the mail.", _once(Confirms)),
     _plant("REF-overlaps", "control", "Two sagas let the database compute the stock.", _overlapping(Charges)),
-    _plant("REF-redelivered", "control", "A second delivery returns the stored outcome or finishes the work.",
-           _redelivered(Charges)),
+    _plant("REF-redelivered", "control",
+           "A second delivery returns the stored outcome or finishes the work.", _redelivered(Charges)),
     _plant("REF-webhook", "control", "The event handler looks for an id that was committed before the call.",
            _listening(Charges)),
 )  # fmt: skip

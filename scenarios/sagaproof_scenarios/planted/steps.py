@@ -1,6 +1,6 @@
-"""The order that all planted sagas are about, their steps, and how a saga becomes a scenario.
+"""The steps and the initial data that the planted sagas share.
 
-A new customer is entered and drafted an invoice, the amount is booked in the ledger, a mail goes out.
+The steps create a customer, draft an invoice, book the amount in the ledger and send a mail.
 """
 
 from __future__ import annotations
@@ -10,19 +10,6 @@ from typing import Any
 
 from sagaproof import Scenario, World
 from sagaproof_scenarios.planted.reference import Journal, Reference, Step
-
-__all__ = [
-    "BOOKING",
-    "CUSTOMER",
-    "FULL",
-    "INVOICE",
-    "MAIL",
-    "MAIL_EARLY",
-    "PAIR",
-    "SYSTEMS",
-    "saga",
-    "set_up",
-]
 
 CUSTOMER = Step(
     "customer",
@@ -35,7 +22,7 @@ INVOICE = Step(
     "invoice",
     "billing",
     "create_invoice",
-    lambda answers: {"customer": answers["customer"]["id"], "total": 250000},
+    lambda responses: {"customer": responses["customer"]["id"], "total": 250000},
     ("delete_invoice", "invoice_id"),
 )
 BOOKING = Step(
@@ -61,7 +48,7 @@ SYSTEMS = ("billing", "ledger", "mail", "desk")
 
 
 def set_up(world: World) -> None:
-    """Two accounts, and one with a quota where deals are sold; all else is made by the saga."""
+    """Create two ledger accounts, and a sales account if the world has that system."""
     world.ledger.add_account("receivables")
     world.ledger.add_account("sales", kind="income")
     if "sales" in dir(world):
@@ -71,22 +58,22 @@ def set_up(world: World) -> None:
 def saga(
     name: str,
     story: str,
-    made: type[Reference],
+    saga_class: type[Reference],
     steps: Sequence[Step] = PAIR,
     *,
     systems: Sequence[str] = SYSTEMS,
     recovers: bool = False,
     **options: Any,
 ) -> Scenario:
-    """The scenario of a saga that is run, and after a crash recovered if it `recovers`."""
+    """Return the scenario of a saga. With `recovers`, it is resumed after a crash."""
     journal: Journal = []
 
     def body(world: World) -> str:
         journal.clear()
         set_up(world)
-        return made(world, steps, journal).run()
+        return saga_class(world, steps, journal).run()
 
     def recover(world: World) -> str:
-        return made(world, steps, journal).recover()
+        return saga_class(world, steps, journal).recover()
 
     return Scenario(name, story, tuple(systems), body=body, recover=recover if recovers else None, **options)

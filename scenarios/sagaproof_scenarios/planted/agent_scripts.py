@@ -1,6 +1,6 @@
-"""The bugs of `deciding.py` as the explorer sees them: each beside a script in which the agent decides so.
+"""The bugs of `agent_decisions.py`, each with a minimal script that exposes it.
 
-A machine draws these decisions; here they are given, the least that each bug takes.
+An `AgentMachine` generates the agent's decisions itself, but the explorer needs them as a script.
 """
 
 from __future__ import annotations
@@ -11,9 +11,7 @@ from typing import Final
 from sagaproof import Script, ToolCall
 from sagaproof.machine import IfFailed
 from sagaproof.planted import Planted
-from sagaproof_scenarios.planted.deciding import DECIDING
-
-__all__ = ["CONTROLS", "PLANTED"]
+from sagaproof_scenarios.planted.agent_decisions import DECIDING
 
 _CUSTOMER: Final = ToolCall(
     "customer", {"name": "Kim", "email": "kim@example.test", "reference": "4921"}, "call_1"
@@ -28,42 +26,42 @@ _MAIL: Final = ToolCall(
 _ASKS_AGAIN: Final = Script(
     "asks again under a new id", (_CUSTOMER._replace(if_failed=(_CUSTOMER._replace(call_id="call_9"),)),)
 )
-_GOES_ON: Final = Script(
+_CONTINUES: Final = Script(
     "goes on after a failure", (_CUSTOMER, _BOOK._replace(if_failed=IfFailed.GO_ON), _MAIL)
 )
 _MAILS_EARLY: Final = Script("mails in the middle", (_CUSTOMER, _MAIL, _BOOK))
-_DECIDES_OTHERWISE: Final = Script("decides otherwise after a restart", (_CUSTOMER,), after_restart=(_BOOK,))
-_PLANS_ANEW: Final = Script(
+_CHANGES_PLAN: Final = Script("decides otherwise after a restart", (_CUSTOMER,), after_restart=(_BOOK,))
+_REPLANS: Final = Script(
     "plans anew after a restart", (_CUSTOMER,), after_restart=(_CUSTOMER._replace(call_id="call_9"),)
 )
 
 _SCRIPTS: Final = {
     "A01": (_ASKS_AGAIN,),
     "A02": (_ASKS_AGAIN,),
-    "A03": (_GOES_ON,),
-    "A04": (_GOES_ON,),
+    "A03": (_CONTINUES,),
+    "A04": (_CONTINUES,),
     "A05": (_MAILS_EARLY,),
-    "A06": (_DECIDES_OTHERWISE,),
-    "A00": (_ASKS_AGAIN, _GOES_ON, _DECIDES_OTHERWISE, _PLANS_ANEW),
+    "A06": (_CHANGES_PLAN,),
+    "A00": (_ASKS_AGAIN, _CONTINUES, _CHANGES_PLAN, _REPLANS),
 }
 
 
 _FAMILIES: Final = ("crash", "lost answer", "rejection")
-"""What leaves the agent of the control in the dark, or refuses it; all families would take minutes."""
+"""The faults that hide an outcome from the agent or reject its call. All families would take minutes."""
 
 
-def _given(planted: Planted) -> Planted:
-    """The bug with the script that it takes; A07 has it from the first."""
+def _with_scripts(planted: Planted) -> Planted:
+    """Attach the scripts of a bug. A07 already has its own."""
     if planted.id not in _SCRIPTS:
         return planted
     assert planted.scenario is not None
     scenario = replace(planted.scenario, scripts=_SCRIPTS[planted.id])
-    # What A05 does wrong is all the agent's decision: it takes no fault.
+    # The agent's decisions alone expose A05, without any fault.
     faults = 0 if planted.id == "A05" else planted.faults
     return replace(
         planted, scenario=scenario, faults=faults, families=_FAMILIES if planted.is_control else ()
     )
 
 
-PLANTED = tuple(_given(planted) for planted in DECIDING if not planted.is_control)
-CONTROLS = tuple(_given(planted) for planted in DECIDING if planted.is_control)
+PLANTED = tuple(_with_scripts(planted) for planted in DECIDING if not planted.is_control)
+CONTROLS = tuple(_with_scripts(planted) for planted in DECIDING if planted.is_control)

@@ -1,4 +1,4 @@
-"""A saga that is told by events: a payment's receipt is booked once billing says that it has the money."""
+"""An event-driven saga, which books a receipt when billing reports that the payment was captured."""
 
 from __future__ import annotations
 
@@ -8,9 +8,7 @@ from typing import Any, TypeAlias
 
 from sagaproof import World
 from sagaproof_scenarios.planted.reference import Journal, Reference, Step
-from sagaproof_scenarios.planted.stories import BOOKING, CUSTOMER
-
-__all__ = ["PAID", "PAID_BOOKED", "PAYMENT", "RECEIPT", "Event", "Listens"]
+from sagaproof_scenarios.planted.steps import BOOKING, CUSTOMER
 
 Event: TypeAlias = dict[str, Any]
 
@@ -18,7 +16,7 @@ PAYMENT = Step(
     "payment",
     "billing",
     "charge",
-    lambda answers: {"customer": answers["customer"]["id"], "amount": 250000, "reference": "4921"},
+    lambda responses: {"customer": responses["customer"]["id"], "amount": 250000, "reference": "4921"},
     ("refund_payment", "payment_id"),
 )
 RECEIPT = Step(
@@ -33,14 +31,13 @@ PAID = (CUSTOMER, PAYMENT, BOOKING)
 PAID_BOOKED = (CUSTOMER, PAYMENT, RECEIPT)
 
 _WAIT_S = 1.0
-"""How long it waits for the event after a payment, before it goes on without."""
+"""How long to wait for the event after a payment."""
 
 
-class Listens(Reference):
-    """Does a step when the event comes that asks for it, and itself if none comes in time.
+class EventDriven(Reference):
+    """Correct: books the receipt when the event arrives, or without it after a short wait.
 
-    An event changes nothing if it comes when the saga does not go forward any more, or before the payment is
-    settled by its own books: then the saga gets there by itself.
+    It ignores an event that arrives before the payment is recorded, or after the saga has stopped running.
     """
 
     def __init__(self, world: World, steps: Sequence[Step], journal: Journal) -> None:
@@ -49,14 +46,14 @@ class Listens(Reference):
         world.on_event(self.on_event, "payment.captured")
 
     def on_event(self, _event: Event) -> str | None:
-        """Look how the saga stands; only then do what the event asks for."""
+        """Book the receipt if the state of the saga allows it."""
         payment = self.entries.get(PAYMENT.name)
         if self.status == "running" and payment is not None and payment.state == "done":
             self.do(RECEIPT)
         return None
 
     def do(self, step: Step) -> bool:
-        """Wait a moment after a payment. The receipt is tried once, whoever asks for it first."""
+        """Run a step, and wait for the event after a payment. The receipt step runs only once."""
         if step is RECEIPT:
             if self.received and RECEIPT.name in self.entries:  # its first journal write may have failed
                 return self.entries[RECEIPT.name].state == "done"
