@@ -7,20 +7,23 @@ room for deeper states in the other examples (Groce et al., "Swarm Testing", ISS
 
 It also follows each example with five that copy one of its steps over another. Most of those repeat the same
 faults, so `independent_examples` turns that off.
+
+Neither change affects a verdict, so each is skipped for a release of Hypothesis that it does not fit.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager, suppress
+from importlib import import_module
 from typing import Any, Final, NamedTuple, TypeVar
 
 from hypothesis import control, currently_in_test_context, stateful
 from hypothesis import strategies as st
-from hypothesis.internal.conjecture.engine import ConjectureRunner
 from hypothesis.stateful import RuleBasedStateMachine
 
 from sagaproof._sandbox.patching import require
+from sagaproof.errors import InternalError
 
 T = TypeVar("T")
 F = TypeVar("F", bound=Callable[..., Any])
@@ -32,6 +35,7 @@ _WEIGHTED_SHARE: Final = 0.999
 _WEIGHTS_MAX: Final = 255
 _IDLE: Final = "idle"
 _MARK: Final = "_sagaproof_weight"
+_ENGINE: Final = "hypothesis.internal.conjecture.engine"
 _MUTATE: Final = "generate_mutations_from"
 
 
@@ -82,6 +86,7 @@ class _Weight(NamedTuple):
     most: int
     now: Callable[[Any], object]
     optional: bool
+    line: int
 
 
 def weight(most: int, now: Callable[[Any], object], *, optional: bool = False) -> Callable[[F], F]:
@@ -90,8 +95,15 @@ def weight(most: int, now: Callable[[Any], object], *, optional: bool = False) -
     An `optional` rule is enabled in a third of the examples.
     """
 
+    def applies(machine: Any) -> bool:
+        return bool(now(machine))
+
     def mark(function: F) -> F:
-        setattr(function, _MARK, _Weight(most, now, optional))
+        line = function.__code__.co_firstlineno
+        # Only Hypothesis's own rule selection reads the precondition. It needs one rule that always applies.
+        if function.__name__ != _IDLE:
+            function = stateful.precondition(applies)(function)
+        setattr(function, _MARK, _Weight(most, now, optional, line))
         return function
 
     return mark
@@ -108,21 +120,33 @@ def _rule_of(function: object) -> Any:
 
 def hidden_rules(machine: type) -> list[str]:
     """Return the built-in rules that a subclass overrides with something other than a rule or None."""
+    if not hasattr(stateful, "RULE_MARKER"):
+        return []
     overrides = {name: getattr(machine, name) for name in _built_in_rules(machine) if name != _IDLE}
     return [name for name, one in overrides.items() if one is not None and _rule_of(one) is None]
 
 
-def select_rules_by_weight(machine: RuleBasedStateMachine, on_step: Callable[[str], None]) -> None:
+def select_rules_by_weight(machine: RuleBasedStateMachine, on_step: Callable[[str], None]) -> bool:
     """Replace the rule strategy of a new machine. `on_step` receives the name of each rule that is drawn.
 
-    If no rule applies, the one named `idle` runs.
+    If no rule applies, the one named `idle` runs. Return False if the machine has to keep its own strategy.
     """
     if not currently_in_test_context():
-        return
+        return True
+    try:
+        machine._rules_strategy = _weighted_rules(machine, on_step)  # type: ignore[assignment]  # noqa: SLF001
+    except (InternalError, AttributeError, TypeError):
+        return False
+    return True
+
+
+def _weighted_rules(machine: RuleBasedStateMachine, on_step: Callable[[str], None]) -> _Drawn:
+    # Private names are looked up here and not in `next_step`, where it would be too late to fall back.
     is_valid = require(require(machine, "_rules_strategy"), "is_valid")
     first = Draw(require(control, "current_build_context")().data)
     idle = _rule_of(_built_in_rules(type(machine))[_IDLE])
     rules = sorted(machine.rules, key=_position)
+    arguments = [require(rule, "arguments_strategies") for rule in rules]
     weights = [getattr(rule.function, _MARK, None) for rule in rules]
     enabled = [one is None or not one.optional or first.one_of((True, False, False)) for one in weights]
 
@@ -143,24 +167,25 @@ def select_rules_by_weight(machine: RuleBasedStateMachine, on_step: Callable[[st
             index = next(other for other, share in enumerate(now) if share)
         rule = rules[index]
         on_step(rule.function.__name__)
-        return rule, {name: draw.value(one) for name, one in require(rule, "arguments_strategies").items()}
+        return rule, {name: draw.value(one) for name, one in arguments[index].items()}
 
-    machine._rules_strategy = _Drawn(next_step)  # type: ignore[assignment]  # noqa: SLF001
+    return _Drawn(next_step)
 
 
 def _position(rule: Any) -> tuple[bool, int, str]:
     """Order the built-in rules as they are written, simplest first, and then the user's."""
     function = rule.function
     is_ours = hasattr(function, _MARK)
-    return (not is_ours, function.__code__.co_firstlineno if is_ours else 0, function.__name__)
+    return (not is_ours, getattr(function, _MARK).line if is_ours else 0, function.__name__)
 
 
 @contextmanager
 def independent_examples() -> Iterator[None]:
     """Generate each example from scratch inside."""
-    mutate = require(ConjectureRunner, _MUTATE)
-    setattr(ConjectureRunner, _MUTATE, lambda *_: None)
-    try:
+    with ExitStack() as stack:
+        with suppress(ImportError, InternalError, AttributeError, TypeError):
+            runner = require(import_module(_ENGINE), "ConjectureRunner")
+            mutate = require(runner, _MUTATE)
+            setattr(runner, _MUTATE, lambda *_args, **_options: None)
+            stack.callback(setattr, runner, _MUTATE, mutate)
         yield
-    finally:
-        setattr(ConjectureRunner, _MUTATE, mutate)

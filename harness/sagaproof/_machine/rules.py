@@ -48,7 +48,11 @@ class AgentRules(RuleBasedStateMachine):
         self._rule_of: dict[str, str] = {}
         scripts = session.vocabulary.scripts
         self._known_turns = list(scripts[0].calls if scripts else ())
-        select_rules_by_weight(self, self._steps.append)
+        if not select_rules_by_weight(self, self._steps.append):
+            session.trials.runner.note(
+                "rules were drawn without weights and not counted, because this version of Hypothesis is not "
+                "fully supported. The search may need more examples"
+            )
         self._run = session.start_run()
         self.world: WorldHandle = session.trials.runner.world
         """The world of this example."""
