@@ -10,14 +10,14 @@ the core faults that it has missed. `outlast_sdk_retries` prolongs those that an
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from itertools import chain, zip_longest
 from typing import Final
 
 from sagaproof._machine.arguments import ResultField
 from sagaproof._machine.live_run import LiveRun
 from sagaproof._machine.run_script import Place, Trials, classes_by_point, is_shared
-from sagaproof._machine.session import Session, Violation
+from sagaproof._machine.session import Promotion, Session, Violation
 from sagaproof._model.event import AtPoint
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
@@ -195,16 +195,6 @@ def _first_place(trials: Trials, history: History, step: tuple[str, Phase]) -> P
     """Return the first place of an operation in a phase."""
     classes = classes_by_point(history)
     return next((place for place in trials.places(history) if classes[place.point][:2] == step), None)
-
-
-@dataclass(slots=True)
-class Promotion:
-    """`scripts` out of `of` were explored in `runs` runs, and `left` single faults were not tried."""
-
-    scripts: int = 0
-    of: int = 0
-    runs: int = 0
-    left: int = 0
 
 
 def promote(

@@ -60,11 +60,6 @@ class Trial:
     causes: tuple[Cause, ...]
     problems: dict[Kind, tuple[str, Cause]]
 
-    @property
-    def worst(self) -> tuple[str, Cause] | None:
-        """The slug and the cause of the most harmful problem."""
-        return next(iter(self.problems.values()), None)
-
     def rank(self, kind: Kind) -> tuple[bool, int, int]:
         """Return a sort key for examples of a kind: without a worse problem, then the smallest."""
         return (kind_of(self) != kind, len(self.plan), len(self.history.calls))

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from dataclasses import dataclass, replace
+from typing import Final
 
 from hypothesis import currently_in_test_context, event
 
@@ -26,9 +26,6 @@ from sagaproof._run.unmodelled import UnmodelledRequests
 from sagaproof._search.candidates import cells_of
 from sagaproof._search.coverage import Coverage
 from sagaproof.errors import SagaproofError
-
-if TYPE_CHECKING:
-    from sagaproof._machine.explore_new_scripts import Promotion
 
 _CACHED_RUNS_MAX: Final = 256
 
@@ -52,6 +49,16 @@ class SearchEnded(BaseException):
     def __init__(self, error: SagaproofError | Violation) -> None:
         super().__init__(error)
         self.error = error
+
+
+@dataclass(slots=True)
+class Promotion:
+    """`scripts` out of `of` were explored in `runs` runs, and `left` single faults were not tried."""
+
+    scripts: int = 0
+    of: int = 0
+    runs: int = 0
+    left: int = 0
 
 
 class Session:

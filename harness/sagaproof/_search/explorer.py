@@ -37,7 +37,8 @@ from sagaproof._search.fault_free import (
 )
 from sagaproof._search.first_problem import EarlyReport, FirstProblem
 from sagaproof._search.frontier import Frontier, Job, Turn
-from sagaproof._search.parallel.executor import LocalExecutor, Worker, executor_for
+from sagaproof._search.parallel.executor import LocalExecutor, Worker
+from sagaproof._search.parallel.selection import executor_for
 from sagaproof._search.pruning import Pruner
 from sagaproof._search.results import ResultStore, RunResult
 from sagaproof._search.settings import Settings

@@ -57,5 +57,5 @@ def test_an_escalation_after_the_pivot_that_omits_an_effect_is_blamed_for_that_e
     def vague(world):
         return CallableDesk(lambda *_: world.direct.desk.open_case(title="msg_1", package={}))
 
-    _, cause = trial_of(AFTER_PIVOT, "", "strict", vague).worst
+    _, cause = next(iter(trial_of(AFTER_PIVOT, "", "strict", vague).problems.values()))
     assert (cause.mistake, cause.operation) == ("incomplete-escalation", "billing.issue_credit")

@@ -10,9 +10,9 @@ import pytest
 from tests.harness.machine.till import Seller, Till
 
 from sagaproof import AgentMachine, Script, ToolCall
-from sagaproof._machine.explore_new_scripts import Promotion, fill_matrix, promote, reach_compensations
+from sagaproof._machine.explore_new_scripts import fill_matrix, promote, reach_compensations
 from sagaproof._machine.run_script import Kind
-from sagaproof._machine.session import Session
+from sagaproof._machine.session import Promotion, Session
 from sagaproof._model.plan import EMPTY
 
 

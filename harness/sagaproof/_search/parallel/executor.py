@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
-from dataclasses import replace
+from collections.abc import Generator, Iterable, Iterator, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import NamedTuple, Protocol
 
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Plan
@@ -15,12 +14,9 @@ from sagaproof._search.evaluate import Evaluator, Statistics
 from sagaproof._search.judge import Judge
 from sagaproof._search.pruning import Pair, behave_alike
 from sagaproof._search.results import RunResult
-from sagaproof._search.settings import Settings, is_factory
+from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
 from sagaproof.errors import SagaproofError
-
-if TYPE_CHECKING:
-    from sagaproof._search.parallel.batching import Pool
 
 
 class BatchResult(NamedTuple):
@@ -122,38 +118,3 @@ class LocalExecutor:
 
     def close(self) -> None:
         """Do nothing, since there are no worker processes."""
-
-
-def executor_for(worker: Worker, evaluator: Evaluator, note: Callable[[str], None]) -> PlanExecutor:
-    """Return a local, forking or cluster executor, importing only what it needs.
-
-    `note` receives a message for each worker that dies.
-    """
-    settings = worker.settings
-    local = LocalExecutor(worker, evaluator)
-    if settings.workers == 1 and not settings.executor:
-        return local
-    from sagaproof._search.parallel.batching import BatchExecutor  # noqa: PLC0415  # only needed with workers
-    from sagaproof._search.parallel.fork_pool import ForkPool  # noqa: PLC0415  # as above
-
-    # Real crashes fork, which is unsafe in a process that has executor threads.
-    fallback = None if settings.crash == "real" else local
-    if settings.executor:
-        return BatchExecutor(partial(_remote_pool, worker.subject, settings), fallback, note, remote=True)
-    return BatchExecutor(partial(ForkPool, settings.workers, worker), fallback, note)
-
-
-def _remote_pool(subject: Subject, settings: Settings) -> Pool:
-    from sagaproof._search.parallel.executor_pool import (  # noqa: PLC0415  # an extra
-        ExecutorPool,
-        executor_of,
-        pickled,
-    )
-
-    campaign = pickled(subject, replace(settings, workers=1, executor=""))
-    if is_factory(settings.executor):
-        workers = settings.workers if settings.workers > 1 else 0
-        return ExecutorPool(partial(executor_of, settings.executor), campaign, workers)
-    from sagaproof._search.parallel.dask_pool import DaskPool  # noqa: PLC0415  # another extra
-
-    return DaskPool(settings.executor, campaign)

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final, Protocol
 
-from temporalio.api.common.v1 import Payload
+from temporalio.api.common.v1 import Payload, WorkflowExecution
 from temporalio.api.enums.v1 import PendingActivityState, RetryState, TimeoutType
 from temporalio.api.failure.v1 import Failure
 from temporalio.api.workflow.v1 import PendingActivityInfo
@@ -17,13 +18,10 @@ from temporalio.bridge.proto.workflow_activation import ResolveActivity
 from temporalio.bridge.proto.workflow_commands import ActivityCancellationType
 
 from sagaproof._drivers.engines.temporal.server import retries
-from sagaproof._drivers.engines.temporal.server.timers import seconds
+from sagaproof._drivers.engines.temporal.server.timers import Timers, seconds
+from sagaproof._drivers.engines.temporal.server.workflow_tasks import InitializeWorkflow, WorkflowTasks
 from sagaproof._inject.attempts import AttemptCalls
 from sagaproof._model.fault import Observed
-
-if TYPE_CHECKING:
-    from sagaproof._drivers.engines.temporal.server.worker import Worker
-    from sagaproof._drivers.engines.temporal.server.workflow import Workflow
 
 CALL_SOURCE: Final = "sagaproof call "
 """The start of the `source` of a failure. The number of the call that caused it follows."""
@@ -50,6 +48,40 @@ _DISPATCH_S: Final = 0.001
 """The time for a task to reach the worker. A client's timeout that equals the activity's thus ends later."""
 
 
+class ActivityServer(Protocol):
+    """The part of the server that activities use."""
+
+    timers: Timers
+    queued: list[Activity]
+    activity_numbers: dict[str, Iterator[int]]
+
+    def lacks(self, feature: str) -> None:
+        """Stop the server, because the test needs a feature that it does not have."""
+
+
+class ActivityOwner(Protocol):
+    """The run of a workflow that scheduled an activity."""
+
+    start: InitializeWorkflow
+    execution: WorkflowExecution
+    task_queue: str
+    tasks: WorkflowTasks
+    activities: dict[int, Activity]
+    waits_for: dict[Activity, str]
+
+
+class ActivityWorker(Protocol):
+    """A worker, as the place where attempts run."""
+
+    namespace: str
+
+    def is_running(self, attempt: Attempt) -> bool:
+        """Return whether the code of an attempt has yet to end."""
+
+    def cancel(self, attempt: Attempt, reason: str) -> None:
+        """Cancel the code of an attempt."""
+
+
 @dataclass(eq=False, slots=True)
 class Attempt:
     """An attempt that a worker is running. It may go on after the server has given up on it.
@@ -58,7 +90,7 @@ class Attempt:
     """
 
     activity: Activity
-    worker: Worker
+    worker: ActivityWorker
     token: bytes
     calls: AttemptCalls | None = None
     is_in_thread: bool = False
@@ -74,15 +106,17 @@ class Attempt:
 class Activity:
     """Runs a `ScheduleActivity` or `ScheduleLocalActivity` command until the workflow has its result."""
 
-    def __init__(self, workflow: Workflow, command: Any, *, is_local: bool) -> None:
+    def __init__(
+        self, server: ActivityServer, workflow: ActivityOwner, command: Any, *, is_local: bool
+    ) -> None:
         self.name: str = command.activity_type
         self.task_queue: str = workflow.task_queue if is_local else command.task_queue
-        self.number = next(workflow.server.activity_numbers[self.name])
+        self.number = next(server.activity_numbers[self.name])
         """Counts the activities of this name, in all workflows."""
         self.is_local = is_local
         self.workflow = workflow
-        self._server = workflow.server
-        self._timers = workflow.server.timers
+        self._server = server
+        self._timers = server.timers
         self._command = command
         self.policy = retries.with_defaults(command.retry_policy)
         self._scheduled_at = self._timers.timestamp()

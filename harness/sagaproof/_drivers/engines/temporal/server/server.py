@@ -6,16 +6,15 @@ import asyncio
 import itertools
 from collections import defaultdict
 from collections.abc import Callable, Iterator
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 from temporalio.client import WorkflowExecutionStatus as Status
 from temporalio.common import WorkflowIDReusePolicy
 
 from sagaproof._drivers.engines.temporal.server.activity import Activity, Attempt
 from sagaproof._drivers.engines.temporal.server.timers import Timers
-from sagaproof._drivers.engines.temporal.server.worker import Worker
 from sagaproof._drivers.engines.temporal.server.workflow import Workflow
-from sagaproof._drivers.engines.temporal.server.workflow_tasks import InitializeWorkflow
+from sagaproof._drivers.engines.temporal.server.workflow_tasks import InitializeWorkflow, WorkflowWorker
 from sagaproof.errors import UsageError
 
 _TASKS_MAX: Final = 2000
@@ -34,6 +33,22 @@ _START_OPTIONS: Final = (
 )
 
 
+class Poller(WorkflowWorker, Protocol):
+    """A worker, as the server sees it."""
+
+    task_queue: str
+    polls_workflows: bool
+
+    def takes(self, activity: Activity) -> bool:
+        """Return whether it would start an attempt of this activity now."""
+
+    def start(self, activity: Activity) -> None:
+        """Start an attempt."""
+
+    def cancel_attempts(self) -> None:
+        """Cancel the code of all its attempts."""
+
+
 class Server:
     """Whatever changes its state calls `advance` afterwards.
 
@@ -45,7 +60,7 @@ class Server:
         self.timers = Timers(clock, self.advance)
         self.workflows: dict[str, Workflow] = {}
         """All runs by their run id, oldest first."""
-        self.workers: list[Worker] = []
+        self.workers: list[Poller] = []
         self.queued: list[Activity] = []
         self.attempts: dict[bytes, Attempt] = {}
         self.numbers = itertools.count(1)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
 from temporalio.bridge import proto
 from temporalio.bridge import worker as bridge
@@ -12,10 +12,8 @@ from temporalio.bridge.proto.workflow_activation import WorkflowActivation
 from temporalio.bridge.proto.workflow_completion import WorkflowActivationCompletion
 
 from sagaproof._drivers.engines.temporal.server.activity import Activity, Attempt
+from sagaproof._drivers.engines.temporal.server.server import Server
 from sagaproof._sandbox.patching import require
-
-if TYPE_CHECKING:
-    from sagaproof._drivers.engines.temporal.server.server import Server
 
 T = TypeVar("T")
 

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from copy import deepcopy
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from temporalio.bridge.proto import workflow_activation
 from temporalio.bridge.proto.workflow_activation import WorkflowActivation, WorkflowActivationJob
@@ -12,8 +12,9 @@ from temporalio.bridge.proto.workflow_commands import WorkflowCommand
 from temporalio.bridge.proto.workflow_completion import Success, WorkflowActivationCompletion
 
 from sagaproof._drivers.engines.temporal.server.retries import summary
+from sagaproof._drivers.engines.temporal.server.timers import Timers
 
-__all__ = ["InitializeWorkflow", "WorkflowTasks"]
+__all__ = ["InitializeWorkflow", "WorkflowTasks", "WorkflowWorker"]
 
 if TYPE_CHECKING or hasattr(workflow_activation, "InitializeWorkflow"):
     from temporalio.bridge.proto.workflow_activation import InitializeWorkflow
@@ -22,9 +23,6 @@ if TYPE_CHECKING or hasattr(workflow_activation, "InitializeWorkflow"):
 else:  # before temporalio 1.8
     InitializeWorkflow, _FIRST_JOB = workflow_activation.StartWorkflow, "start_workflow"
 
-if TYPE_CHECKING:
-    from sagaproof._drivers.engines.temporal.server.worker import Worker
-    from sagaproof._drivers.engines.temporal.server.workflow import Workflow
 
 _EVENTS_PER_TASK: Final = 3
 """A workflow task is scheduled, started and completed."""
@@ -37,14 +35,34 @@ class _Record(NamedTuple):
     commands: list[str]
 
 
+class WorkflowWorker(Protocol):
+    """A worker, as the receiver of activations."""
+
+    activations: list[WorkflowActivation]
+    has_cache: bool
+    is_stopping: bool
+
+
 class WorkflowTasks:
     """Stands for the event history. `worker` is the one that has the workflow in its cache."""
 
-    def __init__(self, workflow: Workflow) -> None:
-        self.worker: Worker | None = None
+    def __init__(
+        self,
+        run_id: str,
+        workflow_type: str,
+        timers: Timers,
+        *,
+        is_open: Callable[[], bool],
+        fail_task: Callable[[str, str, str], None],
+    ) -> None:
+        self.worker: WorkflowWorker | None = None
         self.history_length = 0
         self.must_evict = False
-        self._workflow = workflow
+        self._run_id = run_id
+        self._workflow_type = workflow_type
+        self._timers = timers
+        self._is_open = is_open
+        self._fail_task = fail_task
         self._jobs: list[WorkflowActivationJob] = []
         self._queries: list[WorkflowActivationJob] = []
         self._records: list[_Record] = []
@@ -61,7 +79,7 @@ class WorkflowTasks:
     @property
     def needs_worker(self) -> bool:
         """Whether something waits to be delivered."""
-        return bool(self._queries) or (bool(self._jobs) and self._workflow.is_open)
+        return bool(self._queries) or (bool(self._jobs) and self._is_open())
 
     def add(self, **variant: Any) -> None:
         """Add a job to the next activation."""
@@ -72,11 +90,11 @@ class WorkflowTasks:
         """Add the job that starts the workflow."""
         self.add(**{_FIRST_JOB: start})
 
-    def dispatch(self, available: Worker | None) -> None:
+    def dispatch(self, available: WorkflowWorker | None) -> None:
         """Send the next activation, if there is one."""
         if self.is_running:
             return
-        activation = WorkflowActivation(run_id=self._workflow.execution.run_id)
+        activation = WorkflowActivation(run_id=self._run_id)
         if self.worker is not None and (self.must_evict or self.worker.is_stopping):
             activation.jobs.add().remove_from_cache.SetInParent()
         elif not self.needs_worker or available is None:
@@ -91,13 +109,13 @@ class WorkflowTasks:
         self.worker.activations.append(deepcopy(activation))  # a codec decodes the payloads in place
 
     def _fill(self, activation: WorkflowActivation) -> None:
-        if self._jobs and (self._workflow.is_open or not self._records):
+        if self._jobs and (self._is_open() or not self._records):
             activation.jobs.extend(self._jobs)
             self.history_length += len(self._jobs) + _EVENTS_PER_TASK
             self._jobs.clear()
         else:
             activation.jobs.append(self._queries.pop(0))
-        activation.timestamp.CopyFrom(self._workflow.server.timers.timestamp())
+        activation.timestamp.CopyFrom(self._timers.timestamp())
         activation.history_length = self.history_length
         activation.available_internal_flags.extend(sorted(self._flags))
 
@@ -106,12 +124,12 @@ class WorkflowTasks:
         activation, self._outstanding = self._outstanding, None
         assert activation is not None
         assert self.worker is not None
-        name, commands = self._workflow.start.workflow_type, completion.successful.commands
+        name, commands = self._workflow_type, completion.successful.commands
         if activation.jobs[0].HasField("remove_from_cache"):
             self.worker, self._seen, self.must_evict = None, 0, False
             return ()
         if completion.HasField("failed"):
-            self._workflow.server.fail_task(
+            self._fail_task(
                 name,
                 completion.failed.failure.application_failure_info.type,
                 summary(completion.failed.failure),
@@ -122,7 +140,7 @@ class WorkflowTasks:
             self._seen += 1
             if replayed != recorded:
                 difference = f"NondeterminismError: the replay gives {replayed} instead of {recorded}"
-                self._workflow.server.fail_task(name, "NondeterminismError", difference)
+                self._fail_task(name, "NondeterminismError", difference)
             return ()
         if not activation.jobs[0].HasField("query_workflow"):
             self._record(activation, completion.successful)
