@@ -20,11 +20,12 @@ from sagaproof._model.event import Blocked, Switched
 from sagaproof._model.fault_table import SWITCH
 from sagaproof._model.interleaving import DEADLOCK, step_point
 from sagaproof._model.point import Point
+from sagaproof._sandbox.asyncio_compat import running_loop
 from sagaproof._sandbox.call_sites import caller_site
 from sagaproof._sandbox.greenlet_bridge import bridged
 from sagaproof._sandbox.interrupts import SagaStopped, raise_in, stop_because
 from sagaproof._sandbox.locks import cooperative_locks
-from sagaproof._sandbox.parking import Sleeper, can_park, running_loop
+from sagaproof._sandbox.parking import Sleeper, can_park
 from sagaproof._world.world import World
 
 _SLEEPS_PER_TURN: Final = 10

@@ -26,9 +26,10 @@ from sagaproof._run.crash.restart_state import restart_state
 from sagaproof._run.drive import ReadClaim, drive, drive_after_crash, drive_again, recover_only
 from sagaproof._run.environment import Environment
 from sagaproof._run.together import together
+from sagaproof._sandbox.asyncio_compat import outside_loop
 from sagaproof._sandbox.greenlet_bridge import is_bridged
 from sagaproof._sandbox.interrupts import ProcessDied, SagaStopped
-from sagaproof._sandbox.virtual_loop import LoopReport, outside_loop, run_async, run_on_current_loop
+from sagaproof._sandbox.virtual_loop import LoopReport, run_async, run_on_current_loop
 
 Steps = Coroutine[Any, Any, Ending]
 

@@ -15,7 +15,7 @@ from sagaproof._model.claim import Claim, Ending
 from sagaproof._model.event import Finished, Together
 from sagaproof._run.drive import ReadClaim, ending_of_error
 from sagaproof._sandbox.active_run import run_of_thread
-from sagaproof._sandbox.parking import running_loop
+from sagaproof._sandbox.asyncio_compat import running_loop
 from sagaproof.errors import UsageError
 
 _SAGAS_MAX: Final = 4

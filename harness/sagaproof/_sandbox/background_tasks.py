@@ -6,8 +6,8 @@ import asyncio
 from collections.abc import Callable
 from typing import Any, Final
 
+from sagaproof._sandbox.asyncio_compat import has_ready_callbacks, next_timer
 from sagaproof._sandbox.interrupts import SagaStopped
-from sagaproof._sandbox.loop_waiter import next_timer
 
 _SECONDS_MAX: Final = 600.0
 """The virtual time that they get."""
@@ -31,7 +31,7 @@ class BackgroundTasks:
         self, older: set[asyncio.Task[Any]], is_over: Callable[[], bool], *, is_fault_free: bool
     ) -> None:
         """Wait for all tasks except the `older` ones, or until the run `is_over`."""
-        loop: Any = asyncio.get_running_loop()
+        loop = asyncio.get_running_loop()
         end = loop.time() + _SECONDS_MAX
         seen: set[asyncio.Task[Any]] = set()
         for _ in range(_WAKE_UPS_MAX):
@@ -40,7 +40,7 @@ class BackgroundTasks:
             seen |= awaited
             if not running or is_over() or loop.time() >= end:
                 break
-            if loop._ready:  # noqa: SLF001
+            if has_ready_callbacks(loop):
                 await asyncio.sleep(0)
             elif awaited:
                 timeout = min(end, next_timer(loop)) - loop.time()

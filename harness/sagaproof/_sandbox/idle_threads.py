@@ -12,6 +12,7 @@ from threading import get_ident
 from types import FrameType
 from typing import Final
 
+from sagaproof._sandbox.asyncio_compat import thread_of
 from sagaproof._sandbox.call_sites import frames_of, stacks
 
 _threads: Final[list[int]] = []
@@ -92,7 +93,7 @@ def loop_thread_of(thread: threading.Thread) -> int | None:
     """For an anyio worker, the ident of the thread that runs its event loop."""
     if not type(thread).__module__.startswith("anyio."):
         return None
-    return getattr(getattr(thread, "loop", None), "_thread_id", None)
+    return thread_of(getattr(thread, "loop", None))
 
 
 def idle_pools() -> dict[int, ThreadPoolExecutor | None]:

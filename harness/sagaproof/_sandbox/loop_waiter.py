@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import math
-import selectors
 import sys
 import threading
 from abc import ABC, abstractmethod
@@ -14,14 +13,13 @@ from types import FrameType
 from typing import Any, Final
 
 from sagaproof._sandbox.active_run import ActiveRun
+from sagaproof._sandbox.asyncio_compat import Events, has_ready_callbacks, replace_select, watches_files
 from sagaproof._sandbox.call_sites import frames_of, is_of_user, stacks, tasks_of_user
 from sagaproof._sandbox.cpu_time import CpuAwareStopwatch
 from sagaproof._sandbox.idle_threads import is_blocked, is_idle, is_polling, parked
 from sagaproof._sandbox.interrupts import SagaStopped
 from sagaproof._sandbox.thread_pools import Job, current_job, jobs_about_to_start, pending_jobs
 from sagaproof._world.clock import Clock
-
-Events = list[tuple[selectors.SelectorKey, int]]
 
 GRACE_S: Final = 0.25
 """The real time for which open sockets and busy threads delay a jump."""
@@ -58,9 +56,8 @@ class LoopWaiter(ABC):
         """The waits for child processes that are expected to end."""
         self._shutdown: asyncio.Future[Any] | None = None
         """The wait for the workers of the default executor to exit."""
-        self._poll = loop._selector.select  # noqa: SLF001
+        self._poll = replace_select(loop, self._select)
         self._new_future = loop.create_future
-        loop._selector.select = self._select  # noqa: SLF001
         loop.create_future = self._create_future
         loop.sagaproof_clock = self._clock  # in virtual time, AsyncRuntime uses its journal without a thread
 
@@ -167,11 +164,10 @@ class LoopWaiter(ABC):
         return []
 
     def _has_callbacks(self) -> bool:
-        return bool(self._loop._ready)  # noqa: SLF001
+        return has_ready_callbacks(self._loop)
 
     def _has_io(self) -> bool:
-        files = self._loop._selector.get_map()  # noqa: SLF001
-        return bool(self._queries) or len(files) > 1  # one is the loop's own wake-up socket
+        return bool(self._queries) or watches_files(self._loop)
 
     def _has_exiting_workers(self) -> bool:
         """Whether the default executor is about to finish its shutdown.
@@ -249,12 +245,6 @@ def _is_in_communicate(frame: FrameType) -> bool:
         one for one in islice(frames_of(frame), 5) if one.f_globals.get("__name__") == "asyncio.subprocess"
     )
     return any(one.f_code.co_name in {"communicate", "_read_stream"} for one in callers)
-
-
-def next_timer(loop: Any) -> float:
-    """Return when the next timer of a loop is due, in the loop's time; infinity if it has none."""
-    timers = loop._scheduled  # noqa: SLF001
-    return min((timer.when() for timer in timers if not timer.cancelled()), default=math.inf)
 
 
 def too_long(seconds_max: float, waiting_at: str) -> SagaStopped:

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import asyncio
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import Final
 
+from sagaproof._sandbox.asyncio_compat import running_loop
 from sagaproof._sandbox.greenlet_bridge import is_bridged, wait
 from sagaproof._sandbox.idle_threads import parked
 from sagaproof._sandbox.loop_waiter import delayed_jobs
@@ -15,14 +15,6 @@ from sagaproof._sandbox.thread_pools import current_job
 
 _SLICE_S: Final = 1.5
 """A watchdog without a signal interrupts a thread only between waits. A shorter wait would count as work."""
-
-
-def running_loop() -> asyncio.AbstractEventLoop | None:
-    """Return the event loop of the calling thread, if one is running."""
-    try:
-        return asyncio.get_running_loop()
-    except RuntimeError:
-        return None
 
 
 def can_park() -> bool:

@@ -7,10 +7,11 @@ import threading
 from contextlib import suppress
 from typing import Any, Final
 
+from sagaproof._sandbox.asyncio_compat import next_timer
 from sagaproof._sandbox.call_sites import tasks_of_user
 from sagaproof._sandbox.cpu_time import CpuAwareStopwatch
 from sagaproof._sandbox.idle_threads import polling
-from sagaproof._sandbox.loop_waiter import delayed_jobs, next_timer
+from sagaproof._sandbox.loop_waiter import delayed_jobs
 from sagaproof._sandbox.thread_pools import current_job
 from sagaproof._sandbox.user_loops import follows_run
 from sagaproof._sandbox.virtual_loop import VirtualLoop

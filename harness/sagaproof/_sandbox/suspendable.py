@@ -10,8 +10,8 @@ from typing import Final, Protocol
 
 from greenlet import getcurrent, greenlet
 
+from sagaproof._sandbox.asyncio_compat import outside_loop
 from sagaproof._sandbox.call_sites import site_of_frame, stacks
-from sagaproof._sandbox.virtual_loop import outside_loop
 from sagaproof.errors import UsageError
 
 _BLOCKED_S: Final = 120.0

@@ -7,15 +7,16 @@ import sys
 from asyncio.selector_events import BaseSelectorEventLoop
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from threading import get_ident
 from typing import Any, Final, NamedTuple
 from weakref import ref
 
-from sagaproof._sandbox import real_time
+from sagaproof._sandbox import asyncio_compat, real_time
 from sagaproof._sandbox.active_run import MONOTONIC_START, ActiveRun, run_of_thread
 from sagaproof._sandbox.call_sites import frames_of, sites_of_loop, tasks_of_user
 from sagaproof._sandbox.interrupts import SagaStopped
-from sagaproof._sandbox.loop_waiter import Events, LoopWaiter, too_long
+from sagaproof._sandbox.loop_waiter import LoopWaiter, too_long
 from sagaproof._sandbox.thread_pools import current_job, pending_jobs
 from sagaproof._world.clock import Clock
 
@@ -55,7 +56,7 @@ class _UserLoop(LoopWaiter):
         self._held: tuple[object, float] = (None, 0.0)
         self._stopped_in: ActiveRun | None = None
         loop.time = self.time
-        loop._clock_resolution = max(loop._clock_resolution, 10**-_DIGITS)  # noqa: SLF001
+        asyncio_compat.coarsen_clock(loop, 10**-_DIGITS)
         _attached.add(ref(self, _attached.discard))
 
     def time(self) -> float:
@@ -64,7 +65,7 @@ class _UserLoop(LoopWaiter):
 
     def switch(self) -> _Source:
         """Follow the run that the loop's thread belongs to now, or real time."""
-        source, run = self._source, run_of_thread(self._loop._thread_id)  # noqa: SLF001
+        source, run = self._source, run_of_thread(asyncio_compat.thread_of(self._loop))
         if run is not source.run:
             source = self._source = _Source(run, source.read() - _Source(run, 0.0).read())
         return source
@@ -89,7 +90,7 @@ class _UserLoop(LoopWaiter):
         return self._leads or self._follows_another_loop()
 
     def _hold(self, timeout: float) -> float:
-        timer, now = self._loop._scheduled[0], real_time.monotonic()  # noqa: SLF001
+        timer, now = asyncio_compat.timers_of(self._loop)[0], real_time.monotonic()
         if self._held[0] is not timer:
             self._held = (timer, now)
         left = self._held[1] + timeout - now
@@ -118,14 +119,14 @@ class _UserLoop(LoopWaiter):
 
     def _stop_tasks(self, run: ActiveRun, stop: SagaStopped) -> None:
         """Raise `stop` in the user's tasks. The loop must survive: its owner still has to shut it down."""
-        awaited: set[Any] = {getattr(task, "_fut_waiter", None) for task in tasks_of_user(self._loop)}
+        awaited = {asyncio_compat.awaited_by(task) for task in tasks_of_user(self._loop)}
         futures = [one for one in awaited if one and not one.done() and not isinstance(one, asyncio.Task)]
         for future in futures:
             future.set_exception(stop)
         if not futures:
             self._stopped_in = run
 
-    def _without_timer(self) -> Events:
+    def _without_timer(self) -> asyncio_compat.Events:
         return list(self._poll(_REAL_WAIT_S))
 
 
@@ -145,12 +146,11 @@ def _runs_forever() -> bool:
 
 def _attach(loop: Any, *, may_be_new: bool) -> None:
     """Attach to a loop that is used in a run, unless it has a waiter already."""
-    selector = getattr(loop, "_selector", None)
-    if selector is None or "select" in vars(selector):
+    if not asyncio_compat.has_original_select(loop):
         return
     run = run_of_thread()
-    if run is not None and loop._thread_id in {None, get_ident()}:  # noqa: SLF001
-        _UserLoop(loop, run, is_new=may_be_new and not loop._scheduled)  # noqa: SLF001
+    if run is not None and asyncio_compat.thread_of(loop) in {None, get_ident()}:
+        _UserLoop(loop, run, is_new=may_be_new and not asyncio_compat.timers_of(loop))
 
 
 def follows_run(loop: Any) -> bool:
@@ -161,7 +161,7 @@ def follows_run(loop: Any) -> bool:
 
 def switch_loops() -> None:
     """Update the time source of all loops. Call this after a run has begun, ended or adopted a thread."""
-    running = asyncio._get_running_loop()  # noqa: SLF001
+    running = asyncio_compat.running_loop()
     if isinstance(running, BaseSelectorEventLoop):
         _attach(running, may_be_new=False)
     for reference in _attached.copy():
@@ -179,15 +179,12 @@ def loops_follow_runs() -> Iterator[None]:
         _attach(loop, may_be_new=True)
         return float(loop.time() if isinstance(_owner_of_time(loop), _UserLoop) else base.time(loop))
 
-    def run_once(loop: Any) -> None:
-        _attach(loop, may_be_new=True)
-        base._run_once(loop)  # noqa: SLF001
-
-    patched.time, patched._run_once = time, run_once  # noqa: SLF001
+    patched.time = time
     try:
-        yield
+        with asyncio_compat.before_each_iteration(partial(_attach, may_be_new=True)):
+            yield
     finally:
-        del patched.time, patched._run_once  # noqa: SLF001
+        del patched.time
 
 
 def _owner_of_time(loop: Any) -> object:

@@ -5,19 +5,20 @@ from __future__ import annotations
 import asyncio
 import inspect
 import re
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable
 from concurrent import futures
 from concurrent.futures.thread import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple, TypeVar, TypeVarTuple
 
 from sagaproof._sandbox.active_run import MONOTONIC_START, SECONDS_MAX, OnSleep
+from sagaproof._sandbox.asyncio_compat import Events, running_loop
 from sagaproof._sandbox.call_sites import is_foreign, site_of_task, sites_of_loop
 from sagaproof._sandbox.greenlet_bridge import wait
 from sagaproof._sandbox.idle_threads import busy_threads
 from sagaproof._sandbox.interrupts import ProcessDied, SagaStopped
-from sagaproof._sandbox.loop_waiter import GRACE_S, Events, LoopWaiter, too_long
+from sagaproof._sandbox.loop_waiter import GRACE_S, LoopWaiter, too_long
 from sagaproof._world.clock import Clock
 from sagaproof.errors import UsageError
 
@@ -232,26 +233,6 @@ def run_on_current_loop(main: Awaitable[T], report: LoopReport) -> T:
     return result
 
 
-@contextmanager
-def outside_loop() -> Iterator[None]:
-    """Allow another event loop to run inside a callback of the current one."""
-    loop = asyncio._get_running_loop()  # noqa: SLF001  # asyncio has no public way to leave a loop
-    if loop is None:
-        yield
-        return
-    task = asyncio.current_task()
-    swap = getattr(asyncio.tasks, "_swap_current_task", None)  # since 3.12, the current task is per thread
-    if swap is not None:
-        swap(loop, None)
-    asyncio._set_running_loop(None)  # noqa: SLF001
-    try:
-        yield
-    finally:
-        asyncio._set_running_loop(loop)  # noqa: SLF001
-        if swap is not None:
-            swap(loop, task)
-
-
 def _is_of_user(task: asyncio.Task[Any]) -> bool:
     code = getattr(task.get_coro(), "cr_code", None)
     return code is not None and not is_foreign(code.co_filename)
@@ -274,9 +255,7 @@ async def _start(main: Awaitable[T]) -> T:
 
 
 def _refuse_running_loop(main: object) -> None:
-    try:
-        asyncio.get_running_loop()
-    except RuntimeError:
+    if running_loop() is None:
         return
     if inspect.iscoroutine(main):
         main.close()

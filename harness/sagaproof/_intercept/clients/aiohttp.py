@@ -17,6 +17,7 @@ from aiohttp.connector import Connection
 from sagaproof._intercept.cassettes import played
 from sagaproof._intercept.forwarding import require_local, send_over_socket, serialized
 from sagaproof._intercept.interceptors import PATCHES, Result, handler_for, tagged
+from sagaproof._sandbox.asyncio_compat import has_ready_callbacks
 from sagaproof._sandbox.greenlet_bridge import is_bridged, wait
 from sagaproof._sandbox.patching import require
 from sagaproof._wire.messages import Failure, Request, Response, Target, Truncated
@@ -73,7 +74,7 @@ async def _until_others_wait() -> None:
     """Let the other tasks get as far as they would with a slow server, however quick the thread was."""
     loop = asyncio.get_running_loop()
     for _ in range(_ITERATIONS_MAX):
-        if not getattr(loop, "_ready", None):  # asyncio has no public way to tell that a loop is idle
+        if not has_ready_callbacks(loop):
             return
         await asyncio.sleep(0)
 

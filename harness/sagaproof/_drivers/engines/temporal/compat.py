@@ -25,6 +25,7 @@ from sagaproof._drivers.engines.temporal.server import worker as stand_in
 from sagaproof._drivers.engines.temporal.server.activity import CALL_SOURCE
 from sagaproof._drivers.engines.temporal.server.server import Server
 from sagaproof._intercept.interceptors import tagged
+from sagaproof._sandbox.asyncio_compat import set_running_loop
 from sagaproof._sandbox.patching import Patches, require
 from sagaproof.errors import UsageError
 
@@ -178,7 +179,7 @@ class _InlineExecutor(Executor):
                 try:
                     result = fn(*args, **kwargs)
                 finally:
-                    asyncio._set_running_loop(loop)  # noqa: SLF001  # a workflow is an event loop of its own
+                    set_running_loop(loop)  # a workflow is an event loop of its own
             except BaseException as error:  # noqa: BLE001  # passed on, as by any executor
                 future.set_exception(error)
             else:
