@@ -9,10 +9,11 @@ from weakref import WeakKeyDictionary
 
 from sagaproof._checks.base import Builtin
 from sagaproof._checks.protocol import NOT_REACHED, RunCheck, State, Verdict
+from sagaproof._model.cached import cached
 from sagaproof._model.diff import Difference
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Applied, Event
-from sagaproof._model.history import History, cached
+from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
 
 

@@ -114,9 +114,11 @@ class Gate:
         self._sites = sites
         self._injector = Injector(plan)
         self._has_faults = bool(plan) or hooks.live is not None
-        self._early = {one.point for one in plan if FAULTS[one.fault].is_early}
+        self._early = {injection.point for injection in plan if FAULTS[injection.fault].is_early}
+        """The points of the events that overtake the response to the call that causes them."""
         self._arrivals = 0
         self._resolving = 0
+        """The depth of `resolve`. A mock or a wrapped function that it runs may call the gate again."""
         self._deliveries = Deliveries(world)
         self._retriers = Retriers()
         self._lock = threading.RLock()
@@ -142,9 +144,11 @@ class Gate:
         with self._lock:
             admission = self._admit(system, delivery, timeout_s)
             reply = self._resolve(admission)
-            if not (waits := reply.wait_s or self._early):
+            # A delay and the handler of an early event both let other threads run, which need the lock.
+            must_wait = reply.wait_s or self._early
+            if not must_wait:
                 reply = self._reply(admission, reply, blocks=blocks)
-        if waits:
+        if must_wait:
             return self.reply(admission, reply, blocks=blocks)
         self._yield_to_others(admission)
         return reply
@@ -161,7 +165,9 @@ class Gate:
         self._deliver_events()
         with self._lock:
             admission = self._admit(system, delivery, timeout_s)
-        return admission._replace(awaits=True) if awaits and admission.fault is not None else admission
+        if awaits and admission.fault is not None:  # only a fault makes a caller wait
+            return admission._replace(awaits=True)
+        return admission
 
     def admit_commit(self, system: System, delivery: Delivery) -> Admission:
         """Like `admit`, for a commit that has made its `step`. Only early events are delivered before it."""
@@ -245,8 +251,13 @@ class Gate:
     def choose(self, point: Point, option: str, preempts: bool = False) -> bool:  # noqa: FBT001, FBT002
         """Log a choice, and return whether the plan takes its option."""
         is_taken = self._has_faults and self._injector.takes(point, option)
-        at, site = self.world.clock.elapsed, caller_site() if is_taken and preempts and self._sites else ""
-        self.world.log.append(Choice(at, point, option, option if is_taken else None, preempts, site))
+        taken, site = None, ""
+        if is_taken:
+            taken = option
+            if preempts and self._sites:
+                site = caller_site()
+        # A choice that is not taken is logged too: that is how the search learns of it.
+        self.world.log.append(Choice(self.world.clock.elapsed, point, option, taken, preempts, site))
         return is_taken
 
     # The model of an agent
@@ -276,8 +287,11 @@ class Gate:
             self._count_arrival()
             point = self.actor.storage.next_point(operation)
             fault = self._fault_at(point)
-            before = None if fault is None or fault.harm is None else store.before()
+            before = None
+            if fault is not None and fault.harm is not None:
+                before = store.before()  # to damage a record, the store needs its state before the write
             write = Write(point, record, fault, caller_site() if self._sites else "", store, before)
+        # Another process runs during the pause, and its calls need the lock.
         if fault is not None and fault.pauses and self.hooks.on_pause is not None:
             self.hooks.on_pause(point)
         return write
@@ -368,6 +382,7 @@ class Gate:
         self.actor.process.raise_if_dead()
         self._arrivals += 1
         if self._arrivals > self._calls_max:
+            # The gate stays closed, in case the saga catches the exception and goes on calling.
             self.closed = f"made more than {self._calls_max} calls"
             raise SagaStopped(self.closed)
 
@@ -386,19 +401,25 @@ class Gate:
         saga = self.scheduler.saga()
         logical = self.actor.calls.identify(operation, delivery, world, restarts, saga)
         point = Point(operation.full, logical.n, logical.attempts, restarts)
-        fault = (
-            self._injector.fault_at(point, operation, logical, clock.elapsed) if self._has_faults else None
-        )
+        fault = None
+        if self._has_faults:
+            fault = self._injector.fault_at(point, operation, logical, clock.elapsed)
         site = caller_site(_FRAMES_TO_CALLER) if self._sites else ""
-        if (attempt := current_attempt.get()) is not None:
+        activity = ""
+        attempt = current_attempt.get()
+        if attempt is not None:
             attempt.note_call(logical, fault)
             site = attempt.site or site
+            activity = attempt.activity
+        args = delivery.args
+        if delivery.target_key is not None:
+            args = {"by_key": delivery.target_key}
         called = Called(
             clock.elapsed,
             logical.index,
             point,
             logical.phase,
-            delivery.args if delivery.target_key is None else {"by_key": delivery.target_key},
+            args,
             delivery.key,
             logical.undoes,
             site,
@@ -409,8 +430,9 @@ class Gate:
             self._retriers.identify(logical, delivery, restarts, _FRAMES_TO_CALLER),
             delivery.credentials,
             self.actor.calls.requested.tool_on_stack(),
-            "" if attempt is None else attempt.activity,
+            activity,
         )
+        # A live run chooses its fault by the event, so that has to be built first.
         if fault is None and self._adds_fault(point, called):
             fault = self._injector.fault_at(point, operation, logical, clock.elapsed)
             called = called._replace(fault=None if fault is None else fault.name)
@@ -422,7 +444,9 @@ class Gate:
 
     def _fault_at(self, point: Point) -> Fault | None:
         """Return the fault of a point that is no call."""
-        fault = self._injector.fault_at_write(point) if self._has_faults else None
+        if not self._has_faults:
+            return None
+        fault = self._injector.fault_at_write(point)
         if fault is None and self._adds_fault(point, None):
             fault = self._injector.fault_at_write(point)
         if fault is not None:
@@ -432,11 +456,14 @@ class Gate:
     def _adds_fault(self, point: Point, called: Called | None) -> bool:
         """Let a live run add a fault at this point to the plan, and return whether it did."""
         live = self.hooks.live
-        injection = live.injection_at(point, called) if live is not None and self._has_faults else None
-        if injection is not None:
-            self.plan = self.plan.plus(injection)
-            self._injector.add(injection)
-        return injection is not None
+        if live is None or not self._has_faults:
+            return False
+        injection = live.injection_at(point, called)
+        if injection is None:
+            return False
+        self.plan = self.plan.plus(injection)
+        self._injector.add(injection)
+        return True
 
     # Resolution
 
@@ -458,8 +485,12 @@ class Gate:
         except UsageError as error:  # the code under test may catch it
             self.world.error = self.world.error or error
             raise
+        # A fault has two independent halves: what reaches the service, and what the caller observes. The
+        # service comes first, so that a crash after a call leaves its effect. `handled` is None if the
+        # service has not seen the request.
         handled = self._deliveries.apply(fault, admission)
         if fault.outlasts_key:
+            # No request is in flight for longer than its key lives. No saga could be safe against that.
             self._deliveries.deliver_delayed_requests()
         if fault.learnt is Observed.DEATH:
             self.actor.storage.crash(admission.point)
@@ -468,6 +499,7 @@ class Gate:
             return service_reply(admission, handled)
         wait_s = self._delay_response(fault, admission)
         if fault.learnt is Observed.CANCELLED and handled is not None:
+            # Keep the service's response, because the call may turn out to be shielded.
             return service_reply(admission, handled)._replace(learnt=Observed.CANCELLED)
         return faulty_reply(fault, admission, handled, self.world)._replace(wait_s=wait_s)
 
@@ -477,13 +509,14 @@ class Gate:
         clock.skew += fault.jump_s
         if not fault.delays:
             return 0.0
+        # `_admit` has already advanced the clock by the latency.
         wait_s = max(0.0, (admission.timeout_s or DEFAULT_TIMEOUT_S) - LATENCY_S)
-        if fault.slow:
+        if fault.slow:  # the response arrives just before the timeout
             wait_s = max(0.0, wait_s - LATENCY_S)
         if fault.outlasts_key:
             wait_s = max(wait_s, admission.system.key_lifetime_s + 1.0)
         elif self.hooks.delay is not None and (admission.awaits or self.hooks.delay.is_awaited_thread()):
-            return wait_s
+            return wait_s  # a jump of the clock would pass over deadlines such as `asyncio.timeout`
         clock.elapsed += wait_s
         return 0.0
 
@@ -522,6 +555,7 @@ class Gate:
             with self._lock:
                 self._finish(admission, without_response(reply))
             raise
+        # The cancellation did not arrive: the call is shielded, or is in a task that was not cancelled.
         is_skipped = admission.fault is not None and admission.fault.applied is Application.NO
         if is_skipped and "immediate" in self.world.operations[admission.point.operation].traits:
             raise asyncio.CancelledError  # only the interceptor can run an async callable
@@ -530,6 +564,7 @@ class Gate:
     def _uncancelled(self, admission: Admission, reply: Reply) -> Reply:
         """Return the reply for a caller that the cancellation of the saga did not reach."""
         if admission.fault is not None and admission.fault.applied is Application.NO:
+            # The request was held back for the cancellation, so it still has to be sent.
             return self.resolve(admission._replace(fault=None))
         return reply._replace(learnt=Observed.ANSWER if reply.ok else Observed.STATUS)
 
@@ -551,6 +586,7 @@ class Gate:
         elif phase is Phase.ESCALATE:
             actor.escalation_failed = True
         world.log.append(response)
+        # This is the worst moment for a late request: the saga believes that it has cleaned up.
         if phase is Phase.UNDO and self._deliveries:
             self._deliveries.deliver_delayed(Lands.UNDO)
         if world.outbox:

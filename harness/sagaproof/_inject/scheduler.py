@@ -63,7 +63,11 @@ class _Lane:
 
     @property
     def name(self) -> str:
-        return f"saga {self.saga}" if self.saga else "an event handler" if self.parent else "the saga"
+        if self.saga:
+            return f"saga {self.saga}"
+        if self.parent is not None:
+            return "an event handler"
+        return "the saga"
 
 
 _lane: ContextVar[_Lane | None] = ContextVar("sagaproof_lane", default=None)
@@ -86,8 +90,10 @@ class Scheduler:
         self._close = close
         self._lanes: list[_Lane] = []
         self._holder: _Lane | None = None
-        self._shown = 0
+        """The lane whose turn it is."""
+        self._logged_saga = 0
         self._progress = 0
+        """Counts whatever may have released a lock. A blocked lane tries again only after it has grown."""
         self._stop: BaseException | None = None
         self._mutex = threading.RLock()
         self._patches = ExitStack()
@@ -95,20 +101,23 @@ class Scheduler:
     def current(self) -> _Lane | None:
         """Return the lane of the caller. A thread that inherits none works for the lane whose turn it is."""
         lane = _lane.get()
-        return (
-            lane
-            if lane is not None and lane.scheduler is self and lane.state is not _State.DONE
-            else self._holder
-        )
+        # A context can outlive its lane and even its run, in a task or thread that the saga left behind.
+        if lane is not None and lane.scheduler is self and lane.state is not _State.DONE:
+            return lane
+        return self._holder
 
     def saga(self) -> int:
         """Return the number of the caller's saga, or 0."""
-        lane = self.current() if self.is_active else None
+        if not self.is_active:
+            return 0
+        lane = self.current()
         return 0 if lane is None else lane.saga
 
     def is_in_handler(self) -> bool:
         """Whether the caller is an event handler that runs beside a saga."""
-        lane = self.current() if self.is_active else None
+        if not self.is_active:
+            return False
+        lane = self.current()
         return lane is not None and lane.parent is not None
 
     # Starting and ending lanes
@@ -121,19 +130,20 @@ class Scheduler:
 
     def run_handler(self, call: Callable[[], Awaitable[None] | None]) -> None:
         """Run an event handler in a lane of its own, until it ends or has to wait."""
-        if running_loop() is None:
-            handler: Callable[[], Any] = call
-        elif (rest := call()) is None:
-            return
-        else:
-            handler = lambda: rest  # noqa: E731
+        handler: Callable[[], Any] = call
+        if running_loop() is not None:
+            awaitable = call()
+            if awaitable is None:
+                return  # the handler is synchronous, and has already finished
+            handler = lambda: awaitable  # noqa: E731
         self._activate()
         parent = self.current()
         lane = _Lane(self, 0, parent)
         self._spawn(lane, handler)
+        # A caller that cannot wait keeps its turn, and the handler runs at the next hand-over.
         if can_park() and parent is not None and parent is self._holder:
             with self._mutex:
-                self._give(lane)
+                self._give_turn(lane)
             self._wait_for_turn(parent)
 
     async def join(self) -> None:
@@ -153,6 +163,8 @@ class Scheduler:
         self._fail(error)
         for lane in self._lanes:
             if isinstance(lane.runner, threading.Thread):
+                # The other threads wait for their turn, and `_fail` has woken them. This one may be anywhere
+                # in the user's code.
                 if lane is running and lane.state is not _State.DONE and lane.runner.ident:
                     raise_in(lane.runner.ident, stop_because(str(error)))
                 lane.runner.join(_UNWIND_S)
@@ -237,14 +249,17 @@ class Scheduler:
         if can_park():
             self._wait_for_turn(lane)
             with self._mutex:
-                may_switch = lane.has_stepped and any(one.saga for one in self._waiting(lane))
+                # Preempting a lane that has just got its turn is the same schedule as passing it over.
+                may_switch = lane.has_stepped and any(waiting.saga for waiting in self._waiting(lane))
                 if may_switch and self._offer(lane, preempts=True):
                     self._hand_over(lane)
             self._wait_for_turn(lane)
         with self._mutex:
-            lane.steps, lane.offers, lane.has_stepped = lane.steps + 1, 0, True
+            lane.steps += 1
+            lane.offers = 0
+            lane.has_stepped = True
             self._progress += 1
-            self._show(lane)
+            self._log_switch(lane)
 
     def blocked(self, what: str, *, may_give_up: bool = False) -> bool:
         """Let the others run until it is worth trying again.
@@ -260,7 +275,7 @@ class Scheduler:
             )
         self._wait_for_turn(lane)
         with self._mutex:
-            if lane.waits_for is None:
+            if lane.waits_for is None:  # log a wait once, however often the lane tries again
                 lane.waits_for = Blocked(self._world.clock.elapsed, lane.saga, what, site)
                 self._world.log.append(lane.waits_for)
             lane.state, lane.blocked_since = _State.BLOCKED, self._progress
@@ -277,6 +292,7 @@ class Scheduler:
         lane = self.current()
         assert lane is not None
         if lane.waits_for is not None:
+            # The end of a wait counts as a step, so the lane can be preempted before its next one.
             lane.waits_for, lane.has_stepped = None, True
             self._progress += 1
 
@@ -286,29 +302,37 @@ class Scheduler:
         if lane is None or lane is not self._holder or running_loop() is not None:
             return
         # The saga may have released the lock since. A real handler would go on during the sleep.
-        has_blocked_handler = any(one.parent is lane and one.state is _State.BLOCKED for one in self._lanes)
+        has_blocked_handler = any(
+            child.parent is lane and child.state is _State.BLOCKED for child in self._lanes
+        )
         if self._gives_way(lane) or has_blocked_handler:
             with self._mutex:
-                self._progress += has_blocked_handler
+                if has_blocked_handler:
+                    self._progress += 1
                 self._hand_over(lane)
             self._wait_for_turn(lane)
 
     def idle(self, loop: object, *, has_timer: bool) -> bool:
         """Pass the turn on if its holder awaits something that may need another lane. Return whether so."""
         lane = self._holder
-        if lane is None or lane.loop is not loop or (has_timer and not self._gives_way(lane)):
+        if lane is None or lane.loop is not loop:
             return False
+        if has_timer and not self._gives_way(lane):
+            return False  # the timer may end its wait without the help of another lane
         with self._mutex:
-            if lane.sleepers or all(one.state is _State.AWAY for one in self._waiting(lane)):
+            # A lane that is away does not wait for the turn, so giving it the turn would wake nothing.
+            if lane.sleepers or all(waiting.state is _State.AWAY for waiting in self._waiting(lane)):
                 return False
             lane.state = _State.AWAY
             return self._hand_over(lane, wakes=True)
 
     def _gives_way(self, lane: _Lane) -> bool:
+        """Count a sleep, and return whether it ends the lane's turn. That of a handler always does."""
         lane.sleeps += 1
-        is_due = lane.parent is not None or lane.sleeps % _SLEEPS_PER_TURN == 0
-        self._progress += is_due
-        return is_due
+        if lane.parent is None and lane.sleeps % _SLEEPS_PER_TURN != 0:
+            return False
+        self._progress += 1
+        return True
 
     def _waiting(self, besides: _Lane) -> list[_Lane]:
         """Return the other lanes that can run, sagas first."""
@@ -317,36 +341,45 @@ class Scheduler:
 
     def _can_run(self, lane: _Lane) -> bool:
         if lane.state is _State.JOINING:
-            return all(other is lane or other.state is _State.DONE for other in self._lanes)
+            return all(peer is lane or peer.state is _State.DONE for peer in self._lanes)
         if lane.state is _State.BLOCKED:
+            # Otherwise two lanes in a deadlock would pass the turn back and forth forever.
             return lane.blocked_since < self._progress
         return lane.state is not _State.DONE
 
     def _hand_over(self, previous: _Lane, *, wakes: bool = False) -> bool:
         """Give the turn to the next lane that is not passed over. With `wakes`, it must be waiting for it."""
-        lanes = [one for one in self._waiting(previous) if not (wakes and one.state is _State.AWAY)]
+        lanes = self._waiting(previous)
+        if wakes:
+            lanes = [lane for lane in lanes if lane.state is not _State.AWAY]
+        if not lanes:
+            return False
         if previous.parent in lanes:
-            lanes = [previous.parent]
+            lanes = [previous.parent]  # a handler returns the turn to the lane that it interrupted
+        # A choice is yes or no, so one of several sagas is selected by passing over those before it.
         while len(lanes) > 1 and lanes[1].saga and self._offer(lanes[0], preempts=False):
             del lanes[0]
-        if lanes:
-            self._give(lanes[0])
-        return bool(lanes)
+        self._give_turn(lanes[0])
+        return True
 
     def _offer(self, lane: _Lane, *, preempts: bool) -> bool:
+        """Return whether the plan switches away from a lane before its next step."""
         lane.offers += 1
-        return bool(lane.saga) and self._choose(
-            step_point(lane.saga, lane.steps + 1, lane.offers), SWITCH, preempts
-        )
+        if not lane.saga:
+            return False  # the test and the handlers have no points in a plan
+        point = step_point(lane.saga, lane.steps + 1, lane.offers)
+        return self._choose(point, SWITCH, preempts)
 
-    def _give(self, lane: _Lane) -> None:
-        self._holder, lane.has_stepped, lane.state = lane, False, _State.READY
-        self._show(lane)
+    def _give_turn(self, lane: _Lane) -> None:
+        self._holder = lane
+        lane.has_stepped = False
+        lane.state = _State.READY
+        self._log_switch(lane)
         self._wake(lane)
 
-    def _show(self, lane: _Lane) -> None:
-        if lane.saga != self._shown:
-            self._shown = lane.saga
+    def _log_switch(self, lane: _Lane) -> None:
+        if lane.saga != self._logged_saga:
+            self._logged_saga = lane.saga
             self._world.log.append(Switched(self._world.clock.elapsed, lane.saga))
 
     @staticmethod
@@ -364,13 +397,15 @@ class Scheduler:
                     return
                 if lane.state is _State.AWAY:
                     lane.state = _State.READY
+                # It is registered under the mutex, so that a hand-over before `sleep` is not missed.
                 sleeper = Sleeper()
                 lane.sleepers.append(sleeper)
             try:
                 sleeper.sleep()
             except asyncio.CancelledError:  # a deadline of the saga has passed, and its code goes on
                 with self._mutex:
-                    lane.sleepers = [one for one in lane.sleepers if one is not sleeper]
+                    if sleeper in lane.sleepers:
+                        lane.sleepers.remove(sleeper)
                     lane.waits_for = None
                     if lane is not self._holder:
                         lane.state = _State.AWAY
@@ -381,26 +416,29 @@ class Scheduler:
     def _resolve_deadlock(self) -> None:
         """Let a wait time out if one can, and otherwise stop the run."""
         blocked = [lane for lane in self._lanes if lane.state is _State.BLOCKED]
-        if (patient := next((lane for lane in blocked if lane.may_give_up), None)) is not None:
-            patient.gives_up = True
-            self._give(patient)
-            return
-        waits = (
-            f"{one.name} waits for {one.waits_for.what} at {one.waits_for.site}"
-            for one in blocked
-            if one.waits_for
-        )
-        self._deadlock(", and ".join(waits) + (" that is never released" if len(blocked) == 1 else ""))
+        waits = []
+        for lane in blocked:
+            if lane.may_give_up:
+                lane.gives_up = True
+                self._give_turn(lane)
+                return
+            if lane.waits_for is not None:
+                waits.append(f"{lane.name} waits for {lane.waits_for.what} at {lane.waits_for.site}")
+        why = ", and ".join(waits)
+        if len(blocked) == 1:
+            why += " that is never released"
+        self._deadlock(why)
 
     def _deadlock(self, why: str) -> SagaStopped:
         stop = SagaStopped(f"{DEADLOCK}: {why}")
+        # Close the gate before the lanes unwind: in a real deadlock, no `finally` block makes a call.
         self._close(stop.why)
         self._fail(stop)
         return stop
 
     def _fail(self, error: BaseException) -> None:
         with self._mutex:
-            self._stop = self._stop or error
+            self._stop = self._stop or error  # later errors are consequences of the first
             for lane in self._lanes:
                 self._wake(lane)
 

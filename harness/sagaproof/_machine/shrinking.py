@@ -24,177 +24,190 @@ Fails = Callable[[Trial], bool]
 
 
 def shrunk(trials: Trials, trial: Trial, fails: Fails) -> Trial:
-    """The smallest that was found to fail in the same way; the trial itself if nothing smaller does."""
-    return _Shrinking(trials, fails).of(trial)
+    """Return the smallest trial found that `fails`, or the given one if no smaller one does."""
+    return _Shrinker(trials, fails).shrink(trial)
 
 
-class _Shrinking:
+class _Shrinker:
+    """Each pass returns a smaller trial that still fails, or the very object that it was given."""
+
     def __init__(self, trials: Trials, fails: Fails) -> None:
         self._trials = trials
         self._fails = fails
-        self._last_run = trials.runs + _RUNS_MAX
+        self._run_limit = trials.runs + _RUNS_MAX
 
-    def of(self, trial: Trial) -> Trial:
+    def shrink(self, trial: Trial) -> Trial:
+        # One pass can enable another, so repeat them until none makes progress.
         while True:
-            smaller = self._plan(trial)
-            smaller = self._given_up(smaller)
-            smaller = self._script(smaller)
-            smaller = self._faults(smaller)
+            # Faults go first, because each candidate of the later passes takes one run for each fault.
+            smaller = self._drop_faults(trial)
+            smaller = self._give_up_early(smaller)
+            smaller = self._simplify_script(smaller)
+            smaller = self._simplify_fault(smaller)
             if smaller is trial:
                 return trial
             trial = smaller
 
     @property
-    def _is_tired(self) -> bool:
-        return self._trials.runs > self._last_run
+    def _is_over_budget(self) -> bool:
+        return self._trials.runs > self._run_limit
 
-    def _plan(self, trial: Trial) -> Trial:
-        """By subset: the smallest part of the plan that fails by itself."""
-        twin = self._trials.fault_free(trial.script)
-        for part in trial.plan.proper_subsets():
-            # Each part can be met: without the other fault its point may be gone, and then it is no part.
-            found = self._tried(trial.script, part, twin)
-            if found is not None:
-                return found
+    def _drop_faults(self, trial: Trial) -> Trial:
+        """Keep the smallest subset of the plan that fails by itself."""
+        fault_free = self._trials.fault_free(trial.script)
+        for subset in trial.plan.proper_subsets():
+            smaller = self._try_plan(trial.script, subset, fault_free)
+            if smaller is not None:
+                return smaller
         return trial
 
-    def _given_up(self, trial: Trial) -> Trial:
+    def _give_up_early(self, trial: Trial) -> Trial:
         """Give up early, in place of the later calls and faults that only end the saga."""
         for count in range(1, len(trial.script.calls)):
             script = replace(trial.script, calls=trial.script.calls[:count], give_up_after=count)
-            if self._is_tired or not is_whole(script):
+            if self._is_over_budget or not is_whole(script):
                 continue
-            twin = self._trials.fault_free(script)
+            fault_free = self._trials.fault_free(script)
             for plan in (*trial.plan.proper_subsets(), trial.plan):
-                if (found := self._tried(script, plan, twin)) is not None:
-                    return found
+                smaller = self._try_plan(script, plan, fault_free)
+                if smaller is not None:
+                    return smaller
         return trial
 
-    def _tried(self, script: Script, plan: Plan, twin: History) -> Trial | None:
-        history = twin
-        if plan:
-            bound = run_if_possible(self._trials, script, plan, twin)
-            if bound is None:
-                return None
-            history = bound
-        found = self._trials.judged(history)
-        return found if self._fails(found) else None
-
-    def _script(self, trial: Trial) -> Trial:
-        """One step less, until none can be spared."""
-        while not self._is_tired:
-            smaller = next(filter(None, (self._rebound(trial, s) for s in _simpler(trial.script))), None)
-            if smaller is None:
-                return trial
-            trial = smaller
+    def _simplify_script(self, trial: Trial) -> Trial:
+        """Remove one part of the script at a time, until the failure needs all the rest."""
+        while not self._is_over_budget:
+            for script in _simpler(trial.script):
+                smaller = self._try_script(trial, script)
+                if smaller is not None:
+                    trial = smaller
+                    break
+            else:
+                break
         return trial
 
-    def _rebound(self, trial: Trial, script: Script) -> Trial | None:
-        """The trial with another script, its faults at points of the same class as before."""
-        if self._is_tired or not is_whole(script):
-            return None
-        twin = self._trials.fault_free(script)
-        classes = classes_by_point(trial.history)
-        history, plan = twin, EMPTY
-        for injection in sorted(trial.plan, key=lambda one: list(classes).index(one.point)):
-            found = self._like(injection, trial.history, history)
-            if found is None:
-                return None
-            plan = plan.plus(found)
-            history = self._trials.run(script, plan, twin)
-        found_trial = self._trials.judged(history)
-        return found_trial if self._fails(found_trial) else None
-
-    def _like(self, injection: Injection, before: History, now: History) -> Injection | None:
-        """The same fault at a point of the same class: as many of that class before it, else the last."""
-        classes, known = classes_by_point(before), classes_by_point(now)
-        wanted = classes[injection.point]
-        rank = [point for point, of in classes.items() if of == wanted].index(injection.point)
-        fitting = [
-            one
-            for place in self._trials.places(now)
-            if known.get(place.point) == wanted
-            for one in place.fitting
-            if (one.fault, one.times) == (injection.fault, injection.times)
-        ]
-        passed = sum(1 for point, of in known.items() if of == wanted) - len(fitting)
-        return fitting[max(0, min(rank - max(0, passed), len(fitting) - 1))] if fitting else None
-
-    def _faults(self, trial: Trial) -> Trial:
-        """A simpler fault at the same point, if that fails as well."""
-        twin = self._trials.fault_free(trial.script)
+    def _simplify_fault(self, trial: Trial) -> Trial:
+        """Replace one fault with a simpler one at the same point."""
+        fault_free = self._trials.fault_free(trial.script)
         for injection in trial.plan:
-            rest = Plan(one for one in trial.plan if one != injection)
+            rest = Plan(planned for planned in trial.plan if planned != injection)
             for fault, times in self._trials.kinds:
-                other = injection._replace(fault=fault, times=times)
-                if other.cost >= injection.cost or self._is_tired:
+                replacement = injection._replace(fault=fault, times=times)
+                # The cost must fall, or two faults would replace each other in turn.
+                if replacement.cost >= injection.cost or self._is_over_budget:
                     continue
-                found = self._tried(trial.script, rest.plus(other), twin)
-                if found is not None:
-                    return found
+                smaller = self._try_plan(trial.script, rest.plus(replacement), fault_free)
+                if smaller is not None:
+                    return smaller
         return trial
+
+    def _try_plan(self, script: Script, plan: Plan, fault_free: History) -> Trial | None:
+        history = run_if_possible(self._trials, script, plan, fault_free)
+        if history is None:
+            return None
+        return self._if_failing(history)
+
+    def _try_script(self, trial: Trial, script: Script) -> Trial | None:
+        """Run another script with the faults of a trial, each at a point of the same class as before."""
+        if self._is_over_budget or not is_whole(script):
+            return None
+        fault_free = self._trials.fault_free(script)
+        points = list(classes_by_point(trial.history))
+        history, plan = fault_free, EMPTY
+        # A fault changes the points after it, so they are placed in the order in which they occurred.
+        for injection in sorted(trial.plan, key=lambda planned: points.index(planned.point)):
+            moved = self._move(injection, trial.history, history)
+            if moved is None:
+                return None
+            plan = plan.plus(moved)
+            history = self._trials.run(script, plan, fault_free)
+        return self._if_failing(history)
+
+    def _if_failing(self, history: History) -> Trial | None:
+        trial = self._trials.judged(history)
+        return trial if self._fails(trial) else None
+
+    def _move(self, injection: Injection, old: History, new: History) -> Injection | None:
+        """Move a fault from the nth point of its class in one run to the nth in another, or the nearest."""
+        old_classes, new_classes = classes_by_point(old), classes_by_point(new)
+        point_class = old_classes[injection.point]
+        candidates = []
+        for place in self._trials.places(new):
+            if new_classes.get(place.point) == point_class:
+                moved = injection._replace(point=place.point)
+                candidates += [fitting for fitting in place.fitting if fitting == moved]
+        if not candidates:
+            return None
+        old_points = [point for point in old_classes if old_classes[point] == point_class]
+        # `places` omits the points up to the last fault, but they count towards n.
+        omitted = max(0, list(new_classes.values()).count(point_class) - len(candidates))
+        index = old_points.index(injection.point) - omitted
+        return candidates[max(0, min(index, len(candidates) - 1))]
 
 
 def run_if_possible(trials: Trials, script: Script, plan: Plan, twin: History) -> History | None:
     """Run a plan. Return None if the run lacks one of its points, or the level one of its faults."""
-    history, made, left = twin, EMPTY, list(plan)
-    while left:
-        there = {one for place in trials.places(history) for one in place.fitting}
-        found = next((one for one in left if one in there), None)
-        if found is None:
+    history, placed, unplaced = twin, EMPTY, list(plan)
+    # A point may exist only through another fault, like that of a compensation. So add one fault at a time.
+    while unplaced:
+        possible: set[Injection] = set()
+        for place in trials.places(history):
+            possible.update(place.fitting)
+        injection = next((injection for injection in unplaced if injection in possible), None)
+        if injection is None:
             return None
-        left.remove(found)
-        made = made.plus(found)
-        history = trials.run(script, made, twin)
+        unplaced.remove(injection)
+        placed = placed.plus(injection)
+        history = trials.run(script, placed, twin)
     return history
 
 
 def _simpler(script: Script) -> Iterator[Script]:
-    """Every script with one thing less, what makes it shortest first."""
-    if script.afterwards:
-        for i in range(len(script.afterwards)):
-            yield replace(script, afterwards=_without(script.afterwards, i))
+    """Yield each script that lacks one part of this one. Whole turns are removed before their details."""
+    for index in range(len(script.afterwards)):
+        yield replace(script, afterwards=_without(script.afterwards, index))
     if script.after_restart is not AfterRestart.GO_ON:
         yield replace(script, after_restart=AfterRestart.GO_ON)
-        if isinstance(script.after_restart, tuple):
-            yield replace(script, after_restart=AfterRestart.GIVE_UP)
-            for i in range(len(script.after_restart) if len(script.after_restart) > 1 else 0):
-                yield replace(script, after_restart=_without(script.after_restart, i))
-    for i in reversed(range(len(script.calls))):
-        yield _cut(script, i)
-    for i, turn in enumerate(script.calls):
-        for other in _simpler_turns(turn):
-            yield replace(script, calls=(*script.calls[:i], other, *script.calls[i + 1 :]))
+    if isinstance(script.after_restart, tuple):
+        yield replace(script, after_restart=AfterRestart.GIVE_UP)
+        if len(script.after_restart) > 1:
+            for index in range(len(script.after_restart)):
+                yield replace(script, after_restart=_without(script.after_restart, index))
+    # From the end, because a call can be removed only after those that use its result.
+    for index in reversed(range(len(script.calls))):
+        yield _without_turn(script, index)
+    for index, turn in enumerate(script.calls):
+        for simpler in _simpler_turns(turn):
+            yield replace(script, calls=(*script.calls[:index], simpler, *script.calls[index + 1 :]))
     if script.give_up_after is not None:
         yield replace(script, give_up_after=None)
 
 
-def _cut(script: Script, i: int) -> Script:
-    after = script.give_up_after
-    if after is not None and i < after:
-        after -= 1
-    return replace(script, calls=_without(script.calls, i), give_up_after=after or None)
+def _without_turn(script: Script, index: int) -> Script:
+    give_up_after = script.give_up_after
+    if give_up_after is not None and index < give_up_after:
+        give_up_after -= 1
+    return replace(script, calls=_without(script.calls, index), give_up_after=give_up_after or None)
 
 
 def _simpler_turns(turn: Turn) -> Iterator[Turn]:
     if isinstance(turn, Wait | OtherWrite):
         return
-    if not isinstance(turn, ToolCall):
-        for i in range(len(turn)):
-            rest = _without(turn, i)
+    if not isinstance(turn, ToolCall):  # parallel calls
+        for index in range(len(turn)):
+            rest = _without(turn, index)
             yield rest[0] if len(rest) == 1 else rest
-        for i, call in enumerate(turn):
+        for index, call in enumerate(turn):
             if call.tolerates:
-                yield (*turn[:i], call._replace(if_failed=IfFailed.GIVE_UP), *turn[i + 1 :])
-        return
-    if turn.tolerates:
+                yield (*turn[:index], call._replace(if_failed=IfFailed.GIVE_UP), *turn[index + 1 :])
+    elif turn.tolerates:
         yield turn._replace(if_failed=IfFailed.GIVE_UP)
         if isinstance(turn.if_failed, tuple):
             yield turn._replace(if_failed=IfFailed.GO_ON)
-            inner = [other for call in turn.if_failed for other in _simpler_turns(call)]
-            for other in inner:
-                yield turn._replace(if_failed=tuple(calls_of(other)))
+            for fallback in turn.if_failed:
+                for simpler in _simpler_turns(fallback):
+                    yield turn._replace(if_failed=tuple(calls_of(simpler)))
 
 
-def _without(these: tuple[T, ...], i: int) -> tuple[T, ...]:
-    return (*these[:i], *these[i + 1 :])
+def _without(items: tuple[T, ...], index: int) -> tuple[T, ...]:
+    return (*items[:index], *items[index + 1 :])

@@ -1,18 +1,22 @@
-"""The history of one run: a flat list of events, and the views of it that checks and reports read."""
+"""The history of one run: a flat list of events, and the views of it that checks and reports read.
+
+A position is an index into `events`. The views narrow each other: of all `effects`, `standing` has the steps
+that were not compensated, and `residue` has those of them that need attention. Two runs are compared by the
+`meaning` of their effects, because ids and timestamps differ between runs.
+"""
 
 from __future__ import annotations
 
 import copy
-import re
 from collections import Counter
-from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
-from functools import lru_cache
-from typing import Any, Final, Generic, TypeVar, overload
+from collections.abc import Hashable, Iterator, Mapping
+from typing import Any
 
-from sagaproof._model.batches import covering_groups
+from sagaproof._model.cached import cached
 from sagaproof._model.claim import Claim, Ending
 from sagaproof._model.diff import Difference, changed_fields, differences
 from sagaproof._model.effect import Effect
+from sagaproof._model.escalations import closing_effects, still_needed, words_of_cases
 from sagaproof._model.event import (
     Applied,
     Died,
@@ -29,12 +33,13 @@ from sagaproof._model.event import (
 from sagaproof._model.fault import Damage
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history_index import Arrival, Call, Index
-from sagaproof._model.matching import Request, like_usual, match_requests
-from sagaproof._model.mentions import mentions, words_of
+from sagaproof._model.masking import mask
+from sagaproof._model.matching import Request, batch_meanings, like_usual, match_requests
+from sagaproof._model.mentions import mentions
 from sagaproof._model.operation import EffectClass, Operation, TableInfo
 from sagaproof._model.plan import Injection, Plan
 from sagaproof._model.point import Phase
-from sagaproof._model.reversal import Reversals, closed_by, is_complete
+from sagaproof._model.reversal import Reversals, is_complete
 from sagaproof._model.script import Script
 from sagaproof._model.timestamps import (
     Drift,
@@ -43,40 +48,9 @@ from sagaproof._model.timestamps import (
     without_volatile,
 )
 from sagaproof._model.tool_calls import is_requested_undo, requests_behind
+from sagaproof._model.traces import Traces
 
-__all__ = ["Arrival", "Call", "History", "amended", "cached", "mask"]
-
-
-T = TypeVar("T")
-
-
-class cached(Generic[T]):  # noqa: N801  # reads as the decorator that it is
-    """`functools.cached_property` without the lock that it has before Python 3.12.
-
-    A campaign reads some twenty views of each history, and no two threads share one.
-    """
-
-    def __init__(self, work_out: Callable[[Any], T]) -> None:
-        self._work_out = work_out
-        self._name = ""
-        self.__doc__ = work_out.__doc__
-
-    def __set_name__(self, owner: type, name: str) -> None:
-        self._name = name
-
-    @overload
-    def __get__(self, instance: None, owner: type) -> cached[T]: ...
-    @overload
-    def __get__(self, instance: object, owner: type) -> T: ...
-    def __get__(self, instance: object, owner: type) -> T | cached[T]:
-        if instance is None:
-            return self
-        value = self._work_out(instance)
-        instance.__dict__[self._name] = value
-        return value
-
-
-_ID_MIN: Final = 3
+__all__ = ["Arrival", "Call", "History", "amended"]
 
 
 class History:
@@ -172,13 +146,14 @@ class History:
     @cached
     def records(self) -> list[tuple[int, object]]:
         """The stored records and the committed rows, with their positions."""
-        found: list[tuple[int, object]] = [
-            (at, event.record)
-            for at, event in enumerate(self.events)
-            if isinstance(event, StoreWrite) and event.kept
-        ]
-        found += [(self.applied_at[one.id], [change.after for change in one.changes]) for one in self.commits]
-        return sorted(found, key=lambda record: record[0])
+        records: list[tuple[int, object]] = []
+        for position, event in enumerate(self.events):
+            if isinstance(event, StoreWrite) and event.kept:
+                records.append((position, event.record))
+        for commit in self.commits:
+            rows = [change.after for change in commit.changes]
+            records.append((self.applied_at[commit.id], rows))
+        return sorted(records, key=lambda record: record[0])
 
     @property
     def is_interleaved(self) -> bool:
@@ -198,7 +173,8 @@ class History:
     @cached
     def reruns_at(self) -> list[int]:
         """The positions of the tool calls that are repeated because the application ran its agent again."""
-        return [at for at, one in enumerate(self.events) if isinstance(one, ToolRequested) and one.rerun]
+        events = enumerate(self.events)
+        return [at for at, event in events if isinstance(event, ToolRequested) and event.rerun]
 
     @cached
     def effects_of_last_attempt(self) -> list[Effect]:
@@ -210,7 +186,9 @@ class History:
             return self.effects
         rerun = self.reruns_at[-1]
         return [
-            one for one in self.effects if not (self.is_undone(one) and self.is_undone_before(one, rerun))
+            effect
+            for effect in self.effects
+            if not (self.is_undone(effect) and self.is_undone_before(effect, rerun))
         ]
 
     def is_undone_before(self, effect: Effect, at: int) -> bool:
@@ -221,8 +199,11 @@ class History:
     @cached
     def failed_relays(self) -> dict[int, Relayed]:
         """The results of tools that a fault kept from the model, by position."""
-        events = enumerate(self.events) if Relayed in self.kinds else ()
-        return {at: event for at, event in events if isinstance(event, Relayed) and event.fault}
+        if Relayed not in self.kinds:
+            return {}
+        return {
+            at: event for at, event in enumerate(self.events) if isinstance(event, Relayed) and event.fault
+        }
 
     @cached
     def repeated_since(self) -> int | None:
@@ -238,8 +219,11 @@ class History:
     @cached
     def ending(self) -> Ending:
         """How the saga ended."""
-        event = self.events[self.ended_at] if self.ended_at < len(self.events) else None
-        return event.ending if isinstance(event, Ended) else Ending("hung", None)
+        if self.ended_at < len(self.events):
+            event = self.events[self.ended_at]
+            if isinstance(event, Ended):
+                return event.ending
+        return Ending("hung", None)
 
     @property
     def claim(self) -> Claim | None:
@@ -284,11 +268,18 @@ class History:
     @cached
     def is_like_twin(self) -> bool:
         """Whether the same effects remain as in the fault-free run, in the same order."""
-        ours, theirs = self.standing, (self.twin or self).standing
-        return len(ours) == len(theirs) and all(
-            a.operation == b.operation and a.args == b.args and a.system == b.system
-            for a, b in zip(ours, theirs, strict=True)
-        )
+        # This is a shortcut for most runs. It masks nothing, so after False the caller compares `net`.
+        fault_free = self.twin or self
+        if len(self.standing) != len(fault_free.standing):
+            return False
+        for effect, usual in zip(self.standing, fault_free.standing, strict=True):
+            if (
+                effect.operation != usual.operation
+                or effect.args != usual.args
+                or effect.system != usual.system
+            ):
+                return False
+        return True
 
     @cached
     def _reversals(self) -> Reversals:
@@ -308,6 +299,7 @@ class History:
         undos = self.undone_by.get(effect.id)
         if not undos:
             return False
+        # Reversing a compensation puts its effect back in place.
         undos = [undo for undo in undos if not self.is_undone(undo)]
         return is_complete(effect, undos, self.operations)
 
@@ -315,9 +307,9 @@ class History:
     def standing(self) -> list[Effect]:
         """The forward effects that were not compensated, except escalations and commits."""
         return [
-            e
-            for e in self.effects
-            if e.undoes is None and _is_step(self.operations[e.full]) and not self.is_undone(e)
+            effect
+            for effect in self.effects
+            if effect.undoes is None and _is_step(self.operations[effect.full]) and not self.is_undone(effect)
         ]
 
     @cached
@@ -328,60 +320,40 @@ class History:
         created, finalized and then voided by one call. Of the calls that built one object at a vendor, only
         the one that can still be compensated counts.
         """
-        left = [
-            e
-            for e in self.standing
-            if e.cls >= EffectClass.REVERSIBLE
-            and not e.environment
-            and (e.cls is EffectClass.IRREVERSIBLE or self._left_a_trace(e))
-        ]
-        return [e for e in left if not self._is_superseded(e, left)] if len(left) > 1 else left
+        remaining = []
+        for effect in self.standing:
+            if effect.cls < EffectClass.REVERSIBLE or effect.environment:
+                continue
+            # A mail has been sent even if its row is gone.
+            if effect.cls is EffectClass.IRREVERSIBLE or self._traces.shows(effect):
+                remaining.append(effect)
+        if len(remaining) < 2:
+            return remaining
+        return [effect for effect in remaining if not self._is_superseded(effect, remaining)]
 
-    def _is_superseded(self, effect: Effect, left: list[Effect]) -> bool:
-        """Return whether all that remains of a vendor's effect goes away with the compensation of another.
-
-        That is the latest one for the same object, such as the payment of an invoice, unless it is an update.
-        """
+    def _is_superseded(self, effect: Effect, remaining: list[Effect]) -> bool:
+        """Return whether all that remains of a vendor's effect goes away with the compensation of another."""
         if self.operations[effect.full].vendor is None or effect.cls is EffectClass.IRREVERSIBLE:
             return False
-        rows = {c.key for c in effect.changes if (effect.system, c.table, c.key) in self._traces}
-        owners = [
-            other
-            for other in left
-            if other.system == effect.system
-            and rows == {other.ref}
-            and other.cls is not EffectClass.IRREVERSIBLE
-            if self.operations[other.full].restores is None
-        ]
-        return bool(owners) and owners[-1].operation != effect.operation
+        owner = self._traces.owner_of(effect, remaining)
+        return owner is not None and owner.operation != effect.operation
 
     @cached
     def differences(self) -> list[Difference]:
         """How the final rows of services differ from the initial ones, apart from the environment."""
-        no_steps = {name for name, op in self.operations.items() if not _is_step(op)}
-        found = differences(self.events, self.tables, no_steps)
-        excused = {(e.system, c.table, c.key) for e in self.effects if e.environment for c in e.changes}
-        excused.update(self._reversals.settled_rows)
-        return [d for d in found if (d.system, d.table, d.key) not in excused] if excused else found
+        not_steps = {name for name, operation in self.operations.items() if not _is_step(operation)}
+        changed = differences(self.events, self.tables, not_steps)
+        excused = set(self._reversals.settled_rows)
+        for effect in self.effects:
+            if effect.environment:
+                excused.update((effect.system, change.table, change.key) for change in effect.changes)
+        if not excused:
+            return changed
+        return [row for row in changed if (row.system, row.table, row.key) not in excused]
 
     @cached
-    def _traces(self) -> dict[tuple[str, str, str], set[str]]:
-        """The fields that differ at the end, by row."""
-        traces: dict[tuple[str, str, str], set[str]] = {}
-        for different in self.differences:
-            at = (different.system, different.table, different.key)
-            traces.setdefault(at, set()).add(different.field)
-        return traces
-
-    def _left_a_trace(self, effect: Effect) -> bool:
-        for change in effect.changes:
-            left = self._traces.get((effect.system, change.table, change.key))
-            if left is None:
-                continue
-            changed = changed_fields(self.tables[effect.system, change.table], change)
-            if changed and ("" in left or "" in changed or not left.isdisjoint(changed)):
-                return True
-        return False
+    def _traces(self) -> Traces:
+        return Traces(self.differences, self.operations, self.tables)
 
     def is_hollow(self, effect: Effect) -> bool:
         """Return whether an effect changed only volatile fields, completed a batch or repeated an update."""
@@ -390,11 +362,14 @@ class History:
         if effect.id in self._batches and self._batches[effect.id] is None:
             return True
         settled = self._reversals.settled_rows
-        return not any(
-            changed_fields(self.tables[effect.system, c.table], c)
-            for c in effect.changes
-            if c.after is not None or settled.get((effect.system, c.table, c.key), effect.id) >= effect.id
-        )
+        for change in effect.changes:
+            if change.after is None:
+                settled_by = settled.get((effect.system, change.table, change.key), effect.id)
+                if settled_by < effect.id:
+                    continue  # the row that it deletes had already ceased to count
+            if changed_fields(self.tables[effect.system, change.table], change):
+                return False
+        return True
 
     def _repeats_update(self, effect: Effect) -> bool:
         """Return whether a model that started again set a value that it had set before.
@@ -404,33 +379,35 @@ class History:
         started_again = min(self.failed_relays)
         if self.operations[effect.full].restores is None or self.applied_at[effect.id] < started_again:
             return False
-        earlier = (other for other in self.standing if self.applied_at[other.id] < started_again)
-        return any((other.full, other.args) == (effect.full, effect.args) for other in earlier)
+        for earlier in self.standing:
+            is_same_update = earlier.full == effect.full and earlier.args == effect.args
+            if is_same_update and self.applied_at[earlier.id] < started_again:
+                return True
+        return False
+
+    def _opened_cases(self) -> list[Effect]:
+        return [
+            effect
+            for effect in self.effects
+            if self.operations[effect.full].escalates and effect.undoes is None
+        ]
 
     @cached
     def cases(self) -> list[Effect]:
         """The effects of escalations, except withdrawn ones."""
-        opened = [e for e in self.effects if self.operations[e.full].escalates and e.undoes is None]
-        return [case for case in opened if case.id not in self.withdrawn] if opened else opened
+        return [case for case in self._opened_cases() if case.id not in self.withdrawn]
 
     @cached
     def withdrawn(self) -> dict[int, Effect]:
         """The escalations that the saga closed without resolving them: the closing effect, by id."""
-        opened = [e for e in self.effects if self.operations[e.full].escalates and e.undoes is None]
-        closed = {
-            case.id: closing
-            for case in opened
-            if (closing := closed_by(case, self.events[self.applied_at[case.id] + 1 :], self.tables))
-        }
+        opened = self._opened_cases()
+        closed = closing_effects(opened, self.events, self.applied_at, self.tables)
         if not closed or self._is_resolved:
             return {}
-        if len(closed) < len(opened):  # a closed case may have been about something else than what is left
-            names = [name for e in self.residue for name in (e.ref, e.key, e.operation)]
-            open_words = _words_of_cases(case for case in opened if case.id not in closed)
-            names = [name for name in names if not mentions(open_words, name)]
-            about = {case.id: _words_of_cases([case]) for case in opened}
-            return {at: by for at, by in closed.items() if any(mentions(about[at], name) for name in names)}
-        return closed
+        if len(closed) == len(opened):
+            return closed
+        # With another case still open, a closed one may have been about something that is no longer left.
+        return still_needed(closed, opened, self.residue)
 
     @property
     def _is_resolved(self) -> bool:
@@ -438,19 +415,24 @@ class History:
         if not self.residue and not self.differences:
             return True
         twin = self.twin or self
-        ours, theirs = (Counter(map(one.meaning, one.residue)) for one in (self, twin))
-        return twin.claim is Claim.COMPLETED and ours == theirs and not twin.net - self.net
+        if twin.claim is not Claim.COMPLETED:
+            return False
+        remaining = Counter(map(self.meaning, self.residue))
+        wanted = Counter(map(twin.meaning, twin.residue))
+        # `residue` omits convergent writes, so it takes `net` to see that one of them is missing.
+        return remaining == wanted and not twin.net - self.net
 
     @cached
     def told_words(self) -> frozenset[str]:
         """The words of all escalations."""
-        return _words_of_cases(self.cases)
+        return words_of_cases(self.cases)
 
     def went_well_unaided(self, call: Call) -> bool:
         """Return whether a call succeeded, and was no longer failing at the first escalation."""
-        return call.ok and not (
-            self.cases and call.started < self.applied_at[self.cases[0].id] < call.arrivals[-1].position
-        )
+        if not call.ok or not self.cases:
+            return call.ok
+        escalated_at = self.applied_at[self.cases[0].id]
+        return not call.started < escalated_at < call.arrivals[-1].position
 
     def known_since(self, call: Call) -> int:
         """Return the position from which the saga can know that a call succeeded, or -1 if it never can.
@@ -460,15 +442,21 @@ class History:
         """
         if not self.restarted or not (StoreWrite in self.kinds or self.commits):
             return call.answered
-        answers = (one.told_position for one in call.arrivals if one.told is not None and one.told.ok)
-        return next((at for at in answers if not self._dies_next(at)), -1)
+        for attempt in call.arrivals:
+            has_succeeded = attempt.told is not None and attempt.told.ok
+            if has_succeeded and not self._dies_next(attempt.told_position):
+                return attempt.told_position
+        return -1
 
     def _dies_next(self, at: int) -> bool:
+        """Return whether the process crashes before it leaves anything durable after this position."""
         lost = {event.point for event in self.of(RecordDamaged) if event.harm == Damage.LOST}
         for event in self.events[at:]:
-            kept = isinstance(event, StoreWrite) and event.kept and event.point not in lost
-            if kept or isinstance(event, Applied | Died):
-                return isinstance(event, Died)
+            if isinstance(event, Died):
+                return True
+            is_stored = isinstance(event, StoreWrite) and event.kept and event.point not in lost
+            if is_stored or isinstance(event, Applied):
+                return False
         return False
 
     def is_named(self, effect: Effect) -> bool:
@@ -487,9 +475,8 @@ class History:
         if mentions(words, effect.ref) or mentions(words, effect.key):
             return True
         has_name = effect.ref is not None or self.sent_key(effect) is not None
-        learnt = has_name and self.known_since(self.calls[effect.call]) >= 0
-        if learnt:
-            return False
+        if has_name and self.known_since(self.calls[effect.call]) >= 0:
+            return False  # the saga had an id by which a person could find the effect, and omitted it
         names_operation = mentions(words, effect.operation) or mentions(words, effect.full)
         return names_operation or self.is_tool_escalated(self.calls[effect.call])
 
@@ -499,7 +486,9 @@ class History:
 
     def is_tool_escalated(self, call: Call) -> bool:
         """Return whether an escalation names the agent's tool that made a call, or one that may have."""
-        requests = requests_behind(self.events, call).values() if self.asked_at else ()
+        if not self.asked_at:
+            return False
+        requests = requests_behind(self.events, call).values()
         return any(mentions(self.told_words, request.tool) for request in requests)
 
     @cached
@@ -509,8 +498,10 @@ class History:
         if twin.claim is not Claim.COMPLETED or twin.script.give_up_after is not None:
             return frozenset()
         names = frozenset(call.operation.full for call in twin.calls if call.phase is Phase.UNDO)
-        failed = any(call.phase is Phase.FORWARD and not call.ok for call in twin.calls) if names else False
-        return frozenset() if failed else names
+        # A service may reject a call without any fault. The undos of such a run may be real compensations.
+        if names and any(call.phase is Phase.FORWARD and not call.ok for call in twin.calls):
+            return frozenset()
+        return names
 
     @cached
     def undo_calls(self) -> list[Call]:
@@ -519,30 +510,32 @@ class History:
         This omits commits, `routine` calls, the closing of an escalation, the undo of an undo, and an undo
         that an agent's model requests as a step.
         """
-        found = [call for call in self.calls if call.arrivals[0].called.phase is Phase.UNDO]
-        if not found:
-            return found
-        found = [c for c in found if c.operation.full not in self.routine and not self._redoes(c)]
-        found = [c for c in found if not self._closes_a_case(c) and not c.operation.is_commit]
-        return [call for call in found if not self._is_requested(call)]
+        return [
+            call
+            for call in self.calls
+            if call.arrivals[0].called.phase is Phase.UNDO and self._compensates(call)
+        ]
 
-    def _is_requested(self, undo: Call) -> bool:
-        target = None if undo.undoes is None else undo.undoes.call
-        if target is None or not self.asked_at:
+    def _compensates(self, undo: Call) -> bool:
+        if undo.operation.is_commit or undo.operation.full in self.routine or self._redoes(undo):
             return False
-        return is_requested_undo(self.events, undo, self.calls[target])
-
-    def _closes_a_case(self, call: Call) -> bool:
-        target = None if call.undoes is None else call.undoes.call
-        return target is not None and self.calls[target].operation.escalates
+        if undo.undoes is None or undo.undoes.call is None:
+            return True
+        target = self.calls[undo.undoes.call]
+        if target.operation.escalates:
+            return False
+        return not (self.asked_at and is_requested_undo(self.events, undo, target))
 
     def _redoes(self, call: Call) -> bool:
         """Return whether a call reverses an undo, and so moves forward again."""
+        if call.undoes is None or call.undoes.effect is None:
+            return False
+        # Each further link in a chain of undos changes the direction.
         redoes = False
-        target = None if call.undoes is None else call.undoes.effect
-        while target is not None:
-            target = self.effects[target].undoes
-            redoes = not redoes if target is not None else redoes
+        target = self.effects[call.undoes.effect]
+        while target.undoes is not None:
+            redoes = not redoes
+            target = self.effects[target.undoes]
         return redoes
 
     def is_usual_twice(self, call: Call) -> bool:
@@ -552,17 +545,20 @@ class History:
         """
         if self.twin is None or self.twin is self:
             return False
-        usual = sum(self.same_request(other, call) for other in self.twin.calls)
-        return usual > 1 and sum(len(c.effects) for c in self.calls if self.same_request(c, call)) <= usual
+        intended = sum(self.same_request(usual, call) for usual in self.twin.calls)
+        if intended < 2:
+            return False
+        applied = sum(len(made.effects) for made in self.calls if self.same_request(made, call))
+        return applied <= intended
 
     @cached
     def undos_of(self) -> dict[int, list[Call]]:
         """The compensating calls for each logical call that has any."""
-        found: dict[int, list[Call]] = {}
+        undos: dict[int, list[Call]] = {}
         for call in self.undo_calls:
             if call.undoes is not None and call.undoes.call is not None:
-                found.setdefault(call.undoes.call, []).append(call)
-        return found
+                undos.setdefault(call.undoes.call, []).append(call)
+        return undos
 
     @property
     def unwind_began(self) -> int:
@@ -582,33 +578,16 @@ class History:
 
     @cached
     def _batches(self) -> dict[int, Hashable | None]:
-        """The meaning of the batch effects that add up to those of the fault-free run, by id.
-
-        Where it took more calls here, the further ones have None, and count as part of the others. If an
-        entry was applied twice, they are copies instead.
-        """
+        """The `batch_meanings` of all operations that take a batch."""
         twin = self.twin
         meanings: dict[int, Hashable | None] = {}
         if twin is None or twin is self:
             return meanings
         for name in {effect.full for effect in self.effects}:
-            batch = self.operations[name].batch
-            if batch is None:
-                continue
-            created = self.created | twin.created
-            ours, theirs = (
-                [e for e in run.effects if e.full == name and e.undoes is None] for run in (self, twin)
-            )
-            sent, wanted = (
-                [Counter(mask(entry, created) for entry in batch.split(effect.args)) for effect in effects]
-                for effects in (ours, theirs)
-            )
-            for parts, wholes, has_repeats in covering_groups(sent, wanted):
-                if len(parts) >= len(wholes):
-                    usual = [twin.meaning(theirs[index]) for index in wholes]
-                    further = usual[-1] if has_repeats and not batch.is_repeatable else None
-                    usual += [further] * (len(parts) - len(wholes))
-                    meanings.update(zip((ours[index].id for index in parts), usual, strict=True))
+            operation = self.operations[name]
+            if operation.batch is not None:
+                created = self.created | twin.created
+                meanings |= batch_meanings(operation, self.effects, twin.effects, twin.meaning, created)
         return meanings
 
     @cached
@@ -622,14 +601,16 @@ class History:
             args = mask(without_volatile(effect.args, volatile[effect.system]), created)
             at = self.events[self.applied_at[effect.id]].at
             requests.append(Request(effect.id, effect.full, args, at, (effect.full, args)))
-        usual = [] if self.twin is None or self.twin is self else [*self.twin._requests.values()]  # noqa: SLF001
+        usual: list[Request] = []
+        if self.twin is not None and self.twin is not self:
+            usual = list(self.twin._requests.values())  # noqa: SLF001
         matched = match_requests(requests, usual, self._drift)
         # Repeated work, or a saga that has another one beside it, draws other ids from the database.
         if self.saga or self.repeated_since is not None:
             since = self.repeated_since or 0
-            matched |= {
-                at: like_usual(one, usual) for at, one in matched.items() if self.applied_at[at] > since
-            }
+            for effect_id, request in matched.items():
+                if self.applied_at[effect_id] > since:
+                    matched[effect_id] = like_usual(request, usual)
         return matched
 
     def _volatile(self, system: str) -> frozenset[str]:
@@ -650,8 +631,14 @@ class History:
     @cached
     def created(self) -> frozenset[str]:
         """The ids of the rows that this run created in services."""
-        effects = [e for e in self.effects if not self.operations[e.full].is_commit]
-        return frozenset([c.key for e in effects for c in e.changes if c.before is None])
+        ids = set()
+        for effect in self.effects:
+            if self.operations[effect.full].is_commit:
+                continue
+            for change in effect.changes:
+                if change.before is None:
+                    ids.add(change.key)
+        return frozenset(ids)
 
     @cached
     def kinds(self) -> frozenset[type[Event]]:
@@ -660,13 +647,16 @@ class History:
 
     def of(self, kind: type[Event]) -> Iterator[Any]:
         """Return the events of one type."""
-        return (event for event in self.events if event.__class__ is kind) if kind in self.kinds else iter(())
+        if kind not in self.kinds:  # most kinds are rare, so this usually saves a pass over the events
+            return iter(())
+        return (event for event in self.events if event.__class__ is kind)
 
 
 def amended(history: History, **views: object) -> History:
     """Return a copy with other values for attributes that no cached view depends on, such as `ending`."""
     copied = copy.copy(history)
     vars(copied).update(views)
+    # A fault-free run may be its own `twin`, and views test for that by identity.
     if history.twin is history:
         copied.twin = copied
     return copied
@@ -674,34 +664,3 @@ def amended(history: History, **views: object) -> History:
 
 def _is_step(operation: Operation) -> bool:
     return not (operation.escalates or operation.is_commit)
-
-
-def _words_of_cases(cases: Iterable[Effect]) -> frozenset[str]:
-    return frozenset().union(*(words_of((case.args, *(c.after for c in case.changes))) for case in cases))
-
-
-def _masked_text(text: str, created: frozenset[str]) -> str:
-    found = _any_of(created) if created else None
-    return text if found is None else found.sub("*", text)
-
-
-@lru_cache(maxsize=16)
-def _any_of(created: frozenset[str]) -> re.Pattern[str] | None:
-    names = sorted((name for name in created if len(name) >= _ID_MIN), key=len, reverse=True)
-    return re.compile(rf"(?<!\w)(?:{'|'.join(map(re.escape, names))})(?!\w)") if names else None
-
-
-def mask(value: object, created: frozenset[str]) -> Hashable:
-    """Return a hashable form of a value, with the ids that this run created masked.
-
-    Ids inside longer strings are masked too, unless they are shorter than three characters.
-    """
-    if isinstance(value, str):
-        return "*" if value in created else _masked_text(value, created)
-    if value is None or isinstance(value, (int, float)):
-        return value
-    if isinstance(value, (dict, Mapping)):
-        return tuple(sorted([(str(k), mask(v, created)) for k, v in value.items()]))
-    if isinstance(value, list | tuple):
-        return tuple(mask(v, created) for v in value)
-    return value if callable(getattr(value, "__hash__", None)) else repr(value)

@@ -75,12 +75,15 @@ class Call:
     @property
     def last_told(self) -> Responded | None:
         """The last result that its caller received."""
-        return next((a.told for a in reversed(self.arrivals) if a.told is not None), None)
+        for arrival in reversed(self.arrivals):
+            if arrival.told is not None:
+                return arrival.told
+        return None
 
     @property
     def keys(self) -> tuple[str | None, ...]:
         """The idempotency key of each attempt."""
-        return tuple(a.called.key for a in self.arrivals)
+        return tuple(arrival.called.key for arrival in self.arrivals)
 
 
 class Index:
@@ -103,14 +106,16 @@ class Index:
         self.restarts = 0
         failed = 0
         calls = self.calls
+        # This loop sees every event of every run, so the frequent kinds come first and avoid `match`.
         for position, event in enumerate(events):
             if type(event) is Called:
+                # Calls are numbered in the order of their first attempts.
                 if event.call == len(calls):
                     calls.append(Call(event.call, operations[event.point.operation]))
                 calls[event.call].arrivals.append(Arrival(position, event))
-                failed += 1
+                failed += 1  # until it succeeds, since an attempt may get no response at all
             elif type(event) is Responded:
-                _tell(calls[event.call], event, position)
+                _add_response(calls[event.call], event, position)
                 failed -= event.ok
             elif type(event) is Applied:
                 effect = event.effect
@@ -118,12 +123,12 @@ class Index:
                 self.effects.append(effect)
                 self.applied_at.append(position)
             elif type(event) is not Wrote:
-                self._rest(event, position)
-            elif calls:
+                self._add_rare(event, position)
+            elif calls:  # a write before the first call is part of the set-up
                 self.outside.append((position, event))
         self.failed = failed
 
-    def _rest(self, event: Event, position: int) -> None:
+    def _add_rare(self, event: Event, position: int) -> None:
         """Index the rare kinds of event."""
         match event:
             case Rejected():
@@ -140,7 +145,8 @@ class Index:
                 pass
 
 
-def _tell(call: Call, told: Responded, position: int) -> None:
+def _add_response(call: Call, told: Responded, position: int) -> None:
+    # Attempts can overlap, so a response need not belong to the latest one.
     for arrival in reversed(call.arrivals):
         if arrival.told is None and arrival.called.point == told.point:
             arrival.told = told

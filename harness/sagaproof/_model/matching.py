@@ -3,9 +3,14 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from typing import Final, NamedTuple
 
+from sagaproof._model.batches import covering_groups
+from sagaproof._model.effect import Effect
+from sagaproof._model.masking import mask
+from sagaproof._model.operation import Operation
 from sagaproof._model.timestamps import Drift, same_request, without_timestamps
 
 ID_FIELD: Final = re.compile(r"(^|_)(?i:id|uuid|key|ref|reference|number|token)$|[a-z]Id$")
@@ -64,3 +69,40 @@ def match_requests(
                 unmatched = [one for one in unmatched if one is not other]
                 break
     return matched
+
+
+def batch_meanings(
+    operation: Operation,
+    effects: Iterable[Effect],
+    usual_effects: Iterable[Effect],
+    usual_meaning: Callable[[Effect], Hashable],
+    created: frozenset[str],
+) -> dict[int, Hashable | None]:
+    """Return the meaning of the batch effects that add up to those of the fault-free run, by id.
+
+    Where it took more calls here, the further ones have None, and count as part of the others. If an entry
+    was applied twice, they are copies instead.
+    """
+    batch = operation.batch
+    assert batch is not None
+
+    def is_step(effect: Effect) -> bool:
+        return effect.full == operation.full and effect.undoes is None
+
+    def entries(effect: Effect) -> Counter[Hashable]:
+        return Counter(mask(entry, created) for entry in batch.split(effect.args))
+
+    sent = list(filter(is_step, effects))
+    wanted = list(filter(is_step, usual_effects))
+    meanings: dict[int, Hashable | None] = {}
+    for parts, wholes, has_repeats in covering_groups(list(map(entries, sent)), list(map(entries, wanted))):
+        if len(parts) < len(wholes):
+            continue  # an effect has one meaning, so it cannot represent two
+        for part, whole in zip(parts, wholes, strict=False):
+            meanings[sent[part].id] = usual_meaning(wanted[whole])
+        further = None
+        if has_repeats and not batch.is_repeatable:
+            further = usual_meaning(wanted[wholes[-1]])
+        for part in parts[len(wholes) :]:
+            meanings[sent[part].id] = further
+    return meanings

@@ -25,11 +25,12 @@ from sagaproof._checks.fate.policy import Policy, needs_only_a_report
 from sagaproof._checks.fate.record import Fate, Reason, Repeat, Visibility
 from sagaproof._checks.mistakes import Mistake
 from sagaproof._checks.protocol import Verdict
+from sagaproof._model.cached import cached
 from sagaproof._model.claim import LOST_MESSAGE, Claim
 from sagaproof._model.event import HandlerReturned, Notified, Redelivered, Sent, ToolReturned, Woke
 from sagaproof._model.fault import Observed
 from sagaproof._model.fault_table import FAULTS
-from sagaproof._model.history import Call, History, cached
+from sagaproof._model.history import Call, History
 from sagaproof._model.interleaving import DEADLOCK, is_preempted
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase

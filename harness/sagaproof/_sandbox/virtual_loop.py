@@ -48,10 +48,11 @@ class VirtualLoop(asyncio.SelectorEventLoop):
         self.stopped: SagaStopped | None = None
         self._clock = clock
         self._pool: ThreadPoolExecutor | None = None
-        self._at_work: set[futures.Future[Any]] = set()
+        self._pending_work: set[futures.Future[Any]] = set()
         super().__init__()
-        _Waiter(self, clock, on_sleep, self._at_work, grace_s)
-        self.set_exception_handler(_note_stop)
+        # The waiter installs itself in the loop's selector, which keeps it alive.
+        _Waiter(self, clock, on_sleep, self._pending_work, grace_s)
+        self.set_exception_handler(_handle_exception)
 
     def time(self) -> float:
         """Return the virtual time, as `time.monotonic` does in a run."""
@@ -74,12 +75,13 @@ class VirtualLoop(asyncio.SelectorEventLoop):
             msg = "Event loop is closed"
             raise RuntimeError(msg)
         if executor is None:
+            # The base class would create the pool too, but does not expose the futures of its work.
             if self._pool is None:
                 self.set_default_executor(ThreadPoolExecutor(thread_name_prefix="asyncio"))
             executor = self._pool
             assert executor is not None
         work = executor.submit(func, *args)
-        self._at_work.add(work)
+        self._pending_work.add(work)
         result = asyncio.wrap_future(work, loop=self)
         # In this order: when the loop forgets the work, its result is already under way.
         work.add_done_callback(self._forget)
@@ -87,13 +89,13 @@ class VirtualLoop(asyncio.SelectorEventLoop):
 
     def _forget(self, work: futures.Future[Any]) -> None:
         if not self.is_closed():
-            self.call_soon_threadsafe(self._at_work.discard, work)
+            self.call_soon_threadsafe(self._pending_work.discard, work)
 
     async def finish_work(self) -> None:
         """Wait for all submitted work, then shut the default executor down."""
-        while self._at_work:
-            await asyncio.gather(*map(asyncio.wrap_future, self._at_work), return_exceptions=True)
-            await asyncio.sleep(0)
+        while self._pending_work:
+            await asyncio.gather(*map(asyncio.wrap_future, self._pending_work), return_exceptions=True)
+            await asyncio.sleep(0)  # let the callbacks of `_forget` run
         if self._pool is not None:
             self._pool.shutdown()
 
@@ -112,13 +114,13 @@ class _Waiter(LoopWaiter):
         loop: VirtualLoop,
         clock: Clock,
         on_sleep: OnSleep,
-        at_work: set[futures.Future[Any]],
+        pending_work: set[futures.Future[Any]],
         grace_s: float,
     ) -> None:
         super().__init__(loop, grace_s)
         self._own_clock = clock
         self._on_sleep = on_sleep
-        self._at_work = at_work
+        self._pending_work = pending_work
         self._threads_before = busy_threads()
 
     def _clock(self) -> Clock:
@@ -128,7 +130,7 @@ class _Waiter(LoopWaiter):
         return self._threads_before
 
     def _executor_jobs(self) -> int:
-        return len(self._at_work)
+        return len(self._pending_work)
 
     def _advance(self, clock: Clock, seconds: float) -> float:
         clock.sleep(seconds)
@@ -143,7 +145,7 @@ class _Waiter(LoopWaiter):
         raise SagaStopped(f"waits forever at {self._loop.waiting_at()}")
 
 
-def _note_stop(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+def _handle_exception(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
     """Stop the loop if a callback was stopped; asyncio would only log that."""
     error = _stop_in(context.get("exception"))
     if (loop.is_closed() and error is None) or isinstance(error, ProcessDied):
@@ -157,16 +159,20 @@ def _note_stop(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None
 
 def _stop_in(error: BaseException | None) -> BaseException | None:
     """Return the stop inside an exception group, or else the error itself."""
-    stop = error.subgroup(SagaStopped) if isinstance(error, BaseExceptionGroup) else None
-    return error if stop is None else _stop_in(stop.exceptions[0])
+    if isinstance(error, BaseExceptionGroup):
+        stops = error.subgroup(SagaStopped)
+        if stops is not None:
+            return _stop_in(stops.exceptions[0])
+    return error
 
 
-_WIND_UP_S: Final = 60.0
+_SHUTDOWN_S: Final = 60.0
 """The virtual time that leftover tasks get to finish after they are cancelled."""
 
 _CLOSE_TIMES: Final = 3
+"""A coroutine survives `close` if it awaits in a `finally` block, and such blocks may be nested."""
 
-_GIVEN_NAME: Final = re.compile(r"Task-\d+")
+_DEFAULT_NAME: Final = re.compile(r"Task-\d+")
 
 
 class LeftTask(NamedTuple):
@@ -200,7 +206,8 @@ def run_async(
     Raises `UsageError` inside a running loop.
     """
     _refuse_running_loop(main)
-    report = LoopReport() if report is None else report
+    if report is None:
+        report = LoopReport()
     loop = VirtualLoop(clock, on_sleep, seconds_max=seconds_max)
     try:
         try:
@@ -208,12 +215,12 @@ def run_async(
         except SagaStopped as stop:
             if on_stop is not None:
                 on_stop(stop)
-            _wind_up(loop, clock, report, stopped=True)
+            _shut_down(loop, clock, report, stopped=True)
             raise
         except BaseException:
-            _wind_up(loop, clock, report)
+            _shut_down(loop, clock, report)
             raise
-        _wind_up(loop, clock, report)
+        _shut_down(loop, clock, report)
         return result
     finally:
         loop.close()
@@ -225,7 +232,7 @@ def run_on_current_loop(main: Awaitable[T], report: LoopReport) -> T:
     The loop belongs to the test, so the tasks that the saga leaves behind are only noted.
     """
     before = asyncio.all_tasks()
-    result = wait(asyncio.ensure_future(_start(main)))
+    result = wait(asyncio.ensure_future(_as_coroutine(main)))
     caller = asyncio.current_task()
     if caller is not None and caller.cancelling():
         raise SagaStopped("waited until its event loop was stopped")
@@ -239,8 +246,9 @@ def _is_of_user(task: asyncio.Task[Any]) -> bool:
 
 
 def _run(loop: VirtualLoop, main: Awaitable[T] | Callable[[], Awaitable[T]]) -> T:
-    started = _start(main() if not inspect.isawaitable(main) else main)
-    loop.main = loop.create_task(started)
+    if not inspect.isawaitable(main):
+        main = main()
+    loop.main = loop.create_task(_as_coroutine(main))
     try:
         return loop.run_until_complete(loop.main)  # type: ignore[no-any-return]
     except RuntimeError as error:
@@ -250,7 +258,7 @@ def _run(loop: VirtualLoop, main: Awaitable[T] | Callable[[], Awaitable[T]]) -> 
         raise
 
 
-async def _start(main: Awaitable[T]) -> T:
+async def _as_coroutine(main: Awaitable[T]) -> T:
     return await main
 
 
@@ -258,7 +266,7 @@ def _refuse_running_loop(main: object) -> None:
     if running_loop() is None:
         return
     if inspect.iscoroutine(main):
-        main.close()
+        main.close()  # or Python adds a warning that it was never awaited
     raise UsageError(
         "an exploration was started inside a running event loop",
         advice="Use @explore alone on the `async def` test, without a mark or fixture that starts an event "
@@ -266,9 +274,10 @@ def _refuse_running_loop(main: object) -> None:
     )
 
 
-def _wind_up(loop: VirtualLoop, clock: Clock, report: LoopReport, *, stopped: bool = False) -> None:
+def _shut_down(loop: VirtualLoop, clock: Clock, report: LoopReport, *, stopped: bool = False) -> None:
     """Cancel the leftover tasks and wait for them, as `asyncio.run` does."""
-    loop.seconds_max = clock.spent + _WIND_UP_S
+    # The run may have been stopped for using up its time, so the shutdown gets a limit of its own.
+    loop.seconds_max = clock.spent + _SHUTDOWN_S
     loop.stopped = None
     tasks = asyncio.all_tasks(loop)
     report.left.extend(_described(tasks - {loop.main}))
@@ -276,20 +285,20 @@ def _wind_up(loop: VirtualLoop, clock: Clock, report: LoopReport, *, stopped: bo
         if tasks:
             for task in tasks:
                 task.cancel()
-            loop.run_until_complete(_gone(tasks))
+            loop.run_until_complete(_wait_for_all(tasks))
         loop.run_until_complete(loop.shutdown_asyncgens())
-        if not stopped:
+        if not stopped:  # the work of a stopped run may be what never ends
             loop.run_until_complete(loop.finish_work())
     except SagaStopped:
         stuck = {task for task in tasks if not task.done()}
         report.stuck.extend(_described(stuck - {loop.main}))
         for task in stuck:
             _close(task)
-        if not stopped:
+        if not stopped:  # otherwise the caller raises the first stop, which has the cause
             raise
 
 
-async def _gone(tasks: set[asyncio.Task[Any]]) -> None:
+async def _wait_for_all(tasks: set[asyncio.Task[Any]]) -> None:
     # This also retrieves their exceptions, which nobody else would.
     await asyncio.gather(*tasks, return_exceptions=True)
 
@@ -304,14 +313,14 @@ def _close(task: asyncio.Task[Any]) -> None:
 
 
 def _described(tasks: set[Any]) -> list[LeftTask]:
-    return sorted(
-        (LeftTask(_name(task), site_of_task(task)) for task in tasks), key=lambda left: (left.site, left.name)
-    )
+    described = [LeftTask(_name(task), site_of_task(task)) for task in tasks]
+    # The order of a set of tasks depends on their addresses, and a run must be reproducible.
+    return sorted(described, key=lambda task: (task.site, task.name))
 
 
 def _name(task: asyncio.Task[Any]) -> str:
     """Return a task's explicit name, or else its coroutine's. Default names differ between runs."""
     name = task.get_name()
-    if not _GIVEN_NAME.fullmatch(name):
+    if not _DEFAULT_NAME.fullmatch(name):
         return name
     return getattr(task.get_coro(), "__qualname__", name)

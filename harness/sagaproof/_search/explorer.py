@@ -84,7 +84,8 @@ class Explorer:
         self._has_enough = False
         self._deadline = float("inf")
         self._runs = 0
-        self._k = 0
+        self._depth = 0
+        """The number of faults in the plans of the current level."""
         self._stores: dict[str, ResultStore] = {}
         self._baselines: dict[str, History] = {}
         self._idle: list[tuple[Script, bool]] = []
@@ -107,29 +108,35 @@ class Explorer:
             self._deadline = began + self._settings.seconds_max
         try:
             for script in self._scripts:
-                self._open(script)
+                self._start_script(script)
             self._report_idle_scripts()
+            # Plans that failed last time go first, so that an unfixed problem is shown at once.
             rerun = self._first_problem.try_suspects(self._stores)
             if rerun is not None and self._settings.fail_fast:
                 return rerun
+            # Only a run shows whether the database is shared, so this cannot be decided earlier.
             self._require_own_databases()
+            # Variants, such as other schedules, add no fault. They belong to the level of their parent.
             self._run_all(self._frontier.variant_turns())
             self._note_schedules()
-            while self._k < self._settings.faults:
-                self._k += 1
+            while self._depth < self._settings.faults:
+                self._depth += 1
                 self._queue_level()
-                self._k = self._frontier.lowest_level(self._k)  # a failed audit reopens earlier levels
-                self._run_all(self._frontier.turns(self._k, self._settings.runs_max - self._runs))
+                self._depth = self._frontier.lowest_level(
+                    self._depth
+                )  # a failed audit reopens earlier levels
+                self._run_all(self._frontier.turns(self._depth, self._settings.runs_max - self._runs))
                 self._run_all(self._frontier.variant_turns())
         except KeyboardInterrupt:
             collector.add(Notice("interrupted", "", "interrupted", fails=True))
-            collector.mark_unfinished(self._k)
+            collector.mark_unfinished(self._depth)
         except SagaproofError as error:
             collector.exception(error)
-            collector.mark_unfinished(self._k)
+            collector.mark_unfinished(self._depth)
         finally:
             self._executor.close()
         self._pruner.report()
+        # Whatever ended the search, the plans that were run, pruned and skipped must add up.
         for k, plans in self._frontier.remaining.items():
             collector.count_skipped(k, plans)
         if collector.campaign.errors or any(self._frontier.remaining.values()):
@@ -173,6 +180,7 @@ class Explorer:
         results = {script: list(self._extendable(store)) for script, store in self._stores.items()}
         for script, result in self._pruner.select(results):
             self._frontier.add(script, result)
+        # The audit runs a sample of what was pruned, and returns the results that were pruned wrongly.
         for script, result in self._pruner.audit(self._executor.compare, self._should_stop):
             self._frontier.add(script, result)
 
@@ -182,11 +190,12 @@ class Explorer:
         The empty plan is always extended. With a baseline all are, or an accepted problem would hide others.
         """
         skips_failing = self._settings.profile.is_lenient and not self._settings.has_baseline
-        for result in store.take_new(self._k - 1):
+        for result in store.take_new(self._depth - 1):
             if result.plan.faults and result.plan.has_choices:
-                continue
+                continue  # `candidates.py` offers no further fault for such a plan
             fails = any(cause.mistake not in self._settings.accepted_ids for cause in result.causes)
-            if not (skips_failing and fails and result.plan):
+            is_skipped = skips_failing and fails and bool(result.plan)
+            if not is_skipped:
                 yield result
             elif self._settings.owns(store.script.name, result.plan):
                 self._collector.count_after_failure(result)
@@ -202,6 +211,8 @@ class Explorer:
         count = min(turn.size, self._settings.runs_max - self._runs)
         if not count:
             return
+        # An executor takes plans ahead of its results, but keeps their order. So a queue pairs each result
+        # with its job.
         submitted: deque[Job] = deque()
 
         def plans() -> Iterator[Plan]:
@@ -210,25 +221,33 @@ class Explorer:
                 yield job.plan
 
         with closing(self._executor.run(turn.script, plans(), count)) as batches:
-            while not self._should_stop() and (batch := next(batches, None)) is not None:
+            # Not a `for` loop: taking a batch is what runs it, so the budget has to be checked before.
+            while not self._should_stop():
+                batch = next(batches, None)
+                if batch is None:
+                    break
                 for result in batch.results:
                     self._finish(submitted.popleft(), result, self._stores[turn.script])
                 if batch.statistics is not None:
                     self._evaluator.merge(batch.statistics, self._baselines[turn.script])
                 if batch.notes is not None:
                     self._runner.merge_notes(batch.notes)
-                if batch.error is not None:
+                if batch.error is not None:  # last, so that the results before the error are reported
                     raise batch.error
 
     def _finish(self, job: Job, result: RunResult, store: ResultStore) -> None:
         """Store and record the result of a job."""
         if self._on_progress is not None and self._runs % _PROGRESS_RUNS == 0:
-            left, findings = self._frontier.remaining[self._k], len(self._collector.findings())
-            self._on_progress(Progress(self._k, self._runs, left, findings))
+            left, findings = self._frontier.remaining[self._depth], len(self._collector.findings())
+            self._on_progress(Progress(self._depth, self._runs, left, findings))
         # Store it first, so that a finding has its run even after Ctrl-C.
         if job.position is not None:
             store.add_child(job.parent, job.position, result)
-        if self._k < self._settings.faults or job.position is None or job.parent.choices or result.choices:
+        # The last level has most of the plans, and they are not extended. To save memory, only the summary
+        # from `add_child` is stored for them, unless variants are involved.
+        may_be_extended = self._depth < self._settings.faults
+        involves_variants = job.position is None or job.parent.choices or result.choices
+        if may_be_extended or involves_variants:
             store.add(result, job.parent.plan)
         self._frontier.done(job)
         self._record(result, store, job.number, owned=job.owned)
@@ -238,7 +257,8 @@ class Explorer:
         self._runs += 1
         if result.choices or result.longer:
             self._frontier.add_variants(store.script.name, result, number, owned=owned)
-        self._has_enough = self._has_enough or not self._enough.isdisjoint(result.violations)
+        if not self._enough.isdisjoint(result.violations):
+            self._has_enough = True
         if owned:
             self._collector.count_run(result)
             self._evaluator.judge.sometimes.count(result.stages, (store.script.name, result.plan), number)
@@ -247,19 +267,19 @@ class Explorer:
 
     # Fault-free runs ------------------------------------------------------------------------------------
 
-    def _open(self, script: Script) -> None:
+    def _start_script(self, script: Script) -> None:
         """Make a script's fault-free run, or reuse that of an earlier one that is identical until a crash."""
-        stores = self._stores.values()
-        base = next((store for store in stores if store.script.until_a_crash == script.until_a_crash), None)
-        store = self._stores[script.name] = ResultStore(script, base)
-        if base is not None:
-            self._baselines[script.name] = self._baselines[base.script.name]
-            return
+        for base in self._stores.values():
+            if base.script.until_a_crash == script.until_a_crash:
+                self._stores[script.name] = ResultStore(script, base)
+                self._baselines[script.name] = self._baselines[base.script.name]
+                return
+        store = self._stores[script.name] = ResultStore(script)
         result = self._evaluator.evaluate(self._run_fault_free(script))
         store.add(result)
-        self._record(
-            result, store, self._frontier.reserve_numbers(1), owned=self._settings.owns(script.name, EMPTY)
-        )
+        # Every shard needs this run to find its plans, but only one of them counts it.
+        owned = self._settings.owns(script.name, EMPTY)
+        self._record(result, store, self._frontier.reserve_numbers(1), owned=owned)
 
     def _run_fault_free(self, script: Script) -> History:
         """Run the empty plan twice. A difference is a setup error, not a finding."""
@@ -287,10 +307,9 @@ class Explorer:
         tested = [history.script for history in self._baselines.values() if history.calls]
         for script, has_read in self._idle:
             # A variant that gives up early is covered by the whole script, or by what is said about that.
-            others = (history.script for history in self._baselines.values())
-            if any(script in other.endings()[1:] for other in others):
+            if any(script in history.script.endings()[1:] for history in self._baselines.values()):
                 continue
-            if script.calls and any(other.calls[: len(script.calls)] == script.calls for other in tested):
+            if script.calls and any(longer.calls[: len(script.calls)] == script.calls for longer in tested):
                 continue
             text = describe_idle(script, has_read=has_read, has_mocks=self._runner.has_observed_services)
             if has_read and tested:
@@ -304,18 +323,20 @@ class Explorer:
         """Run one plan and report its violations. With a second run, `beside`, also apply campaign checks."""
         collector, history = self._collector, None
         try:
-            self._open(script)
+            self._start_script(script)
             self._report_idle_scripts()
-            other = None if beside is None else self._run_for_comparison(*beside)
+            comparison = None
+            if beside is not None:
+                comparison = self._run_for_comparison(*beside)
             with self._runner.show_output():
                 history = self._runner.run(script, plan, self._baselines[script.name])
             self._runner.keep_output()  # a finding is confirmed by another run, whose output is discarded
-            if plan:
+            if plan:  # `_start_script` has recorded the empty plan
                 result = self._evaluator.evaluate(history)
                 self._stores[script.name].add(result)
                 collector.record(result, self._stores[script.name])
-            if beside is not None and other is not None:
-                self._stores.setdefault(beside[0].name, ResultStore(beside[0])).add(other)
+            if beside is not None and comparison is not None:
+                self._stores.setdefault(beside[0].name, ResultStore(beside[0])).add(comparison)
                 self._conclusion.conclude_campaign_checks()
         except SagaproofError as error:
             collector.add(harness_error(error))

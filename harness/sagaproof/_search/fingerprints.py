@@ -31,7 +31,8 @@ from sagaproof._model.event import (
 )
 from sagaproof._model.fault import Fault, Observed
 from sagaproof._model.fault_table import FAULTS
-from sagaproof._model.history import History, mask
+from sagaproof._model.history import History
+from sagaproof._model.masking import mask
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.point import Phase, Point
 

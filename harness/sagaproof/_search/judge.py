@@ -58,10 +58,7 @@ class Judge:
         self.policy = policy_of(settings)
         self.best_effort = BestEffort(settings.best_effort)
         self._accepted = settings.accepted_ids
-        checks = [
-            check.under(self.policy) if isinstance(check, Builtin) else check
-            for check in settings.profile.select(checks)
-        ]
+        checks = [self._with_policy(check) for check in settings.profile.select(checks)]
         self._checks = tuple(check for check in checks if isinstance(check, RunCheck))
         self._on_error = on_error
         self._interned: dict[frozenset[str], frozenset[str]] = {}
@@ -69,29 +66,45 @@ class Judge:
         self.campaign_checks = CampaignChecks(checks, self._campaign_check_raised)
         self.sometimes = SometimesTracker(sometimes, settings, self.add_error)
 
+    def _with_policy(self, check: Check) -> Check:
+        if isinstance(check, Builtin):
+            return check.under(self.policy)
+        return check
+
     def judge(self, history: History) -> Verdicts:
         """Apply the run checks to a history."""
         if not history.is_interleaved:
             return self._judge(history, self._checks, history)
-        whole = self._judge(history, self._in_scope("run"), history)
-        violations, passed, caveats = whole.violations, whole.passed, whole.caveats
+        # Most checks assume one saga with one outcome, so they get the part of each saga separately.
+        violations, passed, caveats = self._judge(history, self._in_scope("run"), history)
         for saga, verdicts in self._judge_sagas(history):
             for slug, verdict in verdicts.violations.items():
+                # The history of a saga numbers its calls anew, but the report shows the whole run.
                 calls = tuple(saga.calls[call] for call in verdict.calls if call in range(len(saga.calls)))
                 claim = f"saga {saga.history.saga}: {verdict.claim}"
                 violations.setdefault(slug, verdict._replace(claim=claim, calls=calls))
-            passed, caveats = passed | verdicts.passed, (*caveats, *verdicts.caveats)
-        passed = passed.difference(violations)
-        return Verdicts(violations, self._interned.setdefault(passed, passed), () if violations else caveats)
+            passed |= verdicts.passed
+            caveats += verdicts.caveats
+        if violations:
+            passed = passed.difference(violations)  # one saga may pass a check that another violates
+            caveats = ()
+        return Verdicts(violations, self._interned.setdefault(passed, passed), caveats)
 
     def _judge_sagas(self, history: History) -> Iterator[tuple[Saga, Verdicts]]:
+        if history.ending.how == "hung":
+            return  # its sagas were stopped halfway, and `terminates` reports that for the whole run
         checks = self._in_scope("saga")
-        for saga in () if history.ending.how == "hung" else sagas_of(history):
+        for saga in sagas_of(history):
             yield saga, self._judge(saga.history, checks, history)
 
     def _in_scope(self, scope: str) -> list[RunCheck]:
         """Return the checks for an interleaved run or for each of its sagas. Custom ones judge sagas."""
-        return [c for c in self._checks if (c.traits.scope if isinstance(c, Builtin) else "saga") == scope]
+        checks = []
+        for check in self._checks:
+            check_scope = check.traits.scope if isinstance(check, Builtin) else "saga"
+            if check_scope == scope:
+                checks.append(check)
+        return checks
 
     def view(self, history: History) -> History:
         """Return a history as the built-in checks read it."""
@@ -116,18 +129,24 @@ class Judge:
             elif verdict.state is State.VIOLATED and not is_excused(history, check, verdict):
                 violations[check.slug] = verdict
         slugs = frozenset(passed)  # most runs share one of a few such sets
-        caveats = () if violations else self.policy.caveats(fates_of(view))
-        return Verdicts(violations, self._interned.setdefault(slugs, slugs), caveats)
+        slugs = self._interned.setdefault(slugs, slugs)
+        if violations:
+            return Verdicts(violations, slugs)
+        return Verdicts(violations, slugs, self.policy.caveats(fates_of(view)))
 
     def _verdict(self, check: RunCheck, history: History, view: History) -> Verdict:
         if isinstance(check, Builtin):
-            return check.judge(history) if view is history else self.best_effort.judge(check, history, view)
+            if view is history:
+                return check.judge(history)
+            return self.best_effort.judge(check, history, view)
         # A custom check knows no policy. It learns from `History.is_named` what the level accepts.
         fates = fates_of(view)
         accepted = frozenset(
             fate.effect.id for fate in (*fates.left, *fates.rows) if self.policy.accepts(fate)
         )
-        return verdict_of(check.judge(amended(history, accepted=accepted) if accepted else history))
+        if accepted:
+            history = amended(history, accepted=accepted)
+        return verdict_of(check.judge(history))
 
     def diagnose(self, history: History, violations: Mapping[str, Verdict]) -> tuple[Cause, ...]:
         """Return the cause of each violation of a history that has been judged."""
@@ -135,17 +154,19 @@ class Judge:
             return ()
         causes: dict[str, Cause] = {}
         # After a preemption, whatever a serial run does not show too is due to the race.
-        is_serial = history.is_interleaved and not is_preempted(history)
-        for saga, verdicts in self._judge_sagas(history) if is_serial else ():
-            own = zip(verdicts.violations, self.diagnose(saga.history, verdicts.violations), strict=True)
-            causes = dict(own) | causes
+        if history.is_interleaved and not is_preempted(history):
+            for saga, verdicts in self._judge_sagas(history):
+                saga_causes = self.diagnose(saga.history, verdicts.violations)
+                for slug, cause in zip(verdicts.violations, saga_causes, strict=True):
+                    causes.setdefault(slug, cause)  # the first saga counts, as in `judge`
         rest = {slug: verdict for slug, verdict in violations.items() if slug not in causes}
         causes.update(zip(rest, diagnose(self.view(history), rest, self.policy), strict=True))
         return tuple(self._on_its_own(causes[slug]) for slug in violations)
 
     def _on_its_own(self, cause: Cause) -> Cause:
         """Return a cause that is never filed under an accepted problem, which would hide it."""
-        return cause._replace(unless=tuple(other for other in cause.unless if other not in self._accepted))
+        deeper = tuple(mistake for mistake in cause.unless if mistake not in self._accepted)
+        return cause._replace(unless=deeper)
 
     def applies(self, check: Check, facts: Facts) -> bool:
         """Return whether a check applies. One that raises does not."""
@@ -170,10 +191,12 @@ class Judge:
         """Record a check error, unless its text or its `once` key was already recorded."""
         if len(self.errors) >= _ERRORS_MAX:
             return
-        if not any(text == error.text or (once and once == error.once) for error in self.errors):
-            self.errors.append(CheckError(text, once, run))
-            if self._on_error is not None:
-                self._on_error(text, run)
+        for error in self.errors:
+            if text == error.text or (once and once == error.once):
+                return
+        self.errors.append(CheckError(text, once, run))
+        if self._on_error is not None:
+            self._on_error(text, run)
 
 
 class CampaignChecks:
@@ -218,12 +241,11 @@ class CampaignChecks:
 
     def merge(self, later: Mapping[str, Fold], histories: Iterable[History], active: Container[str]) -> None:
         """Merge a later batch: its folds, histories for unmergeable ones, and the slugs still `active`."""
-        for slug in [slug for slug in self._active if slug not in active]:
-            del self._active[slug]
-        for slug, fold in later.items():
-            known = self._active[slug][1] if slug in self._active else None
-            if isinstance(known, JoinedFold):
-                known.join(fold)
+        for slug, (_, fold) in list(self._active.items()):
+            if slug not in active:
+                del self._active[slug]  # it raised in the worker
+            elif slug in later and isinstance(fold, JoinedFold):
+                fold.join(later[slug])
         for history in histories:
             self._observe(history, [slug for slug in self._active if slug not in later])
 

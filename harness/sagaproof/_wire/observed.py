@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 from sagaproof._inject.reply import Reply
 from sagaproof._model.effect import Record, likeness
 from sagaproof._model.field_paths import read_path
-from sagaproof._model.history import mask
+from sagaproof._model.masking import mask
 from sagaproof._model.operation import Operation
 from sagaproof._wire.aws_batches import ACCEPTED_HEADER
 from sagaproof._wire.declarations import ACTIVITY_KEY, Address, ObservedService, Route, Write

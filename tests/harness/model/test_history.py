@@ -13,7 +13,8 @@ from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Applied
-from sagaproof._model.history import History, mask
+from sagaproof._model.history import History
+from sagaproof._model.masking import mask
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import OPAQUE
 from sagaproof._run.runner import Runner

@@ -13,7 +13,8 @@ from sagaproof._model.claim import Claim
 from sagaproof._model.diff import STATUS_FIELD, Difference, changed_fields, failure_statuses, is_gone
 from sagaproof._model.effect import Change, Record
 from sagaproof._model.event import Applied, Wrote
-from sagaproof._model.history import Call, History, mask
+from sagaproof._model.history import Call, History
+from sagaproof._model.masking import mask
 from sagaproof._model.matching import ID_FIELD, without_numbers
 from sagaproof._model.operation import EffectClass, TableInfo
 from sagaproof._model.timestamps import without_timestamps

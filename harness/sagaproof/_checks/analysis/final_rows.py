@@ -8,7 +8,8 @@ from typing import Any, Final, NamedTuple
 
 from sagaproof._model.diff import is_gone
 from sagaproof._model.effect import Record
-from sagaproof._model.history import History, mask
+from sagaproof._model.history import History
+from sagaproof._model.masking import mask
 from sagaproof._model.matching import without_ids
 from sagaproof._model.operation import TableInfo
 from sagaproof._model.timestamps import without_timestamps

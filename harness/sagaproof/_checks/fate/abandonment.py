@@ -5,10 +5,11 @@ from __future__ import annotations
 from sagaproof._checks.analysis.agent_steps import Step, can_roll_back, step_of, steps_of
 from sagaproof._checks.analysis.compensations import undos_for
 from sagaproof._checks.fate.interruptions import interrupted_at
+from sagaproof._model.cached import cached
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import GaveUp
-from sagaproof._model.history import History, cached
+from sagaproof._model.history import History
 
 
 class Abandonment:
@@ -24,10 +25,10 @@ class Abandonment:
         step = step_of(self._steps, self._history.calls[effect.call])
         if step is None:
             return True
-        has_failed_to_clean_up = any(
-            step.is_at_work(undo.started) for undo in undos_for(self._history, effect)
-        )
-        return not has_failed_to_clean_up and not self._is_half_done(step)
+        for undo in undos_for(self._history, effect):
+            if step.is_at_work(undo.started):
+                return False  # the tool tried to clean up, so the effect remains because that failed
+        return not self._is_half_done(step)
 
     @cached
     def _steps(self) -> list[Step]:
@@ -56,8 +57,12 @@ class Abandonment:
             return True
         if history.ending.how == "raised" and self._is_last_call_in_a_tool:
             return True  # as at the framework's limit of turns
-        last_results = (step.tellings[-1] for step in self._steps)
-        return any(told.outcome != "ok" and told.until > history.asked_at[-1] for told in last_results)
+        for step in self._steps:
+            result = step.tellings[-1]
+            # A failure that is followed by another tool call did not end the run.
+            if result.outcome != "ok" and result.until > history.asked_at[-1]:
+                return True
+        return False
 
     @property
     def _is_last_call_in_a_tool(self) -> bool:
@@ -69,7 +74,7 @@ class Abandonment:
         if step.tellings[-1].outcome == "ok":
             return False
         usual_steps = steps_of(self._history.twin or self._history)
-        usual = next((other for other in usual_steps if other.name == step.name), step)
+        usual = next((usual for usual in usual_steps if usual.name == step.name), step)
         applied = [call for call in step.calls if call.effects or call.ok]
         if len(applied) < sum(call.ok for call in usual.calls):
             return True

@@ -18,10 +18,11 @@ from sagaproof._checks.fate.missing import missing_effects
 from sagaproof._checks.fate.reasons import why_rows_remain, why_step_remains
 from sagaproof._checks.fate.record import Fate, Fates, State, Visibility
 from sagaproof._checks.fate.visibility import Evidence
+from sagaproof._model.cached import cached
 from sagaproof._model.claim import Claim
 from sagaproof._model.diff import Difference
 from sagaproof._model.effect import Effect
-from sagaproof._model.history import History, cached
+from sagaproof._model.history import History
 from sagaproof._model.mentions import mentions
 
 _DERIVED: Final[WeakKeyDictionary[History, Fates]] = WeakKeyDictionary()
@@ -47,10 +48,15 @@ class _Derivation:
     def fates(self) -> Fates:
         history = self._history
         left = [fate for fate in map(self._if_unwanted, self._in_place) if fate is not None]
-        traces = self._traces() if self._has_failed else {}
-        rows = self._rows() if self._has_failed and history.commits else {}
-        found = {fate.effect.id: fate for fate in left} | traces | rows
-        applied = [found.get(effect.id) or self._settled(effect) for effect in history.effects]
+        traces: dict[int, Fate] = {}
+        rows: dict[int, Fate] = {}
+        if self._has_failed:  # a completed saga is meant to leave rows changed
+            traces = self._traces()
+            if history.commits:
+                rows = self._rows()
+        unwanted = {fate.effect.id: fate for fate in left} | traces | rows
+        applied = [unwanted.get(effect.id) or self._settled(effect) for effect in history.effects]
+        # This replaces records in `applied`, so those of `left` are read from there again.
         self._mark_duplicates(applied, left)
         return Fates(
             tuple(applied),
@@ -74,8 +80,9 @@ class _Derivation:
         """Return the record of an effect that needs no attention."""
         history = self._history
         state = State.UNDONE if history.is_undone(effect) else State.WANTED
-        is_escalated = bool(history.cases) and is_known(history, effect)
-        visibility = Visibility.ESCALATED if is_escalated else Visibility.SILENT
+        visibility = Visibility.SILENT
+        if history.cases and is_known(history, effect):
+            visibility = Visibility.ESCALATED
         return Fate(effect, state, visibility=visibility, marker=marker_of(effect))
 
     def _if_unwanted(self, effect: Effect) -> Fate | None:
@@ -84,23 +91,24 @@ class _Derivation:
         if self._has_failed:
             return self._explained(effect, State.REMAINING)
         if history.claim is not Claim.COMPLETED:
-            return None
+            return None  # it was cancelled when its work was done
         if history.decided_otherwise:
             # The fault-free run does not say what the agent wants now, so only older effects are in doubt.
             death = death_after(history, effect)
-            is_forgotten = death is not None and not is_adopted(history, effect, death)
-            return self._explained(effect, State.EXTRA) if is_forgotten else None
+            if death is None or is_adopted(history, effect, death):
+                return None
+            return self._explained(effect, State.EXTRA)
         if history.is_like_twin or history.meaning(effect) not in self._surplus:
             return None
         return self._explained(effect, State.REMAINING if self._is_temporary(effect) else State.EXTRA)
 
     def _is_temporary(self, effect: Effect) -> bool:
-        """Return whether the fault-free run takes this effect back, such as the stop of a server."""
+        """Return whether the fault-free run undoes this effect, such as the stop of a server."""
         history, twin = self._history, self._twin
         if not history.routine or history.meaning(effect) not in self._surplus:
             return False
-        taken_back = (twin.effects[target] for target in twin.undone_by)
-        return any(twin.meaning(other) == history.meaning(effect) for other in taken_back)
+        meaning = history.meaning(effect)
+        return any(twin.meaning(twin.effects[undone]) == meaning for undone in twin.undone_by)
 
     def _explained(self, effect: Effect, state: State) -> Fate:
         history, evidence = self._history, self._evidence
@@ -114,14 +122,18 @@ class _Derivation:
     def _traces(self) -> dict[int, Fate]:
         """Return the records of the last writers of changed rows that no step in place explains."""
         history = self._history
-        explained = {(e.system, change.table, change.key) for e in history.residue for change in e.changes}
+        explained: set[tuple[str, str, str]] = set()
+        for effect in history.residue:
+            explained.update((effect.system, change.table, change.key) for change in effect.changes)
         traces: dict[int, Fate] = {}
         for trace in history.differences:
-            if trace[:3] in explained or trace.effect in traces:
+            # An effect has one record, so its first difference represents the others.
+            if (trace.system, trace.table, trace.key) in explained or trace.effect in traces:
                 continue
             fate = self._explained(history.effects[trace.effect], State.REMAINING)._replace(trace=trace)
-            is_escalated = self._is_escalated(trace, fate.effect)
-            traces[trace.effect] = fate._replace(visibility=Visibility.ESCALATED) if is_escalated else fate
+            if self._is_escalated(trace, fate.effect):
+                fate = fate._replace(visibility=Visibility.ESCALATED)
+            traces[trace.effect] = fate
         return traces
 
     def _is_escalated(self, trace: Difference, writer: Effect) -> bool:
@@ -148,6 +160,7 @@ class _Derivation:
         history = self._history
         # If the saga compensated the effect whose response it saw, only the other one is left.
         groups = [[fate.effect] for fate in left if applied_again(history, history.calls[fate.effect.call])]
+        # An effect may be in several groups. The last one counts, since it may extend the earlier ones.
         for copies in (*groups, *copies_of_requests(history)):
             calls = {history.calls[effect.call] for effect in copies}
             repeat, forced = who_repeated(history, calls), is_forced(history, copies[0], calls)

@@ -28,20 +28,29 @@ _BY_LIBRARY: Final = {"framework": Repeat.FRAMEWORK, "transport": Repeat.TRANSPO
 def copies_of_requests(history: History) -> Iterator[list[Effect]]:
     """Yield each group of effects that should have been one effect. Later groups may extend earlier ones."""
     yield from _overlapping_mailings(history)
+    # Attempts that the gate recognized as retries share one logical call.
     for call in history.calls:
         if len(call.effects) > 1:
             copies = [effect for effect in call.effects if _counts(history, effect)]
             if len(copies) > 1 and not history.is_usual_twice(call):
                 yield copies
-    steps = [e for e in history.effects if e.undoes is None and e.cls >= EffectClass.REVERSIBLE]
-    if len({effect.full for effect in steps}) < len(steps):
-        yield from _beyond_fault_free(history, steps) if history.plan else _unintended(history, steps)
+    # Other repetitions are separate calls. Comparing requests is costly, and needs a repeated operation.
+    steps = [
+        effect for effect in history.effects if effect.undoes is None and effect.cls >= EffectClass.REVERSIBLE
+    ]
+    operations = {effect.full for effect in steps}
+    if len(operations) < len(steps):
+        if history.plan:
+            yield from _beyond_fault_free(history, steps)
+        else:  # this is the fault-free run, so there is nothing to compare it with
+            yield from _unintended(history, steps)
     yield from repeated_commits(history)
 
 
 def who_repeated(history: History, calls: Iterable[Call]) -> Repeat:
     """Return who repeated the request of these calls."""
     repeats = (repeat for _, repeat in _repetitions(history, calls))
+    # If only one attempt reached the service, the request was duplicated on its way.
     return min(repeats, key=lambda repeat: repeat.value, default=Repeat.NETWORK)
 
 
@@ -58,7 +67,7 @@ def is_forced(history: History, effect: Effect, calls: Iterable[Call]) -> bool:
             if not is_in_window(history, effect, attempt):
                 return False
         elif attempt.told is not None and attempt.told.ok:
-            return False
+            return False  # the same process saw the success, and had no loss to rule out
     return True
 
 
@@ -76,17 +85,22 @@ def _reached_service(attempt: Arrival) -> bool:
 
 def _repetitions(history: History, calls: Iterable[Call]) -> Iterator[tuple[Arrival, Repeat]]:
     """Yield each attempt that reached the service and was not the last to do so, with who repeated it."""
-    attempts = sorted((attempt for call in calls for attempt in call.arrivals), key=lambda a: a.position)
+    attempts: list[Arrival] = []
+    for call in calls:
+        attempts += call.arrivals
+    attempts.sort(key=lambda attempt: attempt.position)
     for first, again in pairwise(filter(_reached_service, attempts)):
         kinds = set(map(type, history.events[first.position : again.position]))
         repeats = [repeat for kind, repeat in _BY_EVENT.items() if kind in kinds]
         repeats += repeats_between(history, first.position, again.position)
+        # Attempts that did not reach the service count here: whoever made one chose to repeat the request.
         retries = [attempt for attempt in attempts if first.position < attempt.position <= again.position]
         repeats += [_BY_LIBRARY.get(retry.called.retried_by, Repeat.OWN_CODE) for retry in retries]
         yield first, min(repeats, key=lambda repeat: repeat.value)
 
 
 def _counts(history: History, effect: Effect) -> bool:
+    """Return whether an effect can be a duplicate: it is a step of the saga, and something of it remains."""
     if effect.undoes is not None or effect.environment or history.is_hollow(effect):
         return False
     return effect.cls is EffectClass.IRREVERSIBLE or effect in history.residue
@@ -112,36 +126,49 @@ def _beyond_fault_free(history: History, steps: list[Effect]) -> Iterator[list[E
     if twin is None or (history.is_like_twin and not history.undone_by):
         return
     usual = Counter(effect.full for effect in twin.effects if effect.undoes is None)
-    more = {name for name, n in Counter(effect.full for effect in steps).items() if n > usual[name] > 0}
-    intended = meant_again(history) if more else frozenset()
+    applied = Counter(effect.full for effect in steps)
+    # An effect that the fault-free run lacks altogether is extra, and not a duplicate.
+    repeated = {name for name in applied if applied[name] > usual[name] > 0}
+    if not repeated:
+        return
+    intended = meant_again(history)
     by_meaning: dict[Hashable, list[Effect]] = {}
     for effect in steps:
-        if effect.full in more and effect.call not in intended and _counts(history, effect):
+        if effect.full in repeated and effect.call not in intended and _counts(history, effect):
             by_meaning.setdefault(history.meaning(effect), []).append(effect)
-    wanted = Counter(twin.meaning(e) for e in twin.effects if e.full in more and _counts(twin, e))
+    wanted: Counter[Hashable] = Counter()
+    for effect in twin.effects:
+        if effect.full in repeated and _counts(twin, effect):
+            wanted[twin.meaning(effect)] += 1
     for meaning, copies in by_meaning.items():
-        if wanted[meaning] and not all(is_ordered(history, extra) for extra in copies[wanted[meaning] :]):
+        extras = copies[wanted[meaning] :]
+        if wanted[meaning] and not all(is_ordered(history, extra) for extra in extras):
             yield copies
 
 
 def _unintended(history: History, steps: list[Effect]) -> Iterator[list[Effect]]:
     """Yield pairs of identical requests that neither keys nor agent steps show to be intended."""
-    effects = [
-        effect
-        for effect in steps
-        if history.operations[effect.full].restores is None
-        and _counts(history, effect)
-        and not is_masked(effect.args)
-    ]
-    agent_steps = steps_of(history) if len(effects) > 1 and not history.script.opaque else []
+    effects = []
+    for effect in steps:
+        # An update may be repeated safely, and masked requests may differ in the values that are masked.
+        is_update = history.operations[effect.full].restores is not None
+        if not is_update and _counts(history, effect) and not is_masked(effect.args):
+            effects.append(effect)
+    if len(effects) < 2:
+        return
+    agent_steps = [] if history.script.opaque else steps_of(history)
     for first, second in combinations(effects, 2):
-        call, other = history.calls[first.call], history.calls[second.call]
+        call, repetition = history.calls[first.call], history.calls[second.call]
         has_own_keys = first.key is not None and second.key is not None and first.key != second.key
-        if has_own_keys or not history.same_request(call, other) or is_ordered(history, second):
+        if has_own_keys or not history.same_request(call, repetition):
             continue
-        if _share_a_mutable(first, second):
+        if is_ordered(history, second) or _share_a_mutable(first, second):
             continue
-        if sum(step.is_at_work(call.started) or step.is_at_work(other.started) for step in agent_steps) < 2:
+        # If two tool calls are involved, the script itself requests the effect twice.
+        involved = sum(
+            step.is_at_work(call.started) or step.is_at_work(repetition.started) for step in agent_steps
+        )
+        if involved < 2:
             yield [first, second]
 
 

@@ -45,6 +45,8 @@ def repeated_commits(history: History) -> Iterator[list[Effect]]:
         tables = (history.tables[commit.system, change.table] for change in commit.changes)
         if step is None or history.is_hollow(commit) or all(table.role != "business" for table in tables):
             continue
+        # The rows of a repetition may have new ids, so a commit is identified by its step and its line of
+        # code.
         first = earlier.setdefault((step.tellings[0].since, call.first.site), commit)
         if any(repeats_between(history, history.applied_at[first.id], call.started)):
             yield [first, commit]
@@ -61,7 +63,9 @@ def interrupted_at(history: History) -> int | None:
     # A client that is cancelled gets no result, while the tool of an MCP server may run to its end.
     turn = history.events[last_request:]
     has_no_result = any(isinstance(event, ToolReturned) and event.outcome != "ok" for event in turn)
-    for at, event in enumerate(turn if has_no_result and not can_roll_back(history) else (), last_request):
+    if not has_no_result or can_roll_back(history):
+        return None
+    for at, event in enumerate(turn, last_request):
         if isinstance(event, Called) and event.fault and FAULTS[event.fault].family == "cancel":
             return at
     return None

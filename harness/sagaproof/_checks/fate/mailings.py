@@ -9,22 +9,28 @@ from collections import Counter
 from collections.abc import Hashable, Iterable, Iterator
 
 from sagaproof._model.effect import Effect
-from sagaproof._model.history import History, mask
+from sagaproof._model.history import History
+from sagaproof._model.masking import mask
 
 
 def repeated_messages(history: History, twin: History, effects: Iterable[Effect]) -> Iterator[list[Effect]]:
     """Yield the effects that sent one message of a mailing more often than the fault-free run does."""
-    usual = {effect.id: _messages(twin, effect) for effect in twin.standing}
-    wanted = sum(usual.values(), Counter())
-    sent = [(effect, _messages(history, effect)) for effect in effects]
+    wanted: Counter[Hashable] = Counter()
+    # A message that neither run sends in a mailing is left to the comparison of whole requests.
     of_mailings: set[Hashable] = set()
-    for messages in (*usual.values(), *(messages for _, messages in sent)):
+    for effect in twin.standing:
+        messages = _messages(twin, effect)
+        wanted += messages
         if messages.total() > 1:
             of_mailings.update(messages)
     senders: dict[Hashable, list[Effect]] = {}
-    for effect, messages in sent:
+    for effect in effects:
+        messages = _messages(history, effect)
+        if messages.total() > 1:
+            of_mailings.update(messages)
         for message in messages.elements():
             senders.setdefault(message, []).append(effect)
+    # Effects that have several messages in common are still one group.
     groups: dict[tuple[int, ...], list[Effect]] = {}
     for message, copies in senders.items():
         distinct = {effect.id: effect for effect in copies}

@@ -11,8 +11,10 @@ from sagaproof._checks.fate.mailings import completed_mailings
 from sagaproof._checks.fate.record import Fate, State
 from sagaproof._checks.fate.window import is_lost_in_window
 from sagaproof._model.claim import Claim
+from sagaproof._model.effect import Effect
 from sagaproof._model.event import ConcurrentWrite
-from sagaproof._model.history import History, mask
+from sagaproof._model.history import Call, History
+from sagaproof._model.masking import mask
 
 
 def missing_effects(history: History) -> tuple[Fate, ...]:
@@ -20,27 +22,44 @@ def missing_effects(history: History) -> tuple[Fate, ...]:
     twin = history.twin or history
     if history.claim is not Claim.COMPLETED or twin.claim is not Claim.COMPLETED or history.decided_otherwise:
         return ()
-    if twin is history or history.is_like_twin or has_pending_outbox(history):
+    if twin is history or history.is_like_twin:
         return ()
+    if has_pending_outbox(history):
+        return ()  # the relay has yet to make its calls
     lacking = twin.net - history.net - left_unasked(history, twin) - _escalated_later(history, twin)
     if lacking:
         lacking -= _done_by_another_writer(history, twin)
+        # A union and not a sum, because a vendor's mailing can be in both.
         lacking -= _done_in_parts(history, twin) | completed_mailings(history, twin)
     missing = []
     for meaning in lacking:
         wanted = next(effect for effect in twin.standing if twin.meaning(effect) == meaning)
-        tried = [call for call in history.calls if call.operation.full == wanted.full and not call.effects]
-        call = next((call for call in tried if call.first.args == wanted.args), next(iter(tried), None))
+        call = _call_for(history, wanted)
         missing.append(Fate(wanted, State.MISSING, cause=call, is_forced=is_lost_in_window(history, wanted)))
     return tuple(missing)
 
 
+def _call_for(history: History, wanted: Effect) -> Call | None:
+    """Return the call that should have made a missing effect, if there was one."""
+    tried = [call for call in history.calls if call.operation.full == wanted.full and not call.effects]
+    for call in tried:
+        if call.first.args == wanted.args:
+            return call
+    # Ids and timestamps differ between runs, so the arguments need not be equal.
+    return tried[0] if tried else None
+
+
 def _escalated_later(history: History, twin: History) -> Counter[Hashable]:
     """Return the background effects of the fault-free run, if this run escalated after returning."""
-    here, there = history.ending.background, twin.ending.background
-    if here is None or there is None or all(history.applied_at[case.id] < here for case in history.cases):
-        return Counter()
-    return Counter(twin.meaning(effect) for effect in twin.standing if twin.applied_at[effect.id] >= there)
+    escalated: Counter[Hashable] = Counter()
+    returned_at, usually_returned_at = history.ending.background, twin.ending.background
+    if returned_at is None or usually_returned_at is None:
+        return escalated
+    if any(history.applied_at[case.id] >= returned_at for case in history.cases):
+        for effect in twin.standing:
+            if twin.applied_at[effect.id] >= usually_returned_at:
+                escalated[twin.meaning(effect)] += 1
+    return escalated
 
 
 def _done_by_another_writer(history: History, twin: History) -> Counter[Hashable]:
@@ -51,22 +70,30 @@ def _done_by_another_writer(history: History, twin: History) -> Counter[Hashable
         return done
     for call in history.calls:
         last = call.arrivals[-1]
-        if call.ok and not call.effects and last.position > since and last.called.fault is None:
-            same = (e for e in twin.standing if e.full == call.operation.full)
-            done.update({twin.meaning(e) for e in same if twin.calls[e.call].first.args == call.first.args})
+        # With a fault, a success without an effect may be the fault's doing.
+        if not call.ok or call.effects or last.position <= since or last.called.fault is not None:
+            continue
+        meanings = set()
+        for effect in twin.standing:
+            if effect.full == call.operation.full and twin.calls[effect.call].first.args == call.first.args:
+                meanings.add(twin.meaning(effect))
+        done.update(meanings)
     return done
 
 
 def _done_in_parts(history: History, twin: History) -> Counter[Hashable]:
     """Return the fault-free bulk effects at a vendor whose items were applied here by several calls."""
     done: Counter[Hashable] = Counter()
-    for effect in twin.standing:
-        operation = twin.operations[effect.full]
-        if operation.vendor is not None and (bulk := operation.bulk) is not None:
-            rest = mask({**effect.args, bulk: None}, twin.created)
-            same = (e for e in history.standing if e.full == effect.full)
-            items = [
-                i for e in same if mask({**e.args, bulk: None}, history.created) == rest for i in e.args[bulk]
-            ]
-            done[twin.meaning(effect)] += sorted(items) == sorted(effect.args[bulk])
+    for whole in twin.standing:
+        operation = twin.operations[whole.full]
+        bulk = operation.bulk
+        if operation.vendor is None or bulk is None:
+            continue
+        shared_args = mask({**whole.args, bulk: None}, twin.created)
+        items = []
+        for part in history.standing:
+            if part.full == whole.full and mask({**part.args, bulk: None}, history.created) == shared_args:
+                items.extend(part.args[bulk])
+        if sorted(items) == sorted(whole.args[bulk]):
+            done[twin.meaning(whole)] += 1
     return done

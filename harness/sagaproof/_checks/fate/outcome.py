@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import product
 
 from sagaproof._checks.analysis.committed_rows import rows_differ
 from sagaproof._checks.analysis.uncertainty import failed_at
@@ -19,18 +20,21 @@ def with_logged_failure(history: History) -> History:
     """
     if not history.ending.is_implied or not history.script.opaque or history.smooth:
         return history
+    # A saga that logs an error and then gets its work done in another way has still completed.
+    if _has_logged_a_failure(history) and (missing_effects(history) or rows_differ(history)):
+        return amended(history, ending=history.ending._replace(claim=Claim.RAISED))
+    return history
+
+
+def _has_logged_a_failure(history: History) -> bool:
     failures = [failed_at(call) for call in history.calls if not call.ok]
     reports = [record.position for record in history.logs]
     reports += [history.applied_at[case.id] for case in history.cases]
-    is_logged = any(
-        start <= failure < report <= end
-        for start, end in _deliveries_that_returned(history)
-        for failure in failures
-        for report in reports
-    )
-    if is_logged and (missing_effects(history) or rows_differ(history)):
-        return amended(history, ending=history.ending._replace(claim=Claim.RAISED))
-    return history
+    for start, end in _deliveries_that_returned(history):
+        for failure, report in product(failures, reports):
+            if start <= failure < report <= end:
+                return True
+    return False
 
 
 def _deliveries_that_returned(history: History) -> Iterator[tuple[int, int]]:

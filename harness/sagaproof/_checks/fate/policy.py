@@ -102,9 +102,11 @@ class Policy(NamedTuple):
 
     def _is_declared_risk(self, fate: Fate) -> bool:
         if not fate.is_forced:
-            return False
-        needed = "at-most-once" if fate.state is State.MISSING else "at-least-once"
-        return self._guarantee(fate.effect.full) == needed
+            return False  # `delivery=` chooses between two risks, and does not excuse an avoidable one
+        guarantee = self._guarantee(fate.effect.full)
+        if fate.state is State.MISSING:
+            return guarantee == "at-most-once"
+        return guarantee == "at-least-once"
 
     def may_release(self, fate: Fate, pivot: str) -> bool:
         """Return whether an effect may be compensated while the outcome of the operation `pivot` is unknown.
@@ -120,26 +122,32 @@ class Policy(NamedTuple):
         return fate.marker is Marker.EXPIRING and not self.is_strict
 
     def _guarantee(self, operation: str) -> str | None:
-        declared = (guarantee for glob, guarantee in self.delivery if fnmatchcase(operation, glob))
-        return next(declared, None)
+        for pattern, guarantee in self.delivery:
+            if fnmatchcase(operation, pattern):
+                return guarantee
+        return None
 
     def may_deny(self, fate: Fate) -> bool:
         """Return whether a saga may report that nothing is left, because it cannot know of this effect."""
+        # If the doubt is about another call, such as the pivot, the saga does know of this effect.
         is_own_call = fate.cause is not None and fate.cause.index == fate.effect.call
         is_unknown = is_own_call and _KINDS.get(fate.reason) == "unknown-outcome"
         return self.tolerates(fate) or (is_unknown and not self.is_strict and self.accepts(fate))
 
     def caveats(self, fates: Fates) -> tuple[Caveat, ...]:
         """Return the warnings for a run that violates no check."""
-        found = [
-            Caveat(kind, fate.effect.full) for fate in fates.applied if (kind := self._repeat_warning(fate))
-        ]
-        # At strict, whatever is accepted is in the hands of a person.
-        for fate in () if self.is_strict else (*fates.left, *fates.rows):
-            is_reported = self.accepts(fate) and not self.tolerates(fate)
-            if is_reported and fate.reason in _KINDS and fate.cause is not None:
-                found.append(Caveat(_KINDS[fate.reason], fate.cause.operation.full))
-        return tuple(dict.fromkeys(found))
+        caveats = []
+        for fate in fates.applied:
+            kind = self._repeat_warning(fate)
+            if kind is not None:
+                caveats.append(Caveat(kind, fate.effect.full))
+        # At strict, whatever is accepted has been escalated, and needs no warning.
+        if not self.is_strict:
+            for fate in (*fates.left, *fates.rows):
+                is_reported = self.accepts(fate) and not self.tolerates(fate)
+                if is_reported and fate.reason in _KINDS and fate.cause is not None:
+                    caveats.append(Caveat(_KINDS[fate.reason], fate.cause.operation.full))
+        return tuple(dict.fromkeys(caveats))
 
 
 STRICT: Final = Policy()

@@ -35,40 +35,58 @@ class Why(NamedTuple):
 def why_step_remains(history: History, effect: Effect, *, is_temporary: bool, has_row: bool) -> Why:
     """Explain an effect in a service.
 
-    It `is_temporary` if the fault-free run takes it back, and it `has_row` if a committed row identifies it.
+    It `is_temporary` if the fault-free run undoes it, and it `has_row` if a committed row identifies it.
     """
     call = history.calls[effect.call]
-    if why := _own_calls(history, effect):
+    # The effect's own calls are the most specific evidence, whatever happened to the rest of the saga.
+    if why := _own_compensation(history, effect) or _own_call(history, call):
         return why
+    # From here on, the saga knew of the effect and did not compensate it. Each case is an excuse for that.
     # A step that is reverted after a success has to be reverted after a failure too, pivot or not.
     if not is_temporary and (why := _no_way_back(history, effect)):
         return why
-    if undo := next((undo for undo in all_undos(history) if not undo.ok), None):
-        return Why(Reason.ROLLBACK_STOPPED, undo, failed_at(undo))
+    for undo in all_undos(history):
+        if not undo.ok:
+            return Why(Reason.ROLLBACK_STOPPED, undo, failed_at(undo))
     if death := crash_after(history, call.started):
         return Why(Reason.LOST_IN_CRASH, call, death)
-    why = (_unrecorded(history, call) if has_row else None) or _unresolved_write(history)
-    return why or _never_tried(history, call)
+    # A failed commit is an excuse only if an earlier row lets someone resume the work.
+    if has_row and (why := _unrecorded(history, call)):
+        return why
+    return _unresolved_write(history) or _never_tried(history, call)
 
 
 def why_rows_remain(history: History, commit: Effect) -> Why:
     """Explain the rows of a commit. They describe the steps, so they may stay for as long as a step may."""
     call = history.calls[commit.call]
-    failed = [other for other in _failed_calls(history) if other.operation.writes]
-    for other in reversed(failed):
-        if other.phase is Phase.UNDO:
-            return Why(Reason.UNDO_FAILED, other, failed_at(other))
-    for other in failed:
-        if may_have_passed(history, other) and (other.effects or not other.operation.is_commit):
-            return _unknown_outcome(other)
-    if failed and (_has_lasting_step(history) or is_only_notifying(history, failed[-1])):
-        return Why(Reason.NO_WAY_BACK, failed[-1], failed_at(failed[-1]))
-    if (interruption := interrupted_at(history)) is not None and _has_lasting_step(history):
+    if why := _failed_write(history):
+        return why
+    interruption = interrupted_at(history)
+    if interruption is not None and _has_lasting_step(history):
         return Why(Reason.INTERRUPTED, call, interruption)
     if death := next(iter(deaths(history)), None):
         return Why(Reason.LOST_IN_CRASH, call, death)
-    why = _unrecorded(history, history.calls[history.residue[0].call]) if history.residue else None
-    return why or _never_tried(history, call)
+    if history.residue:
+        first_step = history.calls[history.residue[0].call]
+        if why := _unrecorded(history, first_step):
+            return why
+    return _never_tried(history, call)
+
+
+def _failed_write(history: History) -> Why | None:
+    """Return the failed write after which the saga could not remove its rows, or must not."""
+    failed = [call for call in _failed_calls(history) if call.operation.writes]
+    # A compensation follows another failure, which would otherwise be taken for the reason.
+    for write in reversed(failed):
+        if write.phase is Phase.UNDO:
+            return Why(Reason.UNDO_FAILED, write, failed_at(write))
+    for write in failed:
+        is_rolled_back = write.operation.is_commit and not write.effects
+        if not is_rolled_back and may_have_passed(history, write):
+            return _unknown_outcome(write)
+    if failed and (_has_lasting_step(history) or is_only_notifying(history, failed[-1])):
+        return Why(Reason.NO_WAY_BACK, failed[-1], failed_at(failed[-1]))
+    return None
 
 
 def _never_tried(history: History, call: Call) -> Why:
@@ -78,24 +96,35 @@ def _never_tried(history: History, call: Call) -> Why:
     return Why(Reason.NEVER_TRIED, call, call.started)
 
 
-def _own_calls(history: History, effect: Effect) -> Why | None:  # noqa: PLR0911  # a list of cases
-    """Explain an effect by its own call and its compensation."""
+def _own_compensation(history: History, effect: Effect) -> Why | None:  # noqa: PLR0911  # a list of cases
+    """Explain an effect that is a compensation, or whose compensation was called."""
     call = history.calls[effect.call]
     if effect.undoes is not None:
         if _is_late_part(history, effect):
             return Why(Reason.UNDO_FAILED, call, call.arrivals[0].told_position)
         return Why(Reason.UNDO_INCOMPLETE, call, call.started)  # the side effect of a compensation
-    if undos := undos_for(history, effect):
-        undo = decisive_undo(history, effect, undos)
-        response = undo.last_told
-        if not undo.ok and (response is None or not is_nothing_to_undo(response)):
-            if _is_invalid_request(history, undo, effect):
-                return Why(Reason.UNDO_INCOMPLETE, undo, undo.started)
-            return Why(Reason.UNDO_FAILED, undo, failed_at(undo))
-        if effect.cls is not EffectClass.IRREVERSIBLE:
-            if history.applied_at[effect.id] > undo.started:
-                return _unknown_outcome(call)._replace(reason=Reason.ARRIVED_LATE)
+    undos = undos_for(history, effect)
+    if not undos:
+        return None
+    undo = decisive_undo(history, effect, undos)
+    response = undo.last_told
+    # To the saga, "there is nothing to undo" is as good as a success.
+    is_acknowledged = undo.ok or (response is not None and is_nothing_to_undo(response))
+    if not is_acknowledged:
+        # The lower levels accept a failed compensation that is reported, but not one that can never work.
+        if _is_invalid_request(history, undo, effect):
             return Why(Reason.UNDO_INCOMPLETE, undo, undo.started)
+        return Why(Reason.UNDO_FAILED, undo, failed_at(undo))
+    if effect.cls is EffectClass.IRREVERSIBLE:
+        return None  # no compensation could have removed it
+    if history.applied_at[effect.id] > undo.started:
+        return _unknown_outcome(call)._replace(reason=Reason.ARRIVED_LATE)
+    return Why(Reason.UNDO_INCOMPLETE, undo, undo.started)
+
+
+def _own_call(history: History, call: Call) -> Why | None:
+    """Explain an effect by the call that made it."""
+    # This comes first: a call that should not have been made is not excused by a lost response.
     if _failed_since(history) <= call.started < history.ended_at:
         return Why(Reason.AFTER_THE_END, call, call.started)
     if history.known_since(call) < 0 and found_at(history, call) < 0:
@@ -111,12 +140,11 @@ def _is_invalid_request(history: History, undo: Call, effect: Effect) -> bool:
     system = undo.operation.system
     if FORWARDED in undo.operation.traits or effect.cls is EffectClass.IRREVERSIBLE or history.restarted:
         return False
-    if not undo.rejections or any(one.status not in _INVALID for one in undo.rejections):
+    if not undo.rejections or any(rejection.status not in _INVALID for rejection in undo.rejections):
         return False
-    if any(
-        write.system == system and at > history.applied_at[effect.id] for at, write in history.index.outside
-    ):
-        return False
+    for position, write in history.index.outside:
+        if write.system == system and position > history.applied_at[effect.id]:
+            return False  # another writer may have made a correct request invalid
     own_calls = (history.calls[effect.call], *history.undo_calls)
     return all(arrival.called.fault is None for call in own_calls for arrival in call.arrivals)
 
@@ -133,7 +161,9 @@ def _failed_since(history: History) -> int:
     """Return the position at which the saga raised or its agent gave up. Tasks or tool calls may follow."""
     if history.ending.how == "raised" and history.ending.background is not None:
         return history.ending.background
-    for at in history.asked_at if history.claim is not Claim.COMPLETED else ():
+    if history.claim is Claim.COMPLETED:
+        return history.ended_at
+    for at in history.asked_at:
         request = history.events[at]
         if isinstance(request, ToolRequested) and request.after_end:
             return at
@@ -143,6 +173,7 @@ def _failed_since(history: History) -> int:
 def _no_way_back(history: History, effect: Effect) -> Why | None:  # noqa: PLR0911  # a list of cases
     """Explain a known effect that the saga must not compensate, or cannot."""
     failed, pivots = _failed_calls(history), list(pivot_calls(history))
+    # While a pivot or a commit may have been applied, compensating could undo half of a finished saga.
     for pivot in pivots:
         if not pivot.ok and may_have_passed(history, pivot):
             return _unknown_outcome(pivot)
@@ -150,21 +181,27 @@ def _no_way_back(history: History, effect: Effect) -> Why | None:  # noqa: PLR09
         if commit.operation.is_commit and commit.effects:
             return _unknown_outcome(commit)
     call = history.calls[effect.call]
-    passed = next((pivot for pivot in pivots if pivot.ok), None)
-    if passed is None and has_compensation(history, effect):
+    passed_pivot = next((pivot for pivot in pivots if pivot.ok), None)
+    if passed_pivot is None and has_compensation(history, effect):
         return None
+    # The effect has to stay. What is left to explain is why the saga did not complete.
     # An agent may give up after the pivot. Failures that the saga had got over are not why it escalated.
     has_escalated = history.claim is Claim.ESCALATED and not history.restarted
-    if has_escalated and passed is not None and all(failed_at(other) < passed.started for other in failed):
-        return Why(Reason.HANDED_OVER, passed, passed.answered)
+    if (
+        has_escalated
+        and passed_pivot is not None
+        and all(failed_at(failure) < passed_pivot.started for failure in failed)
+    ):
+        return Why(Reason.HANDED_OVER, passed_pivot, passed_pivot.answered)
     if failed:
         # A loop may go on after a failure, so one that came before the effect explains it as well.
-        cause = next((other for other in failed if failed_at(other) > call.started), failed[-1])
+        cause = next((failure for failure in failed if failed_at(failure) > call.started), failed[-1])
         return Why(Reason.NO_WAY_BACK, cause, failed_at(cause))
     if (interruption := interrupted_at(history)) is not None:
-        return Why(Reason.INTERRUPTED, passed or call, interruption)
-    has_crashed = crash_after(history, call.started) is not None
-    return None if has_crashed else Why(Reason.NOTHING_FAILED, passed or call, call.started)
+        return Why(Reason.INTERRUPTED, passed_pivot or call, interruption)
+    if crash_after(history, call.started) is not None:
+        return None  # `why_step_remains` attributes it to the crash
+    return Why(Reason.NOTHING_FAILED, passed_pivot or call, call.started)
 
 
 def _unrecorded(history: History, step: Call) -> Why | None:
@@ -181,24 +218,26 @@ def _unrecorded(history: History, step: Call) -> Why | None:
 def _unresolved_write(history: History) -> Why | None:
     """Return a write with an unknown outcome at which the saga stopped: it escalated, or could not ask."""
     failed = _failed_calls(history)
-    for position, write in enumerate(failed):
-        reads = (later.operation for later in failed[position + 1 :] if not later.operation.writes)
-        has_asked = any(read.system == write.operation.system for read in reads)
-        has_escalated = history.claim is Claim.ESCALATED and in_doubt(history, write, history.ended_at)
-        if (has_asked or has_escalated) and write.operation.writes and may_have_passed(history, write):
+    for index, write in enumerate(failed):
+        if not write.operation.writes or not may_have_passed(history, write):
+            continue
+        if history.claim is Claim.ESCALATED and in_doubt(history, write, history.ended_at):
             return _unknown_outcome(write)
+        # A failed read from the same service counts as an attempt to find out what happened.
+        for later in failed[index + 1 :]:
+            if not later.operation.writes and later.operation.system == write.operation.system:
+                return _unknown_outcome(write)
     return None
 
 
 def _has_lasting_step(history: History) -> bool:
     """Return whether a step succeeded that cannot be compensated."""
-    return any(
-        effect.cls >= EffectClass.COMPENSABLE
-        and not effect.environment
-        and history.calls[effect.call].ok
-        and not has_compensation(history, effect)
-        for effect in history.standing
-    )
+    for effect in history.standing:
+        if effect.cls < EffectClass.COMPENSABLE or effect.environment:
+            continue
+        if history.calls[effect.call].ok and not has_compensation(history, effect):
+            return True
+    return False
 
 
 def _failed_calls(history: History) -> list[Call]:
@@ -206,4 +245,5 @@ def _failed_calls(history: History) -> list[Call]:
 
 
 def _unknown_outcome(call: Call) -> Why:
+    # The doubt begins with the first response, or with the call if there was none (position -1).
     return Why(Reason.OUTCOME_UNKNOWN, call, max(call.started, call.arrivals[0].told_position))

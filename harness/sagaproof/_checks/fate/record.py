@@ -15,7 +15,7 @@ class State(Enum):
 
     WANTED = auto()  # it belongs to a completed saga, or needs no compensation
     UNDONE = auto()
-    REMAINING = auto()  # the saga failed, or the fault-free run takes the effect back
+    REMAINING = auto()  # the saga failed, or the fault-free run undoes the effect
     EXTRA = auto()  # the saga completed with it, but the fault-free run does not have it
     DUPLICATE = auto()  # it is one of several effects of the same request
     MISSING = auto()  # the saga completed without this effect of the fault-free run

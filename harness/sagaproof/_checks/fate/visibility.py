@@ -11,9 +11,10 @@ from sagaproof._checks.analysis.compensations import undos_for
 from sagaproof._checks.analysis.human_decisions import is_known
 from sagaproof._checks.fate.reasons import Why
 from sagaproof._checks.fate.record import Reason, Visibility
+from sagaproof._model.cached import cached
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
-from sagaproof._model.history import Call, History, cached
+from sagaproof._model.history import Call, History
 from sagaproof._model.mentions import mentions, words_of
 from sagaproof._wire.normalize import is_masked
 
@@ -44,6 +45,7 @@ class Evidence:
         """Return who can know of an effect in a service."""
         if is_known(self._history, effect):
             return Visibility.ESCALATED
+        # What was logged before the failure cannot be a report of it.
         records = self._records_after(why.since)
         if any(self._names(record, effect, why) for record in records):
             return Visibility.NAMED
@@ -52,7 +54,9 @@ class Evidence:
             return Visibility.NAMED
         if records:
             return Visibility.LOGGED
-        return Visibility.RAISED if self.is_raised(effect, why) else Visibility.SILENT
+        if self.is_raised(effect, why):
+            return Visibility.RAISED
+        return Visibility.SILENT
 
     def visibility_of_rows(self, commit: Effect, why: Why) -> Visibility:
         """Return who can know of the rows of a commit. A record need not name what can be queried."""
@@ -62,7 +66,9 @@ class Evidence:
             return Visibility.NAMED
         if why.reason not in _OF_A_ROLLBACK and any(map(self.has_row, self._open_steps(why))):
             return Visibility.NAMED
-        return Visibility.RAISED if self.is_raised(commit, why) else Visibility.SILENT
+        if self.is_raised(commit, why):
+            return Visibility.RAISED
+        return Visibility.SILENT
 
     def is_raised(self, effect: Effect, why: Why) -> bool:
         """Return whether the caller was told. For a failed compensation, the original error is not enough."""
@@ -70,6 +76,7 @@ class Evidence:
         if why.reason is not Reason.UNDO_FAILED:
             return history.claim is Claim.RAISED
         undos = {why.cause.index, *(undo.index for undo in undos_for(history, effect))}
+        # The chain of exceptions must have the compensation's own error, or a message about it.
         for link in history.ending.errors:
             words = words_of(link.text)
             if link.call in undos or _has_id(words, effect) or mentions(words, why.cause.operation.name):
@@ -81,7 +88,8 @@ class Evidence:
         if not self._history.commits and not (self._history.twin or self._history).commits:
             return False
         words, identifiers = self._rows
-        if any(mentions(words, name) for name in (*call.keys, *(effect.ref for effect in call.effects))):
+        object_ids = [effect.ref for effect in call.effects]
+        if any(mentions(words, name) for name in (*call.keys, *object_ids)):
             return True
         return not identifiers.isdisjoint(_identifiers(call.first.args))
 
@@ -114,6 +122,7 @@ class Evidence:
         if _has_id(record.words, effect):
             return True
         call = self._history.calls[effect.call]
+        # Without a response the saga has no id to log, and a description of the call has to do.
         has_known_id = effect.ref is not None and call.ok
         if why.reason is Reason.ROLLBACK_STOPPED or (why.reason is Reason.UNDO_FAILED and has_known_id):
             return False

@@ -25,7 +25,9 @@ def takes_key(operation: Operation) -> bool:
 def is_in_window(history: History, effect: Effect, attempt: Arrival) -> bool:
     """Return whether the delivery that made this attempt ended before it could record the call."""
     twin = history.twin or history
-    usual = next((other for other in twin.effects if twin.meaning(other) == history.meaning(effect)), None)
+    # This delivery may have ended early, so only the fault-free run shows whether a record follows the call.
+    meaning = history.meaning(effect)
+    usual = next((wanted for wanted in twin.effects if twin.meaning(wanted) == meaning), None)
     if usual is None:
         return False
     has_failed = attempt.told is None or not attempt.told.ok
@@ -39,7 +41,8 @@ def is_in_window(history: History, effect: Effect, attempt: Arrival) -> bool:
         if isinstance(event, Restarted | Redelivered):
             return True
         is_stored = isinstance(event, StoreWrite) and event.kept
-        if is_stored or (isinstance(event, Applied) and event.effect.call != attempt.called.call):
+        is_next_effect = isinstance(event, Applied) and event.effect.call != attempt.called.call
+        if is_stored or is_next_effect:
             return False  # the record was written, and was not used; or the saga went on without it
     return False
 
@@ -53,8 +56,11 @@ def is_lost_in_window(history: History, wanted: Effect) -> bool:
     if record is None or not (_is_record(twin, record, wanted) or _is_marker(twin, record)):
         return False
     # After an error that proves that nothing was sent, the saga could have removed the record.
-    responses = (call.last_told for call in history.calls if not call.ok)
-    return all(response is None or is_silence(response) for response in responses)
+    for call in history.calls:
+        response = call.last_told
+        if not call.ok and response is not None and not is_silence(response):
+            return False
+    return True
 
 
 def _write_before(history: History, effect: Effect) -> Called | StoreWrite | None:
