@@ -22,7 +22,7 @@ class BestEffort:
 
     def __init__(self, patterns: Iterable[str]) -> None:
         self._patterns = tuple(patterns)
-        self._twins: WeakKeyDictionary[History, History] = WeakKeyDictionary()
+        self._shared_views: WeakKeyDictionary[History, History] = WeakKeyDictionary()
 
     def matches(self, operation: str) -> bool:
         """Return whether an operation is best-effort."""
@@ -46,9 +46,9 @@ class BestEffort:
         return view
 
     def _shared_view(self, history: History) -> History:
-        if history not in self._twins:
-            self._twins[history] = self.view(history)
-        return self._twins[history]
+        if history not in self._shared_views:
+            self._shared_views[history] = self.view(history)
+        return self._shared_views[history]
 
     def judge(self, check: RunCheck, history: History, view: History) -> Verdict:
         """Apply a check to a history or to its `view`, whichever concerns it."""

@@ -58,11 +58,11 @@ def violated(
     return Verdict(State.VIOLATED, claim, because, tuple(calls), run, beside)
 
 
-def verdict_of(answer: object) -> Verdict:
+def verdict_of(result: object) -> Verdict:
     """Validate the result of a user's check. Raises `TypeError` for anything else, such as a bool."""
-    if isinstance(answer, Verdict):
-        return answer
-    msg = f"it returned {answer!r}; return HELD, NOT_REACHED or violated(...)"
+    if isinstance(result, Verdict):
+        return result
+    msg = f"it returned {result!r}; return HELD, NOT_REACHED or violated(...)"
     raise TypeError(msg)
 
 

@@ -134,7 +134,7 @@ class WorldJournal:
         return self._alive().parked()
 
     def told(self, parked: ParkedSaga) -> None:
-        """Remember that the desk was told."""
+        """Record that the escalation was delivered."""
         self._alive().told(parked)
 
     def write_off(self, saga: str, problem: str, decided: Decided) -> None:
@@ -173,7 +173,7 @@ class WorldMachine:
         return str(self._world.gate.actor.process.restarts)
 
     def is_alive(self, process: str) -> bool:
-        """Whether it runs or stands still."""
+        """Whether it is running or paused."""
         return self._world.gate.actor.process.is_alive(int(process))
 
 

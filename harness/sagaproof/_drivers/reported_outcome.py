@@ -182,7 +182,7 @@ def _mark_in_headers(owner: object) -> int | None:
         headers = owner["ResponseMetadata"]["HTTPHeaders"] if isinstance(owner, dict) else untyped.headers
         mark = headers.get(CALL_HEADER)
         return int(mark) if isinstance(mark, str) else None
-    except Exception:  # noqa: BLE001  # any object may be asked, and most have no headers
+    except Exception:  # noqa: BLE001  # it may be any object, and most have no headers
         return None
 
 

@@ -64,9 +64,9 @@ def service_reply(admission: Admission, handled: Handled) -> Reply:
     """Return the service's own response."""
     logical, status = admission.logical, handled.status
     ok = status < 400
-    learnt = Observed.ANSWER if ok else Observed.STATUS
+    observed = Observed.ANSWER if ok else Observed.STATUS
     return Reply(
-        logical.index, admission.point, logical.phase, learnt, ok, status, handled.body, None, handled.wire,
+        logical.index, admission.point, logical.phase, observed, ok, status, handled.body, None, handled.wire,
         0.0, handled.replayed,
     )  # fmt: skip
 

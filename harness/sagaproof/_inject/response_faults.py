@@ -27,33 +27,35 @@ _LOOKS_SUCCESSFUL: Final = frozenset(
 )
 _CHANGED: Final = _LOOKS_SUCCESSFUL | {Observed.BARE, Observed.RENAMED, Observed.NULLS}
 
-ANSWERED: Final = _CHANGED | {Observed.SOFT, Observed.ACCEPTED}
+ALTERED_RESPONSES: Final = _CHANGED | {Observed.SOFT, Observed.ACCEPTED}
 """The kinds of response that have a readable body."""
 
 
 def faulty_reply(fault: Fault, admission: Admission, handled: Handled | None, world: World) -> Reply:
     """Return the reply under a fault. `handled` is the service's result, if the call reached it."""
-    learnt = fault.learnt
-    if learnt in _CHANGED:
+    observed = fault.learnt
+    if observed in _CHANGED:
         assert handled is not None
-        if not handled.ok or learnt is Observed.ANSWER or learnt is Observed.STALE:
+        if not handled.ok or observed is Observed.ANSWER or observed is Observed.STALE:
             return service_reply(admission, handled)
-        body = _body(learnt, handled.body, admission, world)
+        body = _body(observed, handled.body, admission, world)
         reply = service_reply(admission, handled)._replace(
-            learnt=learnt, ok=learnt in _LOOKS_SUCCESSFUL, body=body
+            learnt=observed, ok=observed in _LOOKS_SUCCESSFUL, body=body
         )
         return reply if reply.body != handled.body else service_reply(admission, handled)
-    if learnt in REDIRECTS:
+    if observed in REDIRECTS:
         assert handled is not None
         reply = service_reply(admission, handled)  # a service does not redirect what it has refused
-        return reply._replace(learnt=learnt, ok=False, status=fault.status, body=None) if reply.ok else reply
-    has_status = learnt in {Observed.STATUS, Observed.ACCEPTED}
-    status = fault.status_at(admission.operation) if has_status else _STATUS_OF.get(learnt)
-    torn = handled if learnt is Observed.TORN else None
+        return (
+            reply._replace(learnt=observed, ok=False, status=fault.status, body=None) if reply.ok else reply
+        )
+    has_status = observed in {Observed.STATUS, Observed.ACCEPTED}
+    status = fault.status_at(admission.operation) if has_status else _STATUS_OF.get(observed)
+    torn = handled if observed is Observed.TORN else None
     body, wire = (error_of(fault, admission.operation), None) if torn is None else (torn.body, torn.wire)
     logical = admission.logical
     return Reply(
-        logical.index, admission.point, logical.phase, learnt, ok=False, status=status, body=body,
+        logical.index, admission.point, logical.phase, observed, ok=False, status=status, body=body,
         retry_after=_retry_after(fault, world), wire=wire,
     )  # fmt: skip
 
@@ -75,12 +77,12 @@ def _retry_after(fault: Fault, world: World) -> str | None:
     return format_datetime(datetime.fromtimestamp(world.clock.now() + 2.0, UTC), usegmt=True)
 
 
-def _body(learnt: Observed, body: Any, admission: Admission, world: World) -> Any:
+def _body(observed: Observed, body: Any, admission: Admission, world: World) -> Any:
     """Return the body as the fault changes it, or unchanged if it has no field that the fault affects."""
     if not isinstance(body, Mapping):
         return body
     operation = world.operations[admission.point.operation]
-    match learnt:
+    match observed:
         case Observed.BARE:
             return without_path(body, operation.ref or "id")
         case Observed.NULLS:

@@ -90,7 +90,7 @@ def _retrier(earlier: Activation, current: Activation, *, has_default_retries: b
     if _Code.USER in repeated:
         return "transport" if retrier is _Code.TRANSPORT else "framework"
     if not _has_user_caller(stack[depth:]):
-        return ""  # the saga itself is installed, and cannot be told from an SDK
+        return ""  # the saga itself is installed, and cannot be distinguished from an SDK
     return _library_retrier(running[: running.index(_Code.USER)])
 
 

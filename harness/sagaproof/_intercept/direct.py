@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from sagaproof._inject.gate import Gate
 from sagaproof._inject.reply import Reply
-from sagaproof._inject.response_faults import ANSWERED
+from sagaproof._inject.response_faults import ALTERED_RESPONSES
 from sagaproof._model.fault import Observed
 from sagaproof._wire.messages import Failure
 from sagaproof._world.delivery import Delivery
@@ -129,7 +129,7 @@ _SCALARS: Final = frozenset({str, int, bool, type(None)})
 
 def result_or_raise(reply: Reply, error_for: ErrorFor | None = None) -> Any:
     """Return the body of a reply, or raise the exception that a direct caller gets."""
-    if reply.learnt is Observed.ANSWER or reply.learnt in ANSWERED:
+    if reply.learnt is Observed.ANSWER or reply.learnt in ALTERED_RESPONSES:
         return reply.body
     if reply.learnt is Observed.CANCELLED:
         raise asyncio.CancelledError

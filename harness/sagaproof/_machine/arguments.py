@@ -32,7 +32,7 @@ _DEPTH_MAX: Final = 3
 
 
 class ResultField(NamedTuple):
-    """Stands for a field of the latest result of a tool."""
+    """A placeholder for a field of the latest result of a tool."""
 
     tool: str
     field: str

@@ -193,7 +193,7 @@ class _Discovery:
                     self._known.add_result(tool, probed.made.args, probed.made.result)
 
     def _find_unmodelled(self) -> None:
-        """Call the tools that needed no probe. One that a dialect cannot serve would spoil most examples."""
+        """Call the tools that needed no probe. One that a dialect cannot serve would abort most examples."""
         prober = Prober(self._trials)
         prober.routes = self._routes
         for tool, signature in self._signatures(self._names()).items():

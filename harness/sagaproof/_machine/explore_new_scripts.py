@@ -166,9 +166,11 @@ def fill_matrix(session: Session) -> Iterator[Violation]:
         place = _first_place(trials, history, step)
         core = [] if place is None else trials.core_faults(place)
         missing = [injection for injection in core if not matrix.has_tried(step, injection)]
-        twin = trials.fault_free(history.script) if missing else None
+        fault_free = trials.fault_free(history.script) if missing else None
         for injection in missing:
-            violation = session.judge_promoted(trials.run(history.script, history.plan.plus(injection), twin))
+            violation = session.judge_promoted(
+                trials.run(history.script, history.plan.plus(injection), fault_free)
+            )
             if violation is not None:
                 yield violation
 
@@ -184,9 +186,9 @@ def outlast_sdk_retries(session: Session) -> Iterator[Violation]:
         for injection in place.fitting:
             if injection.times != 1 or not can_prolong(injection, operation, trials.settings):
                 continue
-            twin = trials.fault_free(history.script)
-            once = trials.run(history.script, history.plan.plus(injection), twin)
-            for longer in trials.prolonged(once, twin):
+            fault_free = trials.fault_free(history.script)
+            once = trials.run(history.script, history.plan.plus(injection), fault_free)
+            for longer in trials.prolonged(once, fault_free):
                 if (violation := session.judge_promoted(longer)) is not None:
                     yield violation
 
@@ -204,18 +206,18 @@ def promote(
 
     The shortest scripts come first. They take turns, so that an exhausted budget skips none entirely.
     """
-    told = session.promotion = Promotion(of=len(session.promoted))
+    promotion = session.promotion = Promotion(of=len(session.promoted))
     chosen = sorted((script for script, _ in session.promoted.values()), key=lambda one: len(one.calls))
     chosen = chosen[:scripts_max]
-    told.scripts = len(chosen)
+    promotion.scripts = len(chosen)
     singles = [_singles(session, script) for script in chosen]
     todo = [one for one in chain.from_iterable(zip_longest(*singles)) if one is not None]
-    for number, (script, injection, twin) in enumerate(todo):
-        if told.runs >= runs_max or is_enough():
-            told.left = len(todo) - number
+    for number, (script, injection, fault_free) in enumerate(todo):
+        if promotion.runs >= runs_max or is_enough():
+            promotion.left = len(todo) - number
             return
-        told.runs += 1
-        history = session.trials.run(script, EMPTY.plus(injection), twin)
+        promotion.runs += 1
+        history = session.trials.run(script, EMPTY.plus(injection), fault_free)
         error = session.judge_promoted(history)
         if error is not None:
             yield error
@@ -223,5 +225,5 @@ def promote(
 
 def _singles(session: Session, script: Script) -> list[tuple[Script, Injection, History]]:
     """Return each fault that applies to the fault-free run of a script, with that run."""
-    twin = session.trials.fault_free(script)
-    return [(script, one, twin) for place in session.trials.places(twin) for one in place.fitting]
+    fault_free = session.trials.fault_free(script)
+    return [(script, one, fault_free) for place in session.trials.places(fault_free) for one in place.fitting]

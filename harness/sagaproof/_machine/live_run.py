@@ -129,7 +129,7 @@ class LiveRun:
 
     @property
     def has_give_up(self) -> bool:
-        """Whether the agent can be told to give up. An ordinary MCP server never learns that a task ends."""
+        """Whether the agent has a way to give up. An ordinary MCP server never learns that a task ends."""
         return all(event.can_roll_back for event in self._world.state.log if isinstance(event, ToolRequested))
 
     @property
@@ -195,7 +195,7 @@ class LiveRun:
         self._resume()
 
     def after_restart(self, reaction: AfterRestart | tuple[ToolCall, ...]) -> None:
-        """Decide what the agent does after a crash. A script has one answer for all of its crashes."""
+        """Decide what the agent does after a crash. A script has one reaction for all of its crashes."""
         if not self._has_restarted:
             self.draft.after_restart(reaction)
 

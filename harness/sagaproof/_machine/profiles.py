@@ -28,7 +28,7 @@ _SAVED: Final = ContextVar("saved_only", default=False)
 def register() -> None:
     """Make the names of all profiles known to Hypothesis. One that is known already stays as it is.
 
-    What a name stands for is for machines alone: to other tests these are the default profile.
+    Their settings apply only to machines. For other tests, they equal the default profile.
     """
     for name in PROFILES:
         try:

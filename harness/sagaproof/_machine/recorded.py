@@ -21,7 +21,7 @@ def recorded(source: str | Path | Sequence[Any] | Mapping[str, Any], *, name: st
     The run is either a conversation in the format of OpenAI (Chat Completions or Responses), Anthropic or
     LangChain, or a list of calls of the form `{"tool": ..., "args": {...}, "call_id": ...}`. In a list of
     calls, a nested list is one turn of parallel calls. An argument `{"$answer": CALL_ID, "field": FIELD}`
-    stands for a field of the response to an earlier call.
+    refers to a field of the response to an earlier call.
 
     Args:
         source: The path of a JSON or JSON Lines file, such text itself, or the parsed data. A string is

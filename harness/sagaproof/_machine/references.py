@@ -10,7 +10,7 @@ from sagaproof._model.script import Answer, Script, ToolCall, Turn, calls_of
 
 
 def by_call_id(script: Script) -> Script:
-    """The same script, with an id for each call, and answers named by it instead of counted."""
+    """Return the script with an id for each call, by which each `Answer` refers to its call."""
     calls = [call for turn in script.calls for call in calls_of(turn)]
     ids = [call.call_id or f"step_{n}" for n, call in enumerate(calls, start=1)]
     names = iter(ids)
@@ -37,7 +37,7 @@ def _named(args: Mapping[str, Any], ids: list[str]) -> dict[str, Any]:
 
 
 def is_whole(script: Script) -> bool:
-    """Whether each answer that a call needs is that of a call before it."""
+    """Whether each result that a call needs comes from an earlier call."""
     known: set[object] = set()
     for turn in script.calls:
         if not all(_is_known(call, known) for call in calls_of(turn)):

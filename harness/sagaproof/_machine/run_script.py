@@ -107,9 +107,9 @@ class Trials:
         history.twin = history
         return history
 
-    def run(self, script: Script, plan: Plan, twin: History | None) -> History:
+    def run(self, script: Script, plan: Plan, fault_free: History | None) -> History:
         """Run a script under a plan. Raises `NotInjected` if a fault's point is never reached."""
-        return self.runner.run(script, plan, twin)
+        return self.runner.run(script, plan, fault_free)
 
     def judged(self, history: History) -> Trial:
         """Apply the checks to a run and diagnose its violations. Raises `InternalError` if a check raises."""
@@ -135,8 +135,8 @@ class Trials:
 
     def of(self, script: Script, plan: Plan) -> Trial:
         """Run and judge a script under a plan."""
-        twin = self.fault_free(script)
-        return self.judged(self.run(script, plan, twin) if plan else twin)
+        fault_free = self.fault_free(script)
+        return self.judged(self.run(script, plan, fault_free) if plan else fault_free)
 
     def conclude(self, found: Mapping[Kind, Trial], omitted: Container[str] = ()) -> None:
         """Finish the campaign, with a shrunk trial as the example of each problem but the `omitted` ones."""
@@ -148,12 +148,12 @@ class Trials:
         """Return a campaign that consists of one trial."""
         return Sampler(self.subject, self.settings, self.runner).conclude([(*_sampled(trial), None)])
 
-    def prolonged(self, history: History, twin: History) -> Iterator[History]:
+    def prolonged(self, history: History, fault_free: History) -> Iterator[History]:
         """Yield runs in which the last fault of a run lasts longer and longer, until its SDK gives up."""
         while (plan := longer_plan(history, self.settings)) is not None:
             (longer,) = set(plan) - set(history.plan)
             self._prolonged.setdefault((longer.point.operation, longer.fault), set()).add(longer.times)
-            history = self.run(history.script, plan, twin)
+            history = self.run(history.script, plan, fault_free)
             yield history
 
     def places(self, history: History) -> list[Place]:

@@ -145,9 +145,9 @@ class _Shrinker:
         return candidates[max(0, min(index, len(candidates) - 1))]
 
 
-def run_if_possible(trials: Trials, script: Script, plan: Plan, twin: History) -> History | None:
+def run_if_possible(trials: Trials, script: Script, plan: Plan, fault_free: History) -> History | None:
     """Run a plan. Return None if the run lacks one of its points, or the level one of its faults."""
-    history, placed, unplaced = twin, EMPTY, list(plan)
+    history, placed, unplaced = fault_free, EMPTY, list(plan)
     # A point may exist only through another fault, like that of a compensation. So add one fault at a time.
     while unplaced:
         possible: set[Injection] = set()
@@ -158,7 +158,7 @@ def run_if_possible(trials: Trials, script: Script, plan: Plan, twin: History) -
             return None
         unplaced.remove(injection)
         placed = placed.plus(injection)
-        history = trials.run(script, placed, twin)
+        history = trials.run(script, placed, fault_free)
     return history
 
 

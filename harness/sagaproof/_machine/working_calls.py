@@ -13,7 +13,7 @@ from sagaproof._model.result_paths import value_at
 
 
 class SameArgument(NamedTuple):
-    """Stands for an argument of the call that must come first."""
+    """A placeholder for an argument of the call that must come first."""
 
     name: str
 

@@ -1,4 +1,4 @@
-"""What an answer proves about its call. Checks and the search ask here and have no rule of their own.
+"""Decide what a response proves about its call. The checks and the search share this rule.
 
 An error is definite exactly where it is for the runtime (see docs/runtime/reference.md).
 """
@@ -39,32 +39,32 @@ _WITHOUT_STATUS: Final[dict[str, Certainty]] = {
 }
 
 
-def certainty_of(learnt: str, status: int | None) -> Certainty:
+def certainty_of(observed: str, status: int | None) -> Certainty:
     """Classify what a caller saw. Any `Observed` that is not listed here is indefinite.
 
     An error that follows a redirect therefore needs a `Observed` of its own, not `STATUS` or `REFUSED`.
     """
-    if learnt != Observed.STATUS:
-        return _WITHOUT_STATUS.get(learnt, Certainty.INDEFINITE)
+    if observed != Observed.STATUS:
+        return _WITHOUT_STATUS.get(observed, Certainty.INDEFINITE)
     if status in _API_SPECIFIC_STATUSES:
         return Certainty.API_SPECIFIC
     is_refusal = status is not None and 400 <= status < 500 and status not in _CUT_SHORT_STATUSES
     return Certainty.DEFINITE if is_refusal else Certainty.INDEFINITE
 
 
-def is_definite(told: Responded) -> bool:
+def is_definite(response: Responded) -> bool:
     """Whether an error proves that this attempt was not applied."""
-    return certainty_of(told.learnt, told.status) is Certainty.DEFINITE
+    return certainty_of(response.learnt, response.status) is Certainty.DEFINITE
 
 
-def may_be_definite(told: Responded) -> bool:
+def may_be_definite(response: Responded) -> bool:
     """Whether a saga may take an error to mean that this attempt was not applied."""
-    return certainty_of(told.learnt, told.status) in {Certainty.DEFINITE, Certainty.API_SPECIFIC}
+    return certainty_of(response.learnt, response.status) in {Certainty.DEFINITE, Certainty.API_SPECIFIC}
 
 
-def is_silence(told: Responded) -> bool:
-    """Whether an answer leaves the outcome of this attempt unknown."""
-    return certainty_of(told.learnt, told.status) is Certainty.INDEFINITE
+def is_inconclusive(response: Responded) -> bool:
+    """Whether a response leaves the outcome of this attempt unknown."""
+    return certainty_of(response.learnt, response.status) is Certainty.INDEFINITE
 
 
 def says_not_applied(fault: Fault) -> bool:

@@ -23,20 +23,20 @@ _SYSTEM, _OPERATION = Scope.SYSTEM, Scope.OPERATION
 _THERE: Final = frozenset({Phase.FORWARD})
 
 
-def _status(code: int, stands_for: str | None, phases: frozenset[Phase] = CALLS) -> Fault:
+def _status(code: int, representative: str | None, phases: frozenset[Phase] = CALLS) -> Fault:
     number, family = (2, "outage") if code >= 500 else (3, "rejection")
     meaning = f"not applied, {code}" if code >= 500 else f"rejected, {code}"
     return Fault(
         str(code), number, family, _NO, Observed.STATUS, meaning,
-        status=code, representative=stands_for, phases=phases,
+        status=code, representative=representative, phases=phases,
     )  # fmt: skip
 
 
-def _rate_limit(name: str, stands_for: str | None, retry_after: str | None, meaning: str) -> Fault:
+def _rate_limit(name: str, representative: str | None, retry_after: str | None, meaning: str) -> Fault:
     """A 429 with one of the forms of Retry-After that RFC 9110, section 10.2.3, allows, or without it."""
     return Fault(
         name, 5, "rate limit", _NO, Observed.STATUS, meaning,
-        status=429, retry_after=retry_after, representative=stands_for,
+        status=429, retry_after=retry_after, representative=representative,
     )  # fmt: skip
 
 
@@ -46,30 +46,30 @@ def _from_here(name: str, family: str, status: int, meaning: str, **more: Any) -
     return Fault(name, number, family, _NO, Observed.STATUS, meaning, status=status, spans=False, **more)
 
 
-def _lost(name: str, number: int, learnt: Observed, meaning: str, status: int | None = None) -> Fault:
-    return Fault(name, number, "lost answer", _YES, learnt, meaning, status=status, writes_only=True)
+def _lost(name: str, number: int, observed: Observed, meaning: str, status: int | None = None) -> Fault:
+    return Fault(name, number, "lost answer", _YES, observed, meaning, status=status, writes_only=True)
 
 
-def _redirect(name: str, learnt: Observed, then: str) -> Fault:
+def _redirect(name: str, observed: Observed, then: str) -> Fault:
     """Return an opt-in redirect fault. Few APIs redirect after a write."""
     return Fault(
-        name, 59, "redirect", _YES, learnt, f"applied, 303 to a result page that {then}",
+        name, 59, "redirect", _YES, observed, f"applied, 303 to a result page that {then}",
         status=303, writes_only=True, opt_in=True,
     )  # fmt: skip
 
 
-def _poor(name: str, learnt: Observed, meaning: str, stands_for: str | None = None) -> Fault:
+def _poor(name: str, observed: Observed, meaning: str, representative: str | None = None) -> Fault:
     """Return a fault whose response reports success but lacks data."""
     return Fault(
         name,
         27,
         "poor answer",
         _YES,
-        learnt,
+        observed,
         meaning,
         phases=_NOT_DESK,
         writes_only=True,
-        representative=stands_for,
+        representative=representative,
     )
 
 
@@ -94,9 +94,9 @@ def _meanwhile(name: str, number: int, family: str, meaning: str, lands: Lands =
     )  # fmt: skip
 
 
-def _partial(name: str, learnt: Observed, meaning: str, status: int | None = None) -> Fault:
+def _partial(name: str, observed: Observed, meaning: str, status: int | None = None) -> Fault:
     return Fault(
-        name, 4, "partial", _PARTLY, learnt, meaning,
+        name, 4, "partial", _PARTLY, observed, meaning,
         status=status, trait="bulk", writes_only=True, spans=False,
     )  # fmt: skip
 
@@ -108,9 +108,9 @@ def _clock(name: str, jump_s: float, meaning: str) -> Fault:
 
 
 def _cancel(
-    name: str, applied: Application, learnt: Observed, meaning: str, *, cancels_next: bool = False
+    name: str, applied: Application, observed: Observed, meaning: str, *, cancels_next: bool = False
 ) -> Fault:
-    return Fault(name, 38, "cancel", applied, learnt, meaning, cancels_next=cancels_next, spans=False)
+    return Fault(name, 38, "cancel", applied, observed, meaning, cancels_next=cancels_next, spans=False)
 
 
 def _event(
@@ -131,8 +131,8 @@ def _early(name: str, lands: Lands, meaning: str) -> Fault:
     )  # fmt: skip
 
 
-def _commit(name: str, applied: Application, learnt: Observed, meaning: str) -> Fault:
-    return Fault(name, 60, "commit", applied, learnt, meaning, trait=COMMIT, phases=_BOTH_WAYS, spans=False)
+def _commit(name: str, applied: Application, observed: Observed, meaning: str) -> Fault:
+    return Fault(name, 60, "commit", applied, observed, meaning, trait=COMMIT, phases=_BOTH_WAYS, spans=False)
 
 
 def _relay(name: str, number: int, at: Operation, observed: Observed, meaning: str) -> Fault:
@@ -167,11 +167,11 @@ def _refused(name: str, applied: Application, number: int, meaning: str, **more:
     )  # fmt: skip
 
 
-def _harmed(name: str, number: int, harm: Damage, hook: str, meaning: str) -> Fault:
+def _damaged(name: str, number: int, damage: Damage, hook: str, meaning: str) -> Fault:
     """Return damage to an acknowledged record. `hook` names the function of the `Store`."""
     return Fault(
         name, number, "store", _YES, Observed.ANSWER, meaning,
-        harm=harm, trait=hook, phases=frozenset({Phase.JOURNAL}), spans=False,
+        harm=damage, trait=hook, phases=frozenset({Phase.JOURNAL}), spans=False,
     )  # fmt: skip
 
 
@@ -343,10 +343,10 @@ _TABLE: Final = (
         scope=_SYSTEM, representative="disk-full",
     ),
     _refused("kept-but-error", _YES, errno.EIO, "the write is stored, but reports an error"),
-    _harmed("lost-record", 36, Damage.LOST, "lose", "the write is acknowledged, but lost in a crash"),
-    _harmed("torn-record", 36, Damage.TORN, "tear", "the process crashes and leaves a partial record"),
-    _harmed("corrupt", 36, Damage.CORRUPT, "garble", "the record is corrupted, a crash one write later"),
-    _harmed("version", 37, Damage.FOREIGN, "outdate", "a new version cannot read the record"),
+    _damaged("lost-record", 36, Damage.LOST, "lose", "the write is acknowledged, but lost in a crash"),
+    _damaged("torn-record", 36, Damage.TORN, "tear", "the process crashes and leaves a partial record"),
+    _damaged("corrupt", 36, Damage.CORRUPT, "garble", "the record is corrupted, a crash one write later"),
+    _damaged("version", 37, Damage.FOREIGN, "outdate", "a new version cannot read the record"),
     _relay("model-fails", 65, MODEL_REQUEST, Observed.RAISED, "the request to the model fails"),
     _relay("result-lost", 66, MCP_RESULT, Observed.RESET, "the result is lost, and the model asks again"),
     _choice(SWITCH, 62, "schedule", "another saga runs first"),

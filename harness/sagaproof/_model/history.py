@@ -414,13 +414,13 @@ class History:
         """Whether nothing needs a person: everything is compensated, or as in a completed run."""
         if not self.residue and not self.differences:
             return True
-        twin = self.twin or self
-        if twin.claim is not Claim.COMPLETED:
+        fault_free = self.twin or self
+        if fault_free.claim is not Claim.COMPLETED:
             return False
         remaining = Counter(map(self.meaning, self.residue))
-        wanted = Counter(map(twin.meaning, twin.residue))
+        wanted = Counter(map(fault_free.meaning, fault_free.residue))
         # `residue` omits convergent writes, so it takes `net` to see that one of them is missing.
-        return remaining == wanted and not twin.net - self.net
+        return remaining == wanted and not fault_free.net - self.net
 
     @cached
     def told_words(self) -> frozenset[str]:
@@ -481,7 +481,7 @@ class History:
         return names_operation or self.is_tool_escalated(self.calls[effect.call])
 
     def sent_key(self, effect: Effect) -> str | None:
-        """Return the key of an effect, unless it only stands for an activity and the saga cannot know it."""
+        """Return the key of an effect, unless it only identifies an activity and the saga cannot know it."""
         return None if self.calls[effect.call].first.is_keyed_by_activity else effect.key
 
     def is_tool_escalated(self, call: Call) -> bool:
@@ -494,12 +494,12 @@ class History:
     @cached
     def routine(self) -> frozenset[str]:
         """The undo operations that a completed fault-free run also calls, such as releasing a hold."""
-        twin = self.twin or self
-        if twin.claim is not Claim.COMPLETED or twin.script.give_up_after is not None:
+        fault_free = self.twin or self
+        if fault_free.claim is not Claim.COMPLETED or fault_free.script.give_up_after is not None:
             return frozenset()
-        names = frozenset(call.operation.full for call in twin.calls if call.phase is Phase.UNDO)
+        names = frozenset(call.operation.full for call in fault_free.calls if call.phase is Phase.UNDO)
         # A service may reject a call without any fault. The undos of such a run may be real compensations.
-        if names and any(call.phase is Phase.FORWARD and not call.ok for call in twin.calls):
+        if names and any(call.phase is Phase.FORWARD and not call.ok for call in fault_free.calls):
             return frozenset()
         return names
 
@@ -541,7 +541,7 @@ class History:
     def is_usual_twice(self, call: Call) -> bool:
         """Return whether the fault-free run also repeats this request, at least as often.
 
-        In that case a retry cannot be told from a second intended call.
+        In that case a retry cannot be distinguished from a second intended call.
         """
         if self.twin is None or self.twin is self:
             return False
@@ -579,15 +579,17 @@ class History:
     @cached
     def _batches(self) -> dict[int, Hashable | None]:
         """The `batch_meanings` of all operations that take a batch."""
-        twin = self.twin
+        fault_free = self.twin
         meanings: dict[int, Hashable | None] = {}
-        if twin is None or twin is self:
+        if fault_free is None or fault_free is self:
             return meanings
         for name in {effect.full for effect in self.effects}:
             operation = self.operations[name]
             if operation.batch is not None:
-                created = self.created | twin.created
-                meanings |= batch_meanings(operation, self.effects, twin.effects, twin.meaning, created)
+                created = self.created | fault_free.created
+                meanings |= batch_meanings(
+                    operation, self.effects, fault_free.effects, fault_free.meaning, created
+                )
         return meanings
 
     @cached

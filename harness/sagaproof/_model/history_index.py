@@ -145,12 +145,12 @@ class Index:
                 pass
 
 
-def _add_response(call: Call, told: Responded, position: int) -> None:
+def _add_response(call: Call, response: Responded, position: int) -> None:
     # Attempts can overlap, so a response need not belong to the latest one.
     for arrival in reversed(call.arrivals):
-        if arrival.told is None and arrival.called.point == told.point:
-            arrival.told = told
+        if arrival.told is None and arrival.called.point == response.point:
+            arrival.told = response
             arrival.told_position = position
             break
-    if told.ok and call.answered < 0:
+    if response.ok and call.answered < 0:
         call.answered = position

@@ -89,7 +89,7 @@ class Saga(NamedTuple):
 def sagas_of(history: History) -> list[Saga]:
     """Split a history by saga. In each part, the effects of the others are changes by another writer.
 
-    A saga that met no fault is its own twin. Otherwise its twin is the serial run that asks the least of it,
+    A saga that met no fault is compared with itself, and any other with the serial run that demands least,
     because another saga may have done its work.
     """
     sagas = _split(history)

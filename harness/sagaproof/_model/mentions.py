@@ -18,7 +18,7 @@ def words_of(value: object) -> frozenset[str]:
 
 
 def mentions(words: frozenset[str], name: str | None) -> bool:
-    """Whether `name` is one of the words, or stands inside one set off by punctuation (`credit:cr_1`)."""
+    """Whether `name` is one of the words, or occurs inside one set off by punctuation (`credit:cr_1`)."""
     if not name:
         return False
     if name in words:

@@ -156,5 +156,5 @@ class TableInfo:
 
 
 def database_commit(system: str) -> Operation:
-    """Return the operation that stands for the commits of a declared database."""
+    """Return the operation that represents the commits of a declared database."""
     return Operation(system, COMMIT, EffectClass.CONVERGENT, keyed=False, traits=frozenset({COMMIT}))

@@ -10,7 +10,7 @@ _ADDRESS: Final = re.compile(r" at 0x[0-9A-Fa-f]+")
 
 
 class Shown:
-    """Stands for a value that is equal to none in another run: what counts of it is what it looks like.
+    """Wraps a value that equals none in another run, so that it is compared by its description.
 
     `given` is the value. Its attributes are those of the value.
     """
@@ -36,9 +36,9 @@ class Shown:
 
 
 def alike(one: object, other: object) -> bool:
-    """Whether two values of two runs are the same, as far as they can be told apart.
+    """Whether two values of two runs are the same, as far as they can be compared.
 
-    A NaN equals not even itself, and an object without `__eq__` (a generator, a client's answer) only itself:
+    A NaN equals not even itself, and an object without `__eq__` (a generator, a response object) only itself:
     of these what they look like counts, but not where they lie in memory.
     """
     return one == other or _text(one) == _text(other)

@@ -288,7 +288,7 @@ class _Diagnosis:
             return Order.SAGA
         later = self._history.calls[call.index + 1 :]
         has_failed_inside = any(not other.ok and step_of(steps, other) is step for other in later)
-        is_cut_short = step.tellings[-1].outcome != "ok" and len(step.calls) < self._usual_writes(step.name)
+        is_cut_short = step.requests[-1].outcome != "ok" and len(step.calls) < self._usual_writes(step.name)
         return Order.TOOL if has_failed_inside or is_cut_short else Order.MODEL
 
     def _usual_writes(self, step_name: str) -> int:

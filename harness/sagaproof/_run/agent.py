@@ -57,7 +57,7 @@ class Agent:
         self._world = world
         self._fixed = script
         self._live = world.gate.hooks.live
-        self._answers: list[Any] = []
+        self._results: list[Any] = []
         self._first = self._turn_start = 0
         self._by_id: dict[str, int] = {}
         self._waiting: dict[int, RequestedCall] = {}
@@ -118,23 +118,23 @@ class Agent:
             yield from self._ask(self._script.afterwards[made - 1 : made], after_end=True)
             self._after_turn()
 
-    def receive(self, index: int, answer: Any) -> None:
+    def receive(self, index: int, result: Any) -> None:
         """Log the result of the call at this index of the current turn: a value or an exception."""
         step = self._first + index + 1
-        outcome = _outcome(answer)
-        text = str(getattr(answer, "text", answer)) if outcome != "ok" else ""
-        is_inferred = isinstance(answer, Result) and answer.is_inferred
+        outcome = _outcome(result)
+        text = str(getattr(result, "text", result)) if outcome != "ok" else ""
+        is_inferred = isinstance(result, Result) and result.is_inferred
         self._log(ToolReturned(self._now, step, outcome, text, is_inferred))
         request = self._waiting.pop(step)
         if outcome == "ok":
             self._world.gate.actor.calls.requested.mark_succeeded(request)
-            has_value = hasattr(answer, "outcome") and hasattr(answer, "value")
-            self._answers[step - 1] = answer.value if has_value else answer
+            has_value = hasattr(result, "outcome") and hasattr(result, "value")
+            self._results[step - 1] = result.value if has_value else result
 
     @property
     def has_only_successes(self) -> bool:
         """Whether each of its calls so far has succeeded."""
-        return not any(answer is _FAILED for answer in self._answers)
+        return not any(result is _FAILED for result in self._results)
 
     def relay(self, operation: Operation) -> bool:
         """Pass results of the current turn on to the model, and return whether they arrive."""
@@ -151,7 +151,7 @@ class Agent:
         while self._forgotten or due:
             for _ in range(self._forgotten):
                 due.insert(0, self._made.pop())
-                del self._answers[-len(due[0]) :]
+                del self._results[-len(due[0]) :]
             self._forgotten = 0
             turn = due.pop(0)
             if not (yield from self._ask(turn, rerun=self._reruns)) or self._failed(turn):
@@ -163,7 +163,7 @@ class Agent:
         for step in sorted(self._waiting):
             self._log(ToolReturned(self._now, step, "unknown", "cancelled"))
         self._waiting.clear()
-        self._answers[self._first :] = [_FAILED] * (len(self._answers) - self._first)
+        self._results[self._first :] = [_FAILED] * (len(self._results) - self._first)
         self._world.gate.actor.calls.requested.end()
         task = asyncio.current_task()
         if task is not None:
@@ -204,8 +204,8 @@ class Agent:
         return True
 
     def _failed(self, calls: Sequence[ToolCall]) -> list[ToolCall]:
-        answers = self._answers[self._first :]
-        return [call for call, answer in zip(calls, answers, strict=True) if answer is _FAILED]
+        results = self._results[self._first :]
+        return [call for call, result in zip(calls, results, strict=True) if result is _FAILED]
 
     def _ask(self, turn: Sequence[ToolCall], *, after_end: bool = False, rerun: int = 0) -> Turns:
         """Request the calls of one turn. Return False if one of them lacks an argument."""
@@ -218,8 +218,8 @@ class Agent:
         while not self._is_offered(calls):
             yield []
         self._made.append(turn)
-        self._first, self._turn_start = len(self._answers), len(self._world.state.log)
-        self._answers += [_FAILED] * len(calls)
+        self._first, self._turn_start = len(self._results), len(self._world.state.log)
+        self._results += [_FAILED] * len(calls)
         for step, call in enumerate(calls, start=self._first + 1):
             self._log(
                 ToolRequested(
@@ -251,7 +251,7 @@ class Agent:
 
     def _progress(self, *, failed: bool = False, ended: bool = False) -> Progress:
         self._world.gate.actor.process.raise_if_dead()
-        results = {call_id: self._answers[step - 1] for call_id, step in self._by_id.items()}
+        results = {call_id: self._results[step - 1] for call_id, step in self._by_id.items()}
         successes = {call_id: result for call_id, result in results.items() if result is not _FAILED}
         return Progress(successes, failed, ended)
 
@@ -261,17 +261,17 @@ class Agent:
         return call._replace(args=args)
 
     def _lookup(self, value: Answer) -> Any:
-        answers = self._answers
-        step = self._by_id.get(value.step, len(answers) + 1) if isinstance(value.step, str) else value.step
+        results = self._results
+        step = self._by_id.get(value.step, len(results) + 1) if isinstance(value.step, str) else value.step
         if step < 1:
             raise UsageError(f"the steps of a script are counted from 1, not {step}")
-        if step > len(answers):
+        if step > len(results):
             raise UsageError(f"the script uses the result of step {value.step} before that step has run")
-        answer = answers[step - 1]
+        result = results[step - 1]
         try:
-            return value_at(answer, value.field)
+            return value_at(result, value.field)
         except LookupError as error:
-            said = "no result to continue with" if answer is _FAILED else repr(answer)
+            said = "no result to continue with" if result is _FAILED else repr(result)
             raise MissingField(
                 f"step {value.step} returned {said}, which has no {value.field!r}",
                 advice="Name a field of the result in Answer(step, field).",
@@ -286,10 +286,10 @@ class Agent:
         return self._world.clock.elapsed
 
 
-def _outcome(answer: Any) -> str:
+def _outcome(result: Any) -> str:
     """Return `ok`, `failed` or `unknown` by the result's `outcome`. A plain exception is unknown."""
-    said = getattr(answer, "outcome", None)
+    said = getattr(result, "outcome", None)
     if said is None:
-        return "unknown" if isinstance(answer, Exception) else "ok"
+        return "unknown" if isinstance(result, Exception) else "ok"
     word = str(getattr(said, "value", said)).lower()
     return next((known for known in ("ok", "failed") if word.startswith(known)), "unknown")

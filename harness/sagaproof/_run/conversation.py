@@ -1,4 +1,4 @@
-"""Answer a framework's requests to its model with the turns of an agent.
+"""Respond to a framework's requests to its model with the turns of an agent.
 
 The framework stays in control. Each time it calls the model, the agent receives the results that have
 arrived, and its next turn is the response.
@@ -177,8 +177,8 @@ class _Conversation:
 
     def _end_restored(self) -> Claim | None:
         """Return the outcome of a conversation that a restarted process ended without the model."""
-        asked = _asked(self._log[: self._start])
-        if not any(call_id in self._outputs for call_id in _ids(asked)):
+        requested = _tool_requests(self._log[: self._start])
+        if not any(call_id in self._outputs for call_id in _ids(requested)):
             return None
         if self._agent.repeats_calls:
             self._begin()
@@ -187,7 +187,7 @@ class _Conversation:
             del self._log[len(self._log) - len(self._pending) :]  # this turn was never sent
         else:
             self._log_resumed()
-        last = _ids(asked)[-1]
+        last = _ids(requested)[-1]
         has_failed = self._read(last).outcome != "ok"
         return Claim.RAISED if has_failed or _GIVE_UP_ID in self._outputs else Claim.COMPLETED
 
@@ -207,7 +207,7 @@ class _Conversation:
             self._receive_or_fail()
             self._advance()
         if self._pending:
-            return self._unanswered() if request.is_parallel else self._unanswered()[:1]
+            return self._without_result() if request.is_parallel else self._without_result()[:1]
         give_up = next((tool for tool in request.tools if tool.name == GIVE_UP), None)
         if give_up and self._agent.gives_up and _GIVE_UP_ID not in self._outputs:
             self._repeats += 1
@@ -216,7 +216,7 @@ class _Conversation:
         return self._finish(request, completed=not self._agent.gives_up)
 
     def _respond_to_side_request(self, request: Request) -> Response:
-        if not self._unanswered():
+        if not self._without_result():
             self._receive_or_fail()
         if self._is_interrupted and self._knows(request, self._sent[-1]):
             self._is_interrupted = False
@@ -270,7 +270,7 @@ class _Conversation:
         """Return whether a request is a retry, or asks for the next call of a turn that is sent in parts."""
         if request.is_parallel:
             return self._is_waiting and self._repeats < _REPEATS_MAX
-        return bool(self._unanswered()) and self._repeats < _REPEATS_MAX + len(self._pending) - 1
+        return bool(self._without_result()) and self._repeats < _REPEATS_MAX + len(self._pending) - 1
 
     @property
     def _is_waiting(self) -> bool:
@@ -289,7 +289,7 @@ class _Conversation:
             if any(call.call_id in self._outputs for call in self._pending):
                 raise stale_conversation(self._pending[0].call_id)
             return
-        earlier = [one for one in _ids(_asked(self._log[: self._start])) if one in self._outputs]
+        earlier = [one for one in _ids(_tool_requests(self._log[: self._start])) if one in self._outputs]
         if not self._agent.repeats_calls:
             self._log_resumed()
             earlier = []
@@ -313,8 +313,8 @@ class _Conversation:
     def _log_resumed(self) -> None:
         """Log the results of the calls that the crash interrupted, for an agent that does not repeat them."""
         before = self._log[: self._start]
-        asked, count = _asked(before), len(_in_flight(before))
-        pairs = list(zip(asked, _ids(asked), strict=True))[len(asked) - count :]
+        requested, count = _tool_requests(before), len(_in_flight(before))
+        pairs = list(zip(requested, _ids(requested), strict=True))[len(requested) - count :]
         resumed = [(event, call_id) for event, call_id in pairs if call_id in self._outputs]
         since = len(self._log)
         self._log.extend(event for event, _ in resumed)
@@ -348,7 +348,7 @@ class _Conversation:
     def _advance(self) -> None:
         """Go to the next turn. A call that repeats an id gets the result that the conversation has."""
         self._next_turn()
-        while self._pending and not self._unanswered():
+        while self._pending and not self._without_result():
             self._receive()
             self._next_turn()
 
@@ -358,12 +358,12 @@ class _Conversation:
         if calls is None:
             self._has_finished = True
             return
-        ids = _ids(_asked(self._log))[-len(calls) :] if calls else []
+        ids = _ids(_tool_requests(self._log))[-len(calls) :] if calls else []
         self._pending = [call._replace(call_id=call_id) for call, call_id in zip(calls, ids, strict=True)]
         if self._pending:
             self._sent.append(self._pending)
 
-    def _unanswered(self) -> list[ToolCall]:
+    def _without_result(self) -> list[ToolCall]:
         return list(
             {call.call_id: call for call in self._pending if call.call_id not in self._outputs}.values()
         )
@@ -393,7 +393,7 @@ def _outcome(results: Iterable[Result]) -> Claim:
     return Claim.COMPLETED if all(result.outcome == "ok" for result in results) else Claim.RAISED
 
 
-def _asked(log: Sequence[Event]) -> list[ToolRequested]:
+def _tool_requests(log: Sequence[Event]) -> list[ToolRequested]:
     return [event for event in log if isinstance(event, ToolRequested)]
 
 
@@ -410,7 +410,7 @@ def _in_flight(log: Sequence[Event]) -> list[ToolRequested]:
     return turn
 
 
-def _ids(asked: Sequence[ToolRequested]) -> list[str]:
+def _ids(requested: Sequence[ToolRequested]) -> list[str]:
     """Return the id that the model sends for each request of a run.
 
     Frameworks need an id for each call, and take calls with equal ids for the same call. So an id is derived
@@ -420,7 +420,7 @@ def _ids(asked: Sequence[ToolRequested]) -> list[str]:
     first: dict[str, str] = {}
     reruns: dict[str, int] = {}
     ids = []
-    for event in asked:
+    for event in requested:
         request = repr((event.tool, event.args))
         if event.call_id and first.setdefault(event.call_id, request) == request:
             call_id = event.call_id

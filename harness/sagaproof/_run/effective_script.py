@@ -26,15 +26,15 @@ class _Outcomes:
     """The results that the agent of one process received, in order."""
 
     def __init__(self) -> None:
-        self._asked: dict[int, ToolRequested] = {}
-        self._told: dict[int, str] = {}
+        self._requests: dict[int, ToolRequested] = {}
+        self._outcomes: dict[int, str] = {}
         self._effects: list[tuple[int, list[int]]] = []
         """The call of each effect, with the steps that may have made it."""
         self._confirmed: set[int] = set()
         self._tools: dict[int, str] = {}
         self._next = 1
         self.unconfirmed: list[ToolCall] = []
-        """The calls so far that had an effect, although the agent was told that their outcome is unknown."""
+        """The calls that had an effect, although their outcome was reported to the agent as unknown."""
 
     @classmethod
     def of(cls, history: History) -> _Outcomes:
@@ -55,14 +55,14 @@ class _Outcomes:
         """Return whether this agent had any effect, or as many successes as an earlier one."""
         if self._effects:
             return True
-        return countOf(self._told.values(), "ok") >= countOf(earlier._told.values(), "ok")
+        return countOf(self._outcomes.values(), "ok") >= countOf(earlier._outcomes.values(), "ok")
 
     def note(self, event: object) -> None:
         """Process the next event."""
         if isinstance(event, ToolRequested):
-            self._asked[event.step] = event
+            self._requests[event.step] = event
         elif isinstance(event, ToolReturned):
-            self._told[event.step] = event.outcome
+            self._outcomes[event.step] = event.outcome
         elif isinstance(event, Called):
             self._tools[event.call] = event.tool
         elif isinstance(event, Applied) and event.effect.undoes is None:
@@ -73,19 +73,19 @@ class _Outcomes:
 
     def _at_work(self, effect: Effect) -> list[int]:
         """Return the pending steps that may have caused an effect."""
-        waiting = [request for step, request in self._asked.items() if step not in self._told]
+        waiting = [request for step, request in self._requests.items() if step not in self._outcomes]
         makers = possible_makers(waiting, effect.key, self._tools.get(effect.call, ""))
         return [request.step for request in makers]
 
     def _maker(self, call: int, steps: list[int]) -> int:
         """Choose among parallel steps: a call that succeeded most likely belongs to a step that did."""
-        alike = (step for step in steps if (self._told.get(step) == "ok") == (call in self._confirmed))
+        alike = (step for step in steps if (self._outcomes.get(step) == "ok") == (call in self._confirmed))
         return next(alike, steps[0])
 
     def step(self) -> tuple[ToolRequested | None, str]:
         """Return the next step as it was requested, or None, and its result."""
         number, self._next = self._next, self._next + 1
-        return self._asked.get(number), self._told.get(number, "unknown")
+        return self._requests.get(number), self._outcomes.get(number, "unknown")
 
     @property
     def did_anything(self) -> bool:
@@ -114,24 +114,24 @@ def effective_script(history: History) -> Script:
 
 def _played(turn: tuple[ToolCall, ...], outcomes: _Outcomes) -> tuple[list[ToolCall], list[ToolCall], bool]:
     """Return a turn's effective calls, its fallback calls, and whether the agent continued."""
-    asked = [(call, *outcomes.step(), outcomes.did_anything) for call in turn]
+    requested = [(call, *outcomes.step(), outcomes.did_anything) for call in turn]
     kept: list[ToolCall] = []
     instead: list[ToolCall] = []
     goes_on = True
-    for call, known, told, did in asked:
+    for call, known, outcome, did in requested:
         if known is None:
             return kept, instead, False
         alternatives = call.if_failed if goes_on and isinstance(call.if_failed, tuple) else ()
         meant = ToolCall(known.tool, known.args, known.call_id, IfFailed.GO_ON)
-        if told == "ok":
+        if outcome == "ok":
             same = [one for one in outcomes.unconfirmed if one[:2] == meant[:2]]
             if same and not did:  # the saga took it for a retry, and confirmed the earlier call
                 outcomes.unconfirmed.remove(same[0])
             else:
                 kept.append(meant)
             continue
-        made = [(*_played((other,), outcomes),) for other in alternatives] if told else []
-        if told == "unknown" and did and not any(more for more, _, _ in made):
+        made = [(*_played((other,), outcomes),) for other in alternatives] if outcome else []
+        if outcome == "unknown" and did and not any(more for more, _, _ in made):
             kept.append(meant)
             outcomes.unconfirmed.append(meant)
         goes_on = goes_on and call.tolerates  # the others of its turn were made all the same
@@ -153,8 +153,8 @@ class FaultFreeRuns:
 
         An agent that made different calls after a restart has one only if it tolerated no failure before.
         """
-        twin = history.twin
-        if twin is None:
+        fault_free = history.twin
+        if fault_free is None:
             return history
         if history.decided_otherwise:
             if _got_over_a_failure(history):
@@ -162,7 +162,7 @@ class FaultFreeRuns:
             return history
         played = effective_script(history)
         text = _text(played)
-        if text == _text(effective_script(twin)):
+        if text == _text(effective_script(fault_free)):
             return history
         if text not in self._known:
             found = self._known[text] = run(played, EMPTY)

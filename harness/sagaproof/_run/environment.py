@@ -388,7 +388,7 @@ class Environment:
 
     def prepare_fork(self) -> None:
         """Do once what each forked process would otherwise repeat."""
-        self._time.look()
+        self._time.scan_imports()
 
     def begin_in_fork(self) -> None:
         """Restart what a fork does not inherit."""

@@ -32,8 +32,8 @@ async def _make_calls(driver: Driver, agent: Agent, calls: Sequence[ToolCall]) -
     """Make the calls of a turn, concurrently if the saga supports that."""
     together = driver.call_all(calls) if len(calls) > 1 else None
     if together is not None:
-        for index, answer in enumerate(await result_of(driver, together)):
-            agent.receive(index, answer)
+        for index, result in enumerate(await result_of(driver, together)):
+            agent.receive(index, result)
     elif len(calls) > 1 and driver.asynchronous:
         await asyncio.gather(*(_make_call(driver, agent, call, index) for index, call in enumerate(calls)))
     else:
@@ -42,27 +42,27 @@ async def _make_calls(driver: Driver, agent: Agent, calls: Sequence[ToolCall]) -
 
 
 async def _make_call(driver: Driver, agent: Agent, call: ToolCall, index: int) -> None:
-    answer = await _answer_to(driver, call)
+    result = await _call_tool(driver, call)
     relay = getattr(driver, "relay", None)
     if relay is not None and not agent.relay(relay):
         # The model cannot know that the call was made, and asks again. To the checks, it is the same step.
         new_id = f"{call.call_id}_again" if call.call_id else ""
-        answer = await _answer_to(driver, call._replace(call_id=new_id))
-    agent.receive(index, answer)
+        result = await _call_tool(driver, call._replace(call_id=new_id))
+    agent.receive(index, result)
 
 
-async def _answer_to(driver: Driver, call: ToolCall) -> Any:
+async def _call_tool(driver: Driver, call: ToolCall) -> Any:
     try:
-        answer = await result_of(driver, driver.call(call))
+        result = await result_of(driver, driver.call(call))
     except SagaproofError:
         raise
     except Exception as error:  # the agent receives any exception of a tool
         if tells_pytest(error):
             raise
-        answer = error
-    if inspect.isgenerator(answer) or inspect.isasyncgen(answer):
+        result = error
+    if inspect.isgenerator(result) or inspect.isasyncgen(result):
         raise UsageError(
             f"{call.tool} returned a generator that was never consumed",
             advice="Consume it in call(), and return the result that the agent sees.",
         )
-    return answer
+    return result

@@ -166,7 +166,7 @@ class Runner:
         return self._env.unchecked()
 
     def watching_bypasses(self) -> Bypasses:
-        """Return a context in which writes that are not intercepted are noted."""
+        """Return a context in which writes that are not intercepted are reported."""
         return Bypasses(self._env.note, self._env.databases.is_declared, self._env.is_in_saga)
 
     def export_notes(self) -> Notes:
@@ -209,20 +209,20 @@ class Runner:
         finally:
             self._skew_s = before
 
-    def run(self, script: Script, plan: Plan, twin: History | None = None) -> History:
-        """Make one run. `twin` is the fault-free run of the script.
+    def run(self, script: Script, plan: Plan, fault_free: History | None = None) -> History:
+        """Make one run. `fault_free` is the fault-free run of the script.
 
         Raises `NotInjected` if the run never reaches the point of a planned fault. Errors name the plan.
         """
         try:
-            history = self._run(script, plan, twin)
+            history = self._run(script, plan, fault_free)
         except StaleConversation:
             self.use_new_conversation_ids()
-            history = self._run(script, plan, twin)
+            history = self._run(script, plan, fault_free)
         if self._env.has_new_conversation_ids and not plan and not history.is_aborted:
             tools = {call.tool for call in script.every_call()}
             if not tools <= self._repeatable_tools:
-                require_same_requests(history, self._run(script, plan, twin))
+                require_same_requests(history, self._run(script, plan, fault_free))
                 self._repeatable_tools |= tools
         return history
 
@@ -231,7 +231,7 @@ class Runner:
         self._env.has_new_conversation_ids = True
         self._sampled.clear()  # the error may have interrupted a sample
 
-    def _run(self, script: Script, plan: Plan, twin: History | None) -> History:
+    def _run(self, script: Script, plan: Plan, fault_free: History | None) -> History:
         run_once = self._run_alone if self._host is None else partial(self._run_in_test, self._host)
         tasks = self._env.background_tasks
         try:
@@ -246,16 +246,16 @@ class Runner:
                 run_once(script, self._reset(script, EMPTY), None)
                 normalizer.learn(first, second)
             tasks.has_given_up = False
-            history = run_once(script, self._reset(script, plan), twin)
+            history = run_once(script, self._reset(script, plan), fault_free)
             if tasks.has_given_up and script.name not in self._probed:
                 # A fault-free run shows which tasks never end. Run again without waiting for those.
                 self._probed.add(script.name)
                 if plan:
                     run_once(script, self._reset(script, EMPTY), None)
-                history = run_once(script, self._reset(script, plan), twin)
+                history = run_once(script, self._reset(script, plan), fault_free)
             if plan and history.is_interleaved:
                 history.serial = self._serial_runs(history, run_once)
-            return history if twin is None else self.compared(history, twin)
+            return history if fault_free is None else self.compared(history, fault_free)
         except SagaproofError as error:
             error.under(script.name, str(plan), opaque=script.opaque)
             raise
@@ -283,10 +283,10 @@ class Runner:
         """Return a context for the time that a live run spends waiting for its next turn."""
         return self._env.suspended()
 
-    def compared(self, history: History, twin: History) -> History:
+    def compared(self, history: History, fault_free: History) -> History:
         """Return a history with the run to compare it with, given the fault-free run of its script."""
-        history.twin = twin
-        if history.is_aborted or twin.is_aborted:
+        history.twin = fault_free
+        if history.is_aborted or fault_free.is_aborted:
             return history
         return self._fault_free_runs.beside(history, self.run) if history.script.tolerates else history
 
@@ -321,7 +321,7 @@ class Runner:
         return any(fault.learnt is Observed.DEATH for fault in faults) and not any(f.pauses for f in faults)
 
     def _run_in_test(
-        self, host: HostedTest, script: Script, supervisor: Supervisor, twin: History | None
+        self, host: HostedTest, script: Script, supervisor: Supervisor, fault_free: History | None
     ) -> History:
         """Run the test without faults, and make the run when the test calls its saga."""
         gate, world = supervisor.gate, self.world
@@ -332,7 +332,7 @@ class Runner:
             try:
                 # The assertions of the test may be about what the saga prints or logs.
                 with self.show_output() if not gate.plan or host.runs.reads_output else nullcontext():
-                    histories.append(self._run_saga(script, supervisor, twin))
+                    histories.append(self._run_saga(script, supervisor, fault_free))
             finally:
                 world.gate, world.state.log = world.fresh_gate(), []
 
@@ -346,12 +346,12 @@ class Runner:
             self._env.note(note)
         return histories[0]
 
-    def _run_alone(self, script: Script, supervisor: Supervisor, twin: History | None) -> History:
+    def _run_alone(self, script: Script, supervisor: Supervisor, fault_free: History | None) -> History:
         if self.unmodelled is not None:
             self.unmodelled.begin_run()
         try:
             with self._env.databases.in_test(self.world, None):
-                return self._run_saga(script, supervisor, twin)
+                return self._run_saga(script, supervisor, fault_free)
         except SagaproofError:  # after an unmodelled request, any error but a leak may be its consequence
             if self.unmodelled is None or not self.unmodelled.collect():
                 raise
@@ -365,7 +365,7 @@ class Runner:
         history.is_aborted = True
         return history
 
-    def _run_saga(self, script: Script, supervisor: Supervisor, twin: History | None) -> History:
+    def _run_saga(self, script: Script, supervisor: Supervisor, fault_free: History | None) -> History:
         world, gate, host, env = self.world, supervisor.gate, self._host, self._env
         self.runs += 1
         state, kills = world.state, self._kills(gate.plan)
@@ -401,7 +401,7 @@ class Runner:
             operations=state.operations,
             tables=state.tables,
             injected=gate.injected,
-            twin=twin,
+            twin=fault_free,
             crash_state=gate.actor.process.restart_state,
             killed=kills,
             dated=state.clock.asked or kills,

@@ -82,8 +82,8 @@ class Bypasses:
     def __enter__(self) -> Self:
         self._is_watching = sys.getprofile() is None and threading.getprofile() is None
         if self._is_watching:
-            threading.setprofile(self._look)
-            sys.setprofile(self._look)
+            threading.setprofile(self._on_profile_event)
+            sys.setprofile(self._on_profile_event)
         else:
             self._note(
                 "database and socket writes cannot be detected under a profiler",
@@ -97,7 +97,7 @@ class Bypasses:
             sys.setprofile(None)
             threading.setprofile(None)
 
-    def _look(self, frame: FrameType, event: str, function: Any) -> None:
+    def _on_profile_event(self, frame: FrameType, event: str, function: Any) -> None:
         if not self._is_watching:
             sys.setprofile(None)  # a thread that outlives the run
         elif event == "call":

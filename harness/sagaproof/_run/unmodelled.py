@@ -12,7 +12,7 @@ from sagaproof._world.world import World
 class UnmodelledRequests:
     """Collects the errors of a machine's runs. `by_tool` has the first one of each tool.
 
-    An SDK may wrap the error and the tool may catch it, so the world is asked for it after each turn.
+    An SDK may wrap the error and the tool may catch it, so it is read from the world after each turn.
     """
 
     def __init__(self, world: World) -> None:

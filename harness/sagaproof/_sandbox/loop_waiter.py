@@ -148,7 +148,7 @@ class LoopWaiter(ABC):
                 ):
                     break
                 return self._without_timer() if timeout is None else self._jump(clock, elapsed, timeout)
-            # A thread that becomes idle does not wake the loop, so look again soon at first.
+            # A thread that becomes idle does not wake the loop, so poll again soon at first.
             events = self._poll(min(left, step))
             step = min(step * 2, _SLICE_S)
         return events

@@ -57,10 +57,10 @@ class NondeterminismDetector:
 
     def _watch_library(self, _library: ModuleType) -> None:
         if get_ident() == self._thread and sys.getprofile() is None:
-            sys.setprofile(self._look)
+            sys.setprofile(self._on_profile_event)
             self._stack.callback(sys.setprofile, None)
 
-    def _look(self, frame: FrameType, event: str, function: Any) -> None:
+    def _on_profile_event(self, frame: FrameType, event: str, function: Any) -> None:
         if event == "c_call":
             owner = type(getattr(function, "__self__", None))
             if owner.__module__.startswith(_LIBRARY) and is_of_user(frame):

@@ -35,11 +35,11 @@ _STALLED_SHARE: Final = 0.2
 _TURN_S: Final = 2.0
 """The real time after which any job loses its turn: it may be spinning until another one acts."""
 
-_LOOK_S: Final = 0.001
+_POLL_S: Final = 0.001
 
-_LOCKSTEP_LOOK_S: Final = 0.005
+_LOCKSTEP_POLL_S: Final = 0.005
 
-_BLOCKED_LOOKS: Final = 5
+_BLOCKED_POLLS: Final = 5
 """In lockstep, a job that is found stuck this often in a row may be waiting for its submitter."""
 
 used_workers: Final[set[threading.Thread]] = set()
@@ -48,7 +48,7 @@ used_workers: Final[set[threading.Thread]] = set()
 _pending: Final[list[Job]] = []
 """The jobs that are queued or running, in the order of their turns."""
 
-_clock: Final = PollingClock(interval_max=2 * _LOCKSTEP_LOOK_S)
+_clock: Final = PollingClock(interval_max=2 * _LOCKSTEP_POLL_S)
 _changed: Final = threading.Condition()
 _numbers: Final = itertools.count()
 _local: Final = threading.local()
@@ -66,7 +66,7 @@ class Job:
         self._number = next(_numbers)
         self._takes_turns = True
         self._turn_began: float | None = None
-        self._last_look = (0.0, 0.0)
+        self._last_poll = (0.0, 0.0)
         self._is_submitting = False
         self.is_held = False
         """Whether its submitter or loop waits for it in lockstep."""
@@ -127,18 +127,18 @@ class Job:
             _changed.notify_all()
 
     def _wait_for_end(self) -> bool:
-        began, looks = _clock.now(), 0
-        self._last_look = (0.0, 0.0)
+        began, polls = _clock.now(), 0
+        self._last_poll = (0.0, 0.0)
         with _changed:
             while self in _pending and self.is_held:
-                if _changed.wait(_LOCKSTEP_LOOK_S):
+                if _changed.wait(_LOCKSTEP_POLL_S):
                     continue
                 if self._is_submitting:
-                    began, looks = _clock.now(), 0
+                    began, polls = _clock.now(), 0
                     continue
                 is_queued = self.thread is None and not _has_free_worker(self.pool)
-                looks = looks + 1 if is_queued or self._is_blocked() else 0
-                if looks >= _BLOCKED_LOOKS or self._is_stalled() or _clock.now() - began > _TURN_S:
+                polls = polls + 1 if is_queued or self._is_blocked() else 0
+                if polls >= _BLOCKED_POLLS or self._is_stalled() or _clock.now() - began > _TURN_S:
                     break
             return self not in _pending
 
@@ -146,7 +146,7 @@ class Job:
         """Otherwise chance decides when the result arrives, and whether the next job gets a new worker."""
         ident, deadline = self.thread and self.thread.ident, _clock.now() + _TURN_S
         while (frame := stacks().get(ident or 0)) and not is_idle(frame) and _clock.now() < deadline:
-            real_time.sleep(_LOOK_S / 10)
+            real_time.sleep(_POLL_S / 10)
 
     @contextmanager
     def submitting(self) -> Iterator[None]:
@@ -156,7 +156,7 @@ class Job:
             yield
         finally:
             self._turn_began = _clock.now()
-            self._last_look = (self._turn_began, 0.0)
+            self._last_poll = (self._turn_began, 0.0)
             self._is_submitting = False
 
     def _wait_for_turn(self) -> None:
@@ -168,9 +168,9 @@ class Job:
                 if first._is_stuck() or _clock.now() - since > _TURN_S:  # noqa: SLF001
                     first.leave_turn()
                 else:
-                    _changed.wait(_LOOK_S)
+                    _changed.wait(_POLL_S)
             self._turn_began = _clock.now()
-            self._last_look = (self._turn_began, 0.0)
+            self._last_poll = (self._turn_began, 0.0)
 
     def _first_in_line(self) -> Job:
         if not self._takes_turns or self not in _pending:
@@ -196,11 +196,11 @@ class Job:
         ident = self.thread and self.thread.ident
         if not ident or self._turn_began is None:
             return False
-        now, (then, used_then) = _clock.now(), self._last_look
+        now, (then, used_then) = _clock.now(), self._last_poll
         if now - then < _STALLED_S / 2:
             return False
         used = sum(cpu_times(ident))
-        self._last_look = (now, used)
+        self._last_poll = (now, used)
         return then > self._turn_began and used - used_then < _STALLED_SHARE * (now - then)
 
 

@@ -229,7 +229,7 @@ def run_async(
 def run_on_current_loop(main: Awaitable[T], report: LoopReport) -> T:
     """Run an awaitable as a task of the running loop, from below `bridged`.
 
-    The loop belongs to the test, so the tasks that the saga leaves behind are only noted.
+    The loop belongs to the test, so the tasks that the saga leaves behind are only reported.
     """
     before = asyncio.all_tasks()
     result = wait(asyncio.ensure_future(_as_coroutine(main)))

@@ -93,8 +93,8 @@ class VirtualTime:
         _set_in_time(stand_ins)
         self._rebinding.scan()
 
-    def look(self) -> None:
-        """Bind the names in modules that were imported since the last look."""
+    def scan_imports(self) -> None:
+        """Bind the names in modules that were imported since the last scan."""
         if self._rebinding is not None:
             self._rebinding.scan()
         if VirtualTime._installed is self and not self._freezegun_patched:
@@ -111,7 +111,7 @@ class VirtualTime:
 
     def begin(self, clock: Clock, on_sleep: OnSleep, on_idle: OnIdle | None = None) -> None:
         """Start a run in the calling thread, which may be any thread and may be running an event loop."""
-        self.look()
+        self.scan_imports()
         self._setup = None
         ActiveRun.current = ActiveRun(clock, on_sleep, self._seconds_max)
         ActiveRun.current.on_idle = on_idle

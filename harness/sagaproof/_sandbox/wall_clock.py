@@ -96,7 +96,7 @@ with _unpatched():
 
 @contextmanager
 def wall_clock(read_ns: Callable[[], int | None]) -> Iterator[None]:
-    """Answer wall-clock reads with `read_ns()`, or with real time where that returns None.
+    """Serve wall-clock reads with `read_ns()`, or with real time where that returns None.
 
     time-machine asks the last traveller on its stack. Ours stays at the bottom, so the user's own
     `travel` wins, in whichever order the two start and stop.

@@ -100,7 +100,7 @@ class RealWait(NamedTuple):
         return f"{self.call} at {self.site}" if self.call else self.site
 
 
-class _Look(NamedTuple):
+class _Sample(NamedTuple):
     run: int
     frame: int
     instruction: int
@@ -116,18 +116,18 @@ class WaitSampler:
 
     def __init__(self) -> None:
         self.found: dict[RealWait, None] = {}
-        self._last = _Look(0, 0, 0, 0.0, 0.0)
+        self._last = _Sample(0, 0, 0, 0.0, 0.0)
         self._suspected: set[tuple[CodeType, int]] = set()
 
-    def look(self, run: int, thread: int, frame: FrameType, until: FrameType | None, at: float) -> CpuTimes:
+    def sample(self, run: int, thread: int, frame: FrameType, until: FrameType | None, at: float) -> CpuTimes:
         """Sample a live thread, up to the frame `until`. Return its CPU statistics."""
         # The id, not the frame itself: to hold it would keep the user's objects alive.
         share = cpu_times(thread)
         # Waiting for a worker thread or a loopback server that is at work is no idle wait.
         others = (cpu_times(one.ident) for one in threading.enumerate() if one.ident and one.ident != thread)
-        look = _Look(run, id(frame), frame.f_lasti, at, sum(share) + sum(map(sum, others)))
-        last, self._last = self._last, look
-        is_asleep = look[:3] == last[:3] and 0 <= look.used - last.used < _ASLEEP * (look.at - last.at)
+        sample = _Sample(run, id(frame), frame.f_lasti, at, sum(share) + sum(map(sum, others)))
+        last, self._last = self._last, sample
+        is_asleep = sample[:3] == last[:3] and 0 <= sample.used - last.used < _ASLEEP * (sample.at - last.at)
         if is_asleep and thread not in parked and not _is_own_wait(frame, until):
             instruction = (frame.f_code, frame.f_lasti)
             if instruction in self._suspected:
@@ -298,7 +298,7 @@ class Watchdog:
         """Return the reason to stop the run now, or an empty string."""
         now, base = real_time.monotonic(), self._base
         if now < self._due:
-            share = self._waits.look(self._runs, self._thread, frame, base, now)
+            share = self._waits.sample(self._runs, self._thread, frame, base, now)
             if self._looked_at != self._runs:
                 self._looked_at, self._kept_off = self._runs, share.waited_for
             return ""

@@ -276,7 +276,7 @@ def _kinds_of(settings: Settings, *, cancels: bool) -> tuple[Fault, ...]:
     profile, kinds = settings.profile, settings.kinds()
     if not profile.is_lenient or profile.faults is None:
         return kinds
-    # Only a test that asks for cancellations needs to be told that its synchronous saga gets none.
+    # Only a test that asks for cancellations needs a note that its synchronous saga gets none.
     is_wanted = cancels or any(name.lstrip("+") == "cancel" for name in settings.families)
     return tuple(
         fault for fault in kinds if fault.family != "cancel" or (is_wanted and fault.name in profile.faults)
@@ -326,7 +326,9 @@ def _for_call(
 
 
 def _has_response(history: History, called: AtPoint) -> bool:
-    return any(told.point == called.point and _is_response(told) for told in history.of(Responded))
+    return any(
+        response.point == called.point and _is_response(response) for response in history.of(Responded)
+    )
 
 
 def _is_response(event: object) -> TypeGuard[Responded]:

@@ -125,10 +125,10 @@ def _is_comparable(history: History) -> bool:
 
 def _is_inert(history: History) -> bool:
     """Return whether only the faulted call could distinguish this run from the fault-free one."""
-    twin = history.twin
+    fault_free = history.twin
     return (
         len(history.plan) == 1
         and not history.plan.has_choices
-        and twin is not None
-        and signature(history) == signature(twin, faulted_in=history)
+        and fault_free is not None
+        and signature(history) == signature(fault_free, faulted_in=history)
     )

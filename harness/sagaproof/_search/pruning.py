@@ -255,7 +255,7 @@ class _Rules:
         fault = FAULTS[added.fault]
         return (
             added.fault in _TRANSIENT
-            and (added.times == 1 or fault.learnt is Observed.STALE)  # an answered read is not retried
+            and (added.times == 1 or fault.learnt is Observed.STALE)  # a read with a response is not retried
             and not self._delay_matters(fault)
             and not (self._reads_date and fault.jump_s)
             and _fingerprint(result).full_trace == _fingerprint(parent).full_trace

@@ -341,5 +341,5 @@ class Settings(CampaignOptions):
         if names is None:
             return bool(only) or not fault.opt_in
         if only and all(FAULTS[name].family != fault.family for name in names):
-            return True  # a family that was asked for by name, and of which the level has nothing
+            return True  # a family that was requested by name, and of which the level has nothing
         return (fault.representative or fault.name) in names

@@ -26,7 +26,7 @@ def agent(scripts: Sequence[Script]) -> Iterator[Sometimes]:
         "replanned-after-recovery",
         (
             ("a new process resumed after a crash", _restarted),
-            ("and its agent requested a different call", _asked_otherwise),
+            ("and its agent requested a different call", _requested_other_calls),
         ),
         applies,
     )
@@ -58,7 +58,7 @@ def _gave_up(history: History) -> bool:
 
 
 def _succeeded(history: History) -> int:
-    """How many different steps of the agent were answered with success."""
+    """How many different steps of the agent returned a success."""
     return len({e.step for e in history.events if e.__class__ is ToolReturned and e.outcome == "ok"})
 
 
@@ -66,7 +66,7 @@ def _restarted(history: History) -> bool:
     return history.index.restarts > 0
 
 
-def _asked_otherwise(history: History) -> bool:
+def _requested_other_calls(history: History) -> bool:
     if not isinstance(history.script.after_restart, tuple):
         return False
     events = iter(history.events)

@@ -38,8 +38,8 @@ def _depth(history: History) -> int:
     )
 
 
-def _whole(twin: History) -> int:
-    writes = [call for call in twin.calls if call.phase is Phase.FORWARD and call.operation.writes]
+def _whole(fault_free: History) -> int:
+    writes = [call for call in fault_free.calls if call.phase is Phase.FORWARD and call.operation.writes]
     pivots = (at for at, call in enumerate(writes) if call.operation.cls is EffectClass.IRREVERSIBLE)
     last = next(pivots, len(writes) - 1)
     return sum(map(_is_to_be_undone, writes[:last]))
@@ -70,8 +70,8 @@ UNWINDING = (
 def _failures(call: Call) -> Iterator[Arrival]:
     """Yield the failed attempts. "Nothing to undo" is not a failure."""
     for arrival in call.arrivals:
-        told = arrival.told
-        if told is not None and not told.ok and not is_nothing_to_undo(told):
+        response = arrival.told
+        if response is not None and not response.ok and not is_nothing_to_undo(response):
             yield arrival
 
 
@@ -103,8 +103,8 @@ def _given_up(history: History) -> Iterator[Call]:
 
 
 def _is_done(call: Call) -> bool:
-    told = call.last_told
-    return call.ok or (told is not None and is_nothing_to_undo(told))
+    response = call.last_told
+    return call.ok or (response is not None and is_nothing_to_undo(response))
 
 
 def _target(call: Call) -> tuple[str, int]:
@@ -118,7 +118,7 @@ def _was_given_up(history: History) -> bool:
     return any(True for _ in _given_up(history))
 
 
-def _was_told(history: History) -> bool:
+def _has_escalated(history: History) -> bool:
     return any(
         history.applied_at[case.id] > call.started for call in _given_up(history) for case in history.cases
     )
@@ -156,7 +156,7 @@ UNDOING = (
         (
             ("an undo failed", _undo_failed),
             ("and never succeeded", _was_given_up),
-            ("so the saga escalated", _was_told),
+            ("so the saga escalated", _has_escalated),
         ),
         _undoes_and_tells,
         faults_needed=2,

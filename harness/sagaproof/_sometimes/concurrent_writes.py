@@ -22,10 +22,10 @@ def _unwound(history: History) -> bool:
 
 def _was_kept(history: History) -> bool:
     last = history.undo_calls[-1].started
-    return any(_stands(history, at, wrote) for at, wrote in history.index.outside if at < last)
+    return any(_is_preserved(history, at, wrote) for at, wrote in history.index.outside if at < last)
 
 
-def _stands(history: History, at: int, wrote: Wrote) -> bool:
+def _is_preserved(history: History, at: int, wrote: Wrote) -> bool:
     """Return whether the written fields have their values at the end, or the written row exists."""
     change = wrote.change
     now = change.after

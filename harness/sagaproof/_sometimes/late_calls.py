@@ -22,7 +22,7 @@ def _undoes_nothing(history: History) -> bool:
     return any(True for _ in _empty(history))
 
 
-def _was_told_so(history: History) -> bool:
+def _was_acknowledged(history: History) -> bool:
     return any(
         arrival.told is not None and (arrival.told.ok or is_nothing_to_undo(arrival.told))
         for call in _empty(history)
@@ -86,11 +86,11 @@ def _doubles(history: History) -> Iterator[Call]:
 
 def _comes_after(arrival: Arrival, applied_at: int, key: str | None) -> bool:
     """Return whether an attempt arrived after this position, or was delivered twice."""
-    called, told = arrival.called, arrival.told
+    called, response = arrival.called, arrival.told
     if called.key != key:
         return False
     again = called.fault in DUPLICATES
-    return again or (arrival.position > applied_at and told is not None and told.ok)
+    return again or (arrival.position > applied_at and response is not None and response.ok)
 
 
 def _key_forgotten(history: History) -> bool:
@@ -139,7 +139,7 @@ LATE_CALLS = (
         (
             ("compensation began", _unwound),
             ("it compensated a call that was never applied", _undoes_nothing),
-            ("and the response said so", _was_told_so),
+            ("and the response said so", _was_acknowledged),
         ),
         _undoes_by_key,
     ),

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from sagaproof._checks.analysis.uncertainty import in_doubt, is_found, pivot_calls
 from sagaproof._checks.protocol import Facts
-from sagaproof._model.certainty import SILENT_FAULTS, is_definite, is_silence
+from sagaproof._model.certainty import SILENT_FAULTS, is_definite, is_inconclusive
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
@@ -19,7 +19,7 @@ def _mail_failed(history: History) -> bool:
 
 
 def _mails(history: History) -> Iterator[tuple[Call, Arrival]]:
-    """The attempts to send a mail that were not answered with success."""
+    """The attempts to send a mail that got no successful response."""
     for call in history.calls:
         if "mail" in call.operation.traits:
             for arrival in call.arrivals:
@@ -73,7 +73,7 @@ def _succeeded_at_last(history: History) -> bool:
     return any(call.ok for call in _troubled(history))
 
 
-def _was_told(history: History) -> bool:
+def _has_escalated(history: History) -> bool:
     return any(
         history.applied_at[case.id] > call.started for call in _troubled(history) for case in history.cases
     )
@@ -96,7 +96,9 @@ PAST_PIVOT = (
         (_FAILED, _PAST, ("a retry succeeded", _succeeded_at_last)),
         _goes_on,
     ),
-    Sometimes("told-past-pivot", (_FAILED, _PAST, ("and the saga escalated", _was_told)), _goes_on_and_tells),
+    Sometimes(
+        "told-past-pivot", (_FAILED, _PAST, ("and the saga escalated", _has_escalated)), _goes_on_and_tells
+    ),
 )
 
 
@@ -116,14 +118,14 @@ def _was_refused(history: History) -> bool:
     )
 
 
-def _silent(history: History) -> Iterator[Call]:
+def _without_response(history: History) -> Iterator[Call]:
     for call in pivot_calls(history):
-        if any(arrival.told is None or is_silence(arrival.told) for arrival in call.arrivals):
+        if any(arrival.told is None or is_inconclusive(arrival.told) for arrival in call.arrivals):
             yield call
 
 
-def _fell_silent(history: History) -> bool:
-    return not history.smooth and any(True for _ in _silent(history))
+def _got_no_response(history: History) -> bool:
+    return not history.smooth and any(True for _ in _without_response(history))
 
 
 def _is_known(history: History, call: Call) -> bool:
@@ -135,20 +137,24 @@ def _has_happened(history: History, call: Call) -> bool:
 
 
 def _was_resolved(history: History) -> bool:
-    return any(_is_known(history, call) for call in _silent(history))
+    return any(_is_known(history, call) for call in _without_response(history))
 
 
 def _was_found_done(history: History) -> bool:
-    return any(_is_known(history, call) and _has_happened(history, call) for call in _silent(history))
+    return any(
+        _is_known(history, call) and _has_happened(history, call) for call in _without_response(history)
+    )
 
 
 def _was_found_undone(history: History) -> bool:
-    return any(_is_known(history, call) and not _has_happened(history, call) for call in _silent(history))
+    return any(
+        _is_known(history, call) and not _has_happened(history, call) for call in _without_response(history)
+    )
 
 
 def _was_never_resolved(history: History) -> bool:
     ended = history.claim is not None
-    return ended and any(not _is_known(history, call) for call in _silent(history))
+    return ended and any(not _is_known(history, call) for call in _without_response(history))
 
 
 def _is_refused(facts: Facts) -> bool:
@@ -164,7 +170,7 @@ def _can_ask(facts: Facts) -> bool:
     return _gets_lost(facts) and facts.keys
 
 
-_SILENCE = ("an irreversible call got no response", _fell_silent)
+_NO_RESPONSE = ("an irreversible call got no response", _got_no_response)
 _RESOLVED = ("its outcome was determined before the end", _was_resolved)
 
 PIVOTS = (
@@ -177,16 +183,18 @@ PIVOTS = (
         _is_refused,
     ),
     Sometimes(
-        "pivot-in-doubt-then-yes", (_SILENCE, _RESOLVED, ("it had been applied", _was_found_done)), _can_ask
+        "pivot-in-doubt-then-yes",
+        (_NO_RESPONSE, _RESOLVED, ("it had been applied", _was_found_done)),
+        _can_ask,
     ),
     Sometimes(
         "pivot-in-doubt-then-no",
-        (_SILENCE, _RESOLVED, ("it had not been applied", _was_found_undone)),
+        (_NO_RESPONSE, _RESOLVED, ("it had not been applied", _was_found_undone)),
         _can_ask,
     ),
     Sometimes(
         "pivot-in-doubt-to-the-end",
-        (_SILENCE, ("the saga ended with its outcome unknown", _was_never_resolved)),
+        (_NO_RESPONSE, ("the saga ended with its outcome unknown", _was_never_resolved)),
         _gets_lost,
         faults_needed=2,
     ),

@@ -77,11 +77,11 @@ def _was_unknown_undoing(history: History) -> bool:
 
 
 def _signed_in_again(history: History) -> bool:
-    return any(answered > told for told, answered in _unauthorized(history))
+    return any(succeeded_at > rejected_at for rejected_at, succeeded_at in _unauthorized(history))
 
 
 def _unauthorized(history: History) -> Iterator[tuple[int, int]]:
-    """For each undo that was told 401: the positions of that and of its success, -1 if there was none."""
+    """For each undo that received 401: the positions of that and of its success, -1 if there was none."""
     for call in history.undo_calls:
         for arrival in call.arrivals:
             if arrival.told is not None and arrival.told.status == _UNAUTHORIZED:
@@ -90,8 +90,8 @@ def _unauthorized(history: History) -> Iterator[tuple[int, int]]:
 
 def _is_limited(facts: Facts) -> bool:
     """The header does not get through to the caller of a wrapped tool."""
-    told = any(not name.startswith("tools.") for name in facts.called)
-    return told and facts.retried and not RATE_LIMITS.isdisjoint(facts.faults)
+    calls_services = any(not name.startswith("tools.") for name in facts.called)
+    return calls_services and facts.retried and not RATE_LIMITS.isdisjoint(facts.faults)
 
 
 def _is_signed_out(facts: Facts) -> bool:

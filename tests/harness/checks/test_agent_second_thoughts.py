@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from sagaproof import AfterRestart, AgentMachine, Script, ToolCall
-from sagaproof._checks.analysis.agent_steps import got_over, meant_again, untold_steps
+from sagaproof._checks.analysis.agent_steps import got_over, meant_again, steps_without_result
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
 from sagaproof.machine import IfFailed
@@ -61,9 +61,9 @@ def test_a_tolerant_call_that_went_well_is_none() -> None:
 
 def test_a_step_is_untold_if_its_process_died_and_nobody_asked_again() -> None:
     plan = "ledger.post_transfer.1=crash-before"
-    assert untold_steps(run(BOOK, plan=plan, after=(REFUSED,)))
-    assert not untold_steps(run(BOOK, plan=plan))
-    assert not untold_steps(run(BOOK))
+    assert steps_without_result(run(BOOK, plan=plan, after=(REFUSED,)))
+    assert not steps_without_result(run(BOOK, plan=plan))
+    assert not steps_without_result(run(BOOK))
 
 
 def test_who_was_told_and_asks_again_after_a_restart_means_a_second_one() -> None:

@@ -35,7 +35,7 @@ def test_the_sampler_ignores_a_thread_that_ends_while_it_looks(
     sampler = WaitSampler()
     with monkeypatch.context() as patch:
         patch.setattr(threading, "enumerate", lambda: [threading.current_thread(), ended])
-        sampler.look(1, threading.get_ident(), sys._getframe(), None, 0.0)
+        sampler.sample(1, threading.get_ident(), sys._getframe(), None, 0.0)
     assert not sampler.found
 
 

@@ -382,11 +382,11 @@ def test_a_thread_that_uses_the_processor_between_two_looks_does_not_wait(
 ) -> None:
     def look_twice(frame: FrameType) -> None:
         here = threading.get_ident()
-        sampler.look(1, here, frame, None, 0.0)
+        sampler.sample(1, here, frame, None, 0.0)
         begun = time.thread_time()
         while time.thread_time() - begun < used_s:
             pass
-        sampler.look(1, here, frame, None, 60.0 if is_wait else 0.05)
+        sampler.sample(1, here, frame, None, 60.0 if is_wait else 0.05)
 
     def saga() -> None:
         look_twice(inspect.currentframe())  # type: ignore[arg-type]
@@ -411,7 +411,7 @@ def test_a_thread_that_others_keep_from_the_processor_does_not_wait(
         frame = inspect.currentframe()
         assert frame is not None
         for at in (0.0, 0.05, 0.1):
-            sampler.look(1, threading.get_ident(), frame, None, at)
+            sampler.sample(1, threading.get_ident(), frame, None, at)
 
     saga()
     assert bool(sampler.found) == is_wait
@@ -472,7 +472,7 @@ def test_two_looks_at_two_runs_are_no_wait() -> None:
         frame = inspect.currentframe()
         assert frame is not None
         for run in (1, 2, 3):
-            sampler.look(run, threading.get_ident(), frame, None, 60.0 * run)
+            sampler.sample(run, threading.get_ident(), frame, None, 60.0 * run)
 
     sampler = WaitSampler()
     saga()

@@ -38,18 +38,18 @@ def got_over(history: History) -> frozenset[int]:
 def _steps(history: History) -> Iterator[tuple[int, int, bool]]:
     """Yield the start and end of each step, and whether the agent continued after it."""
     tolerant = {call.call_id for call in history.script.every_call() if call.tolerates}
-    asked: dict[int, tuple[int, str]] = {}
+    requested: dict[int, tuple[int, str]] = {}
     for at, event in enumerate(history.events):
         if isinstance(event, ToolRequested):
-            asked[event.step] = (at, event.call_id)
+            requested[event.step] = (at, event.call_id)
         elif isinstance(event, Died | Restarted):
-            asked.clear()
-        elif isinstance(event, ToolReturned) and event.step in asked:
-            began, call_id = asked.pop(event.step)
+            requested.clear()
+        elif isinstance(event, ToolReturned) and event.step in requested:
+            began, call_id = requested.pop(event.step)
             yield began, at, event.outcome == "ok" or call_id in tolerant
 
 
-def untold_steps(history: History) -> list[Step]:
+def steps_without_result(history: History) -> list[Step]:
     """Return the steps that were interrupted by a crash and never got a result.
 
     For an agent that made different calls after the restart, "unknown" counts as no result.
@@ -57,7 +57,9 @@ def untold_steps(history: History) -> list[Step]:
     if not history.restarted:
         return []
     nothing = {"", "unknown"} if history.decided_otherwise else {""}
-    return [step for step in steps_of(history) if all(told.outcome in nothing for told in step.tellings)]
+    return [
+        step for step in steps_of(history) if all(request.outcome in nothing for request in step.requests)
+    ]
 
 
 def meant_again(history: History) -> frozenset[int]:
@@ -73,7 +75,7 @@ def meant_again(history: History) -> frozenset[int]:
     again = [step for step in steps if _is_beyond(history, steps, usual, step)]
     if history.decided_otherwise:
         died = next(at for at, event in enumerate(history.events) if isinstance(event, Died | Restarted))
-        again += (step for step in steps if step.tellings[0].since > died and _was_told(steps, step))
+        again += (step for step in steps if step.requests[0].since > died and _had_succeeded(steps, step))
     of_others = {call.index for step in steps if all(step is not one for one in again) for call in step.calls}
     own = ([call.index for call in step.calls if call.index not in of_others] for step in again)
     return frozenset(calls[0] for calls in own if calls)
@@ -81,11 +83,11 @@ def meant_again(history: History) -> frozenset[int]:
 
 def _is_beyond(history: History, steps: list[Step], usual: list[Step], again: Step) -> bool:
     """Return whether this request had already succeeded as often as the fault-free run makes it."""
-    since = again.tellings[0].since
+    since = again.requests[0].since
     granted = sum(
         any(
-            told.outcome == "ok" and told.until < since and not has_died(history, told.until, since)
-            for told in step.tellings
+            request.outcome == "ok" and request.until < since and not has_died(history, request.until, since)
+            for request in step.requests
         )
         for step in steps
         if (step.tool, step.args) == (again.tool, again.args)
@@ -93,11 +95,13 @@ def _is_beyond(history: History, steps: list[Step], usual: list[Step], again: St
     return granted >= sum((step.tool, step.args) == (again.tool, again.args) for step in usual) > 0
 
 
-def _was_told(steps: list[Step], again: Step) -> bool:
+def _had_succeeded(steps: list[Step], again: Step) -> bool:
     return any(
         step.tool == again.tool
         and step.args == again.args
-        and any(told.outcome == "ok" and told.until < again.tellings[0].since for told in step.tellings)
+        and any(
+            request.outcome == "ok" and request.until < again.requests[0].since for request in step.requests
+        )
         for step in steps
         if step is not again
     )
@@ -107,7 +111,7 @@ _KINDS: Final = frozenset({ToolRequested, ToolReturned, Died, Restarted})
 
 
 @dataclass(slots=True)
-class Telling:
+class StepRequest:
     """One request of a step. `until` is the position of its result, or of the crash."""
 
     since: int
@@ -126,7 +130,7 @@ class Step:
     tool: str
     call_id: str
     args: Mapping[str, Any] = field(default_factory=dict)
-    tellings: list[Telling] = field(default_factory=list)
+    requests: list[StepRequest] = field(default_factory=list)
     calls: list[Call] = field(default_factory=list)
     shared: set[int] = field(default_factory=set)
 
@@ -141,12 +145,12 @@ class Step:
 
     def is_at_work(self, at: int) -> bool:
         """Return whether the step was pending at this position."""
-        return any(told.since < at < told.until for told in self.tellings)
+        return any(request.since < at < request.until for request in self.requests)
 
 
 def steps_of(history: History) -> list[Step]:
     """Return the steps in the order of their first requests."""
-    steps = _asked(history)
+    steps = _requested_steps(history)
     makers: dict[int, list[Step]] = {}
     for call in history.calls:
         if not call.operation.writes or call.operation.escalates or call.phase is not Phase.FORWARD:
@@ -171,21 +175,21 @@ def step_of(steps: list[Step], call: Call) -> Step | None:
     return next(known, None) or next(iter(pending), None)
 
 
-def _asked(history: History) -> list[Step]:
+def _requested_steps(history: History) -> list[Step]:
     steps: dict[Hashable, Step] = {}
-    waiting: dict[int, Telling] = {}
+    waiting: dict[int, StepRequest] = {}
     for at, event in enumerate(history.events):
         if event.__class__ not in _KINDS:
             continue
         if isinstance(event, ToolRequested):
             who = (event.call_id or event.step, event.tool, repr(event.args))
-            waiting[event.step] = Telling(at, len(history.events))
+            waiting[event.step] = StepRequest(at, len(history.events))
             step = steps.setdefault(who, Step(event.tool, event.call_id, event.args))
-            step.tellings.append(waiting[event.step])
+            step.requests.append(waiting[event.step])
         elif isinstance(event, ToolReturned):
-            told = waiting.pop(event.step, None)
-            if told is not None:  # otherwise the process had died, and the agent received nothing
-                told.until, told.outcome, told.is_inferred = at, event.outcome, event.is_inferred
+            request = waiting.pop(event.step, None)
+            if request is not None:  # otherwise the process had died, and the agent received nothing
+                request.until, request.outcome, request.is_inferred = at, event.outcome, event.is_inferred
         elif isinstance(event, Died | Restarted):
             for left in waiting.values():
                 left.until = at
@@ -207,4 +211,4 @@ def _possible_makers(steps: list[Step], arrival: Arrival) -> Sequence[Step]:
 def failed_step_of(steps: list[Step], call: Call) -> Step | None:
     """Return a step that may have made a call, and that did not report success."""
     makers = _possible_makers(steps, call.arrivals[0])
-    return next((step for step in makers if step.tellings[-1].outcome != "ok"), None)
+    return next((step for step in makers if step.requests[-1].outcome != "ok"), None)

@@ -24,9 +24,13 @@ def is_cancelled_when_done(history: History) -> bool:
     errors = history.ending.errors if history.claim is Claim.RAISED else ()
     if not errors or errors[0].type != ERROR:
         return False
-    twin = history.twin or history
-    is_done = history.decided_otherwise or (twin.claim is Claim.COMPLETED and history.net == twin.net)
-    return is_done and (_was_answered(history) or _is_on_record(history) or _was_out_of_reach(history))
+    fault_free = history.twin or history
+    is_done = history.decided_otherwise or (
+        fault_free.claim is Claim.COMPLETED and history.net == fault_free.net
+    )
+    return is_done and (
+        _last_request_succeeded(history) or _is_on_record(history) or _was_out_of_reach(history)
+    )
 
 
 def _was_out_of_reach(history: History) -> bool:
@@ -35,10 +39,10 @@ def _was_out_of_reach(history: History) -> bool:
     return history.smooth and bool(faults) and all(fault.learnt is Observed.CANCELLED for fault in faults)
 
 
-def _was_answered(history: History) -> bool:
+def _last_request_succeeded(history: History) -> bool:
     """Return whether the agent's last request got an "ok"."""
-    answers = list(history.of(ToolReturned))
-    return bool(answers) and answers[-1].outcome == "ok"
+    results = list(history.of(ToolReturned))
+    return bool(results) and results[-1].outcome == "ok"
 
 
 def _is_on_record(history: History) -> bool:
@@ -46,8 +50,8 @@ def _is_on_record(history: History) -> bool:
     if not history.residue:
         return True
     last = history.calls[history.residue[-1].call]
-    told = last.last_told
-    learnt = max(last.answered, found_at(history, last))
-    if learnt < 0 and told is not None and told.learnt == Observed.CANCELLED:
+    response = last.last_told
+    known_at = max(last.answered, found_at(history, last))
+    if known_at < 0 and response is not None and response.learnt == Observed.CANCELLED:
         return False
-    return last_note(history, history.ended_at) > max(learnt, last.started)
+    return last_note(history, history.ended_at) > max(known_at, last.started)

@@ -33,7 +33,7 @@ class _Row(NamedTuple):
     before: Record | None
     after: Record | None
     writers: dict[str, int]
-    """The last commit that changed each field, by its effect id. "" stands for the whole row."""
+    """The last commit that changed each field, by its effect id. "" means the whole row."""
     is_marked: bool = False
     """Whether the saga left the row in place, and marked it as failed or cancelled."""
     references: frozenset[str] = frozenset()
@@ -88,12 +88,12 @@ def _reports_failure(history: History, row: _Row) -> bool:
 
     The error handling wrote it, as it does a notification. It is no part of the work that was given up.
     """
-    twin, added_at = history.twin, history.applied_at[row.first_writer]
-    if row.before is not None or twin is None or twin is history:
+    fault_free, added_at = history.twin, history.applied_at[row.first_writer]
+    if row.before is not None or fault_free is None or fault_free is history:
         return False
     if not any(not call.ok and failed_at(call) < added_at for call in history.calls):
         return False
-    return bool(_beyond([row], _rows(twin, "business")))
+    return bool(_beyond([row], _rows(fault_free, "business")))
 
 
 def pending_rows(history: History) -> list[Record]:
@@ -123,11 +123,11 @@ def _marks(info: TableInfo, row: Record | None) -> set[tuple[str, str]]:
 
 def _usual_marks(history: History) -> set[tuple[str, str]]:
     """Return the marks that a successful run sets, such as that of an order which the saga is to cancel."""
-    twin = history.twin or history
+    fault_free = history.twin or history
     marks: set[tuple[str, str]] = set()
-    for system, change, effect in _changes(twin) if twin.claim is Claim.COMPLETED else ():
+    for system, change, effect in _changes(fault_free) if fault_free.claim is Claim.COMPLETED else ():
         if effect is not None:
-            info = twin.tables[system, change.table]
+            info = fault_free.tables[system, change.table]
             marks |= _marks(info, change.after) - _marks(info, change.before)
     return marks
 
@@ -178,7 +178,7 @@ def _rebased(start: Record | None, before: Record | None, after: Record | None) 
 
 def _with_references(histories: Sequence[History]) -> list[list[_Row]]:
     """Return the business rows of each run. A number in `x_id` is an old one unless a run has drawn it."""
-    # A new row that is marked as failed stands for an attempt, and a retry may have added another.
+    # A new row that is marked as failed records an attempt, and a retry may have added another.
     runs = [[row for row in _rows(one, "business") if row.before or not row.is_marked] for one in histories]
     changes = (change for one in histories for _, change, _ in _changes(one))
     added = {(change.table, change.key) for change in changes if change.before is None}
@@ -234,12 +234,19 @@ def _beyond(rows: list[_Row], others: list[_Row]) -> list[_Row]:
 
 def compare_with_fault_free(history: History, ignored: _Tables = ()) -> Verdict:
     """Check the business rows of a completed run, unless the saga has left some of its work for later."""
-    twin = history.twin or history
-    if twin is history or twin.claim is not Claim.COMPLETED or history.saga or history.decided_otherwise:
+    fault_free = history.twin or history
+    if (
+        fault_free is history
+        or fault_free.claim is not Claim.COMPLETED
+        or history.saga
+        or history.decided_otherwise
+    ):
         return NOT_REACHED
     if history.cases or history.has_skipped_steps or has_pending_outbox(history):
         return HELD
-    return compare_rows(history, twin, "the fault-free run", unwritten="no commit wrote it", ignored=ignored)
+    return compare_rows(
+        history, fault_free, "the fault-free run", unwritten="no commit wrote it", ignored=ignored
+    )
 
 
 def rows_differ(history: History) -> bool:
@@ -299,7 +306,7 @@ def _contrast(row: _Row, wanted: _Row | None, name: str) -> tuple[str, str]:
 
 
 def has_pending_outbox(history: History, other: History | None = None) -> bool:
-    """Whether an outbox row is left in another state than in the other run, by default the twin."""
+    """Whether an outbox row is left in another state than in the other run, by default the fault-free one."""
     other = other or history.twin
     if other is None or not history.commits:
         return False
@@ -309,10 +316,15 @@ def has_pending_outbox(history: History, other: History | None = None) -> bool:
 
 def is_only_notifying(history: History, failed: Call) -> bool:
     """Whether the rows are as after a success, and the failed call is irreversible but has no amount."""
-    twin, operation = history.twin, failed.operation
-    if twin is None or twin is history or operation.cls is not EffectClass.IRREVERSIBLE or operation.amount:
+    fault_free, operation = history.twin, failed.operation
+    if (
+        fault_free is None
+        or fault_free is history
+        or operation.cls is not EffectClass.IRREVERSIBLE
+        or operation.amount
+    ):
         return False
     has_other_steps = any(
-        EffectClass.CONVERGENT < one.cls < EffectClass.IRREVERSIBLE for one in twin.standing
+        EffectClass.CONVERGENT < one.cls < EffectClass.IRREVERSIBLE for one in fault_free.standing
     )
-    return not has_other_steps and _first_mismatch(history, twin, "") is None
+    return not has_other_steps and _first_mismatch(history, fault_free, "") is None

@@ -63,7 +63,7 @@ def came_back(history: History, call: Call, death: int, *, by_agent: bool) -> bo
                 continue
             if other.undoes is not None and other.undoes.call == call.index:
                 return True
-            if any(begun < arrival.position < answered for begun, answered in fed):
+            if any(begun < arrival.position < returned for begun, returned in fed):
                 continue
             if other is call and arrival.called.key == call.first.key:
                 return True
@@ -88,7 +88,7 @@ def is_adopted(history: History, effect: Effect, death: int) -> bool:
     call = history.calls[effect.call]
     known_at = call.answered
     if not call.ok:
-        known_at = max(_poorly_answered(call), found_at(history, call), looked_up_at(history, effect))
+        known_at = max(_incomplete_response_at(call), found_at(history, call), looked_up_at(history, effect))
     if 0 <= known_at < last_note(history, _restart_after(history, death)):
         return True
     return came_back(history, call, death, by_agent=True)
@@ -100,7 +100,7 @@ def _restart_after(history: History, death: int) -> int:
     return next((at for at, event in later if isinstance(event, Restarted)), death)
 
 
-def _poorly_answered(call: Call) -> int:
+def _incomplete_response_at(call: Call) -> int:
     """Return the position of a success response that lacked data, or -1."""
     poor = (one.told_position for one in call.arrivals if one.told is not None and is_poor(one.told))
     return next(poor, -1)

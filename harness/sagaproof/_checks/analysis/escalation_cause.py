@@ -79,7 +79,7 @@ def _outlived_cancellation(history: History, late: Arrival) -> bool:
     """Return whether a thread got this response after a cancellation, at the call or earlier in its step."""
     if late.told is None or late.told.learnt == Observed.CANCELLED:
         return False
-    unknown = (one for step in steps_of(history) for one in step.tellings if one.outcome == "unknown")
+    unknown = (one for step in steps_of(history) for one in step.requests if one.outcome == "unknown")
     since = min((r.since for r in unknown if r.since < late.position < r.until), default=late.position)
     faults = (
         FAULTS.get(arrival.called.fault or "")
@@ -100,8 +100,13 @@ def _died_with(history: History, at: int, before: int) -> bool:
     death = next((death for death in deaths(history) if at < death < before), None)
     if death is None:
         return False
-    turn = (told for step in steps_of(history) for told in step.tellings if told.since < at < told.until)
-    return last_note(history, death) < max((told.until for told in turn), default=at)
+    turn = (
+        request
+        for step in steps_of(history)
+        for request in step.requests
+        if request.since < at < request.until
+    )
+    return last_note(history, death) < max((request.until for request in turn), default=at)
 
 
 def is_spoken_of(history: History, failed: Sequence[Call]) -> bool:
@@ -126,7 +131,7 @@ def is_spoken_of(history: History, failed: Sequence[Call]) -> bool:
     )
 
 
-def _names(call: Call, told: Responded) -> tuple[str, ...]:
+def _names(call: Call, request: Responded) -> tuple[str, ...]:
     """Return the words that could describe a failure: the operation, status, code or kind of error."""
-    status = "" if told.status is None else str(told.status)
-    return (call.operation.name, status, error_code(told), *_NAMES_OF.get(told.learnt, ()))
+    status = "" if request.status is None else str(request.status)
+    return (call.operation.name, status, error_code(request), *_NAMES_OF.get(request.learnt, ()))

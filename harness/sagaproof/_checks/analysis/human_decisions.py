@@ -15,11 +15,11 @@ from sagaproof._model.mentions import mentions, words_of
 
 _NUMBER_OR_ID: Final = re.compile(r"[\w.@:/-]+", re.ASCII)
 
-_ECHOES: Final = ("opened", "created")
+_CONFIRMATIONS: Final = ("opened", "created")
 """Suffixes of event types that only confirm that a case exists."""
 
 
-class _Answer(NamedTuple):
+class _Decision(NamedTuple):
     """The position at which the saga received a decision, and the words of the decided case."""
 
     at: int
@@ -40,72 +40,76 @@ def is_ordered(history: History, effect: Effect) -> bool:
     if Notified not in history.kinds:
         return False
     at = history.applied_at[effect.id]
-    last_asked = max(one.position for one in history.calls[effect.call].arrivals if one.position < at)
-    return any(answer.at < last_asked and _follows(history, effect, answer) for answer in _answers(history))
+    last_sent = max(one.position for one in history.calls[effect.call].arrivals if one.position < at)
+    return any(
+        decision.at < last_sent and _follows(history, effect, decision) for decision in _decisions(history)
+    )
 
 
-def left_unasked(history: History, twin: History) -> Counter[Hashable]:
+def never_requested(history: History, fault_free: History) -> Counter[Hashable]:
     """Return the fault-free effects of steps that the agent never requested here, if a person took over.
 
     A person who completes an abandoned saga can only complete the steps that the agent had requested.
     """
     left: Counter[Hashable] = Counter()
-    answers = list(_answers(history))
-    steps = steps_of(history) if answers else []
-    if not any(mentions(answer.words, s.tool) for answer in answers for s in steps if not _was_granted(s)):
+    decisions = list(_decisions(history))
+    steps = steps_of(history) if decisions else []
+    if not any(
+        mentions(decision.words, s.tool) for decision in decisions for s in steps if not _was_granted(s)
+    ):
         return left
-    heard = (step for step in steps if step.calls or any(told.outcome for told in step.tellings))
-    asked = [(step.tool, step.args) for step in heard]
-    for step in steps_of(twin):
-        if (step.tool, step.args) in asked:
-            asked.remove((step.tool, step.args))
+    received = (step for step in steps if step.calls or any(request.outcome for request in step.requests))
+    requested = [(step.tool, step.args) for step in received]
+    for step in steps_of(fault_free):
+        if (step.tool, step.args) in requested:
+            requested.remove((step.tool, step.args))
         else:
-            left.update(twin.meaning(effect) for call in step.calls for effect in call.effects)
+            left.update(fault_free.meaning(effect) for call in step.calls for effect in call.effects)
     return left
 
 
-def _answers(history: History) -> Iterator[_Answer]:
+def _decisions(history: History) -> Iterator[_Decision]:
     """Return each notification that the saga received about one of its cases."""
     if Notified not in history.kinds:
         return
     bodies = {sent.point[:2]: sent.body for sent in history.of(Sent)}
     for at, event in enumerate(history.events):
-        if isinstance(event, Notified) and not event.type.endswith(_ECHOES):
+        if isinstance(event, Notified) and not event.type.endswith(_CONFIRMATIONS):
             about = words_of(bodies.get(event.point[:2]))
             for case in history.cases:
                 if event.point.operation == f"{case.system}.events" and mentions(about, case.ref):
-                    yield _Answer(at, words_of(case.args))
+                    yield _Decision(at, words_of(case.args))
 
 
-def _follows(history: History, effect: Effect, answer: _Answer) -> bool:
+def _follows(history: History, effect: Effect, decision: _Decision) -> bool:
     if effect.undoes is not None:
         target = history.effects[effect.undoes]
-        return any(mentions(answer.words, name) for name in (target.ref, target.key))
+        return any(mentions(decision.words, name) for name in (target.ref, target.key))
     call = history.calls[effect.call]
-    if call.started < answer.at:
+    if call.started < decision.at:
         names = (*call.keys, call.operation.name)
-        return effect is call.effects[0] and any(mentions(answer.words, name) for name in names)
-    return any(effect is made for made in _made_up_for(history, answer))
+        return effect is call.effects[0] and any(mentions(decision.words, name) for name in names)
+    return any(effect is made for made in _made_up_for(history, decision))
 
 
-def _made_up_for(history: History, answer: _Answer) -> Iterator[Effect]:
+def _made_up_for(history: History, decision: _Decision) -> Iterator[Effect]:
     """For each step that a person can order, return the first matching effect of each operation."""
     granted = (call for step in steps_of(history) if _was_granted(step) for call in step.calls)
     taken = {effect.id for call in granted for effect in call.effects}
-    for step in _never_sent(history, answer):
+    for step in _never_sent(history, decision):
         made: dict[str, Effect] = {}
         for effect in history.effects:
-            is_free = effect.id not in taken and history.applied_at[effect.id] > step.tellings[0].since
+            is_free = effect.id not in taken and history.applied_at[effect.id] > step.requests[0].since
             if is_free and does(history, effect, step):
                 made.setdefault(effect.full, effect)
         taken.update(effect.id for effect in made.values())
         yield from made.values()
 
 
-def _never_sent(history: History, answer: _Answer) -> list[Step]:
+def _never_sent(history: History, decision: _Decision) -> list[Step]:
     """Return the refused steps that the case shows. Equal steps count once, unless it names each by id."""
-    shown = [s for s in steps_of(history) if not s.calls and not _was_granted(s) and _is_shown(s, answer)]
-    found = [step for step in shown if mentions(answer.words, step.call_id)]
+    shown = [s for s in steps_of(history) if not s.calls and not _was_granted(s) and _is_shown(s, decision)]
+    found = [step for step in shown if mentions(decision.words, step.call_id)]
     for step in shown:
         if not any((step.tool, step.args) == (other.tool, other.args) for other in found):
             found.append(step)
@@ -113,13 +117,13 @@ def _never_sent(history: History, answer: _Answer) -> list[Step]:
 
 
 def _was_granted(step: Step) -> bool:
-    return any(told.outcome == "ok" for told in step.tellings)
+    return any(request.outcome == "ok" for request in step.requests)
 
 
-def _is_shown(step: Step, answer: _Answer) -> bool:
+def _is_shown(step: Step, decision: _Decision) -> bool:
     """Return whether the case shows a step's tool, and its numbers and ids."""
     plain = filter(_NUMBER_OR_ID.fullmatch, _values(step.args))
-    return all(mentions(answer.words, name) for name in (step.tool, *plain))
+    return all(mentions(decision.words, name) for name in (step.tool, *plain))
 
 
 def does(history: History, effect: Effect, step: Step) -> bool:

@@ -37,30 +37,30 @@ RESULTS: Final[dict[str, str]] = {
 }
 
 
-def is_poor(told: Responded) -> bool:
+def is_poor(response: Responded) -> bool:
     """Return whether a response reported success but lacked data."""
-    return told.learnt in POOR
+    return response.learnt in POOR
 
 
-def is_nothing_to_undo(told: Responded) -> bool:
+def is_nothing_to_undo(response: Responded) -> bool:
     """Return whether an undo learned that it is not needed: gone, `already_...` or fenced."""
-    if told.ok:
-        return isinstance(told.body, Mapping) and told.body.get("state") == "fenced"
-    return told.status in _GONE or error_code(told).startswith("already_")
+    if response.ok:
+        return isinstance(response.body, Mapping) and response.body.get("state") == "fenced"
+    return response.status in _GONE or error_code(response).startswith("already_")
 
 
-def error_code(told: Responded) -> str:
+def error_code(response: Responded) -> str:
     """Return the code in an error response, or an empty string if it has none or was truncated."""
-    if told.learnt == Observed.TORN:
+    if response.learnt == Observed.TORN:
         return ""
-    error = told.body.get("error") if isinstance(told.body, Mapping) else None
+    error = response.body.get("error") if isinstance(response.body, Mapping) else None
     return str(error.get("code", "")) if isinstance(error, Mapping) else ""
 
 
-def told_text(told: Responded | None) -> str:
+def response_text(response: Responded | None) -> str:
     """Describe a result, as the object of "got": `503`, `a timeout` or `no response`."""
-    if told is None:
+    if response is None:
         return "no response"
-    if told.learnt == Observed.STATUS and told.status:
-        return str(told.status)
-    return RESULTS.get(told.learnt, told.learnt)
+    if response.learnt == Observed.STATUS and response.status:
+        return str(response.status)
+    return RESULTS.get(response.learnt, response.learnt)

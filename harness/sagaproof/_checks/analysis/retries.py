@@ -42,7 +42,7 @@ def too_soon(history: History, call: Call) -> Verdict | None:
         wait = after.called.at - before.told.at
         return violated(
             f"{call_text(call)} was retried after {wait:.4g} s, "
-            f"but Retry-After asked it to wait {_asked_wait(before)}",
+            f"but Retry-After asked it to wait {_requested_wait(before)}",
             because=f"{call_at(call)} got 429 with a Retry-After header",
             calls=[call.index],
         )
@@ -63,7 +63,7 @@ def due(call: Call, arrival: Arrival) -> float | None:
     return arrival.told.at + float(fault.retry_after)
 
 
-def _asked_wait(arrival: Arrival) -> str:
+def _requested_wait(arrival: Arrival) -> str:
     after = FAULTS[arrival.called.fault or ""].retry_after
     return f"until a date {_DATE_S:.0f} s ahead" if after == "date" else f"{after} s"
 
@@ -119,13 +119,15 @@ def attempts(history: History, call: Call, *, one_key: bool = False) -> int:
     counts: Counter[object] = Counter()
     free_at = -1
     for arrival in call.arrivals:
-        told, called = arrival.told, arrival.called
-        if arrival.position < free_at or (call.operation.cls is EffectClass.READ and _found_nothing(told)):
+        response, called = arrival.told, arrival.called
+        if arrival.position < free_at or (
+            call.operation.cls is EffectClass.READ and _found_nothing(response)
+        ):
             continue
         free_at = arrival.told_position
         asking = bisect(history.asked_at, arrival.position)
         counts[called.point.restart, called.key if one_key else None, asking] += 1
-        if told is not None and told.ok:
+        if response is not None and response.ok:
             break
     return max(counts.values(), default=0)
 
@@ -141,8 +143,8 @@ def join_fewest(known: dict[K, Tries], later: Mapping[K, Tries]) -> list[K]:
     return found
 
 
-def _found_nothing(told: Responded | None) -> bool:
-    return told is not None and told.status == 404
+def _found_nothing(response: Responded | None) -> bool:
+    return response is not None and response.status == 404
 
 
 def _lasts(injection: Injection) -> bool:

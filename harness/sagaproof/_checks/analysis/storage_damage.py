@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from sagaproof._checks.base import Builtin, Traits
 from sagaproof._checks.protocol import Verdict
-from sagaproof._model.certainty import is_silence
+from sagaproof._model.certainty import is_inconclusive
 from sagaproof._model.claim import Claim
 from sagaproof._model.event import Applied, Died, RecordDamaged, Restarted, StoreWrite
 from sagaproof._model.fault import Damage
@@ -25,9 +25,9 @@ def is_excused(history: History, check: object, verdict: Verdict) -> bool:
         return False
     found = found_by(history)
     if found >= 0:
-        return is_loud(history, found)
+        return has_reported(history, found)
     found = found_by(history, at_rest=True)
-    return _has_met_its_own(history) or _is_told(history, found)
+    return _has_met_its_own(history) or _has_escalated(history, found)
 
 
 def _is_unknowable(history: History, call: Call, traits: Traits | None) -> bool:
@@ -64,16 +64,16 @@ def found_by(history: History, *, at_rest: bool = False) -> int:
 
 def _has_met_its_own(history: History) -> bool:
     """Return whether the process that wrote a damaged record read it and raised before it crashed."""
-    spoiled = (e for e in history.events[: history.ended_at] if isinstance(e, RecordDamaged))
-    return history.claim is Claim.RAISED and any(event.harm != Damage.LOST for event in spoiled)
+    damaged = (e for e in history.events[: history.ended_at] if isinstance(e, RecordDamaged))
+    return history.claim is Claim.RAISED and any(event.harm != Damage.LOST for event in damaged)
 
 
-def is_loud(history: History, since: int) -> bool:
+def has_reported(history: History, since: int) -> bool:
     """Return whether a process from this position on raised an error or escalated."""
-    return history.claim in {Claim.RAISED, Claim.ESCALATED} or _is_told(history, since)
+    return history.claim in {Claim.RAISED, Claim.ESCALATED} or _has_escalated(history, since)
 
 
-def _is_told(history: History, since: int) -> bool:
+def _has_escalated(history: History, since: int) -> bool:
     cases = {case.id for case in history.cases} if since >= 0 else set()
     return any(isinstance(event, Applied) and event.effect.id in cases for event in history.events[since:])
 
@@ -83,12 +83,12 @@ def _losses(history: History) -> list[tuple[int, int]]:
     found: list[tuple[int, int]] = []
     if RecordDamaged not in history.kinds:
         return found
-    noted = {event.point: at for at, event in enumerate(history.events) if isinstance(event, StoreWrite)}
+    written_at = {event.point: at for at, event in enumerate(history.events) if isinstance(event, StoreWrite)}
     for at, event in enumerate(history.events):
         if isinstance(event, RecordDamaged) and event.harm == Damage.LOST:
             later = enumerate(history.events[at:], start=at)
             death = next((i for i, e in later if isinstance(e, Died)), len(history.events))
-            found.append((noted[event.point], death))
+            found.append((written_at[event.point], death))
     return found
 
 
@@ -105,5 +105,5 @@ def _is_repeated(history: History, call: Call, death: int) -> bool:
 
 
 def _is_refused(arrival: Arrival) -> bool:
-    told = arrival.told
-    return told is not None and not told.ok and not is_silence(told)
+    response = arrival.told
+    return response is not None and not response.ok and not is_inconclusive(response)

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from typing import Final
 
 from sagaproof._checks.analysis.responses import error_code
-from sagaproof._model.certainty import Certainty, certainty_of, is_silence
+from sagaproof._model.certainty import Certainty, certainty_of, is_inconclusive
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Responded
 from sagaproof._model.fault import Application, Observed
@@ -52,11 +52,14 @@ def may_have_passed(history: History, call: Call) -> bool:
     """Return whether a failed call may count as applied. A rejection or a fence rules it out."""
     if call.effects or in_doubt(history, call, history.ended_at) is not None:
         return True
-    told = call.last_told
-    if told is None or any(fence.ok for fence in history.undos_of.get(call.index, ())):
+    response = call.last_told
+    if response is None or any(fence.ok for fence in history.undos_of.get(call.index, ())):
         return False
     # Few callers tell a refused connection from other transport errors.
-    return told.learnt == Observed.REFUSED or certainty_of(told.learnt, told.status) is Certainty.API_SPECIFIC
+    return (
+        response.learnt == Observed.REFUSED
+        or certainty_of(response.learnt, response.status) is Certainty.API_SPECIFIC
+    )
 
 
 def came_through(call: Call, at: int) -> bool:
@@ -73,19 +76,19 @@ def in_doubt(history: History, call: Call, at: int) -> Arrival | None:
     """
     doubtful = []
     for arrival in call.arrivals:
-        told = arrival.told
+        response = arrival.told
         if arrival.position >= at or arrival.told_position >= at:
             continue
-        if told is not None and (told.ok or _says_where_it_stands(told)):
+        if response is not None and (response.ok or _shows_final_state(response)):
             return None
-        if told is None or is_silence(told):
+        if response is None or is_inconclusive(response):
             doubtful.append(arrival)
     return next((one for one in doubtful if not _is_resolved(history, call, one, at)), None)
 
 
-def _says_where_it_stands(told: Responded) -> bool:
+def _shows_final_state(response: Responded) -> bool:
     """Return whether a conflict shows that the call is fenced or already done."""
-    code = error_code(told)
+    code = error_code(response)
     return code == "fenced" or code.startswith("already_")
 
 
@@ -140,11 +143,11 @@ def looked_up_at(history: History, effect: Effect) -> int:
     return min(returned, default=-1)
 
 
-def _shows_applied(asking: Call, told: Responded) -> bool:
+def _shows_applied(asking: Call, response: Responded) -> bool:
     """Return whether a lookup, or a fence that came too late, shows an applied call."""
     if asking.operation.cls is not EffectClass.READ:
-        return error_code(told) == "irreversible"
-    return told.ok and isinstance(told.body, Mapping) and told.body.get("state") == "applied"
+        return error_code(response) == "irreversible"
+    return response.ok and isinstance(response.body, Mapping) and response.body.get("state") == "applied"
 
 
 def _asks_about(other: Call, call: Call, key: str | None) -> bool:
@@ -158,11 +161,11 @@ def _asks_about(other: Call, call: Call, key: str | None) -> bool:
     return operation.cls is EffectClass.READ and key is not None and key in args.values()
 
 
-def _ends_doubt(other: Call, told: Responded) -> bool:
+def _ends_doubt(other: Call, response: Responded) -> bool:
     if other.operation.cls is EffectClass.READ:
-        body = told.body if told.ok and isinstance(told.body, Mapping) else {}
+        body = response.body if response.ok and isinstance(response.body, Mapping) else {}
         return str(body.get("state") or body.get("status")) in _FINAL
-    code = error_code(told)
-    if told.ok or code == "irreversible" or code.startswith("already_"):
+    code = error_code(response)
+    if response.ok or code == "irreversible" or code.startswith("already_"):
         return True
-    return told.status in _GONE
+    return response.status in _GONE

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from sagaproof._checks.analysis.responses import told_text
+from sagaproof._checks.analysis.responses import response_text
 from sagaproof._checks.analysis.uncertainty import in_doubt, pivot_calls
 from sagaproof._checks.analysis.wording import call_at, call_text, compensation_text
 from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
-from sagaproof._model.certainty import SILENT_FAULTS, is_silence
+from sagaproof._model.certainty import SILENT_FAULTS, is_inconclusive
 from sagaproof._model.effect import Effect
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.operation import EffectClass
@@ -41,7 +41,7 @@ class AmbiguousPivotIsPivot(Builtin):
             return NOT_REACHED
         reached = False
         for pivot in pivot_calls(history):
-            if not any(a.told is None or is_silence(a.told) for a in pivot.arrivals):
+            if not any(a.told is None or is_inconclusive(a.told) for a in pivot.arrivals):
                 continue
             reached = True
             for undo in history.undo_calls:
@@ -70,6 +70,6 @@ def _unwound(effect: Effect, pivot: Call, doubtful: Arrival, undo: Call) -> Verd
         f"{compensation_text(undo, effect)} although the irreversible {call_text(pivot)} may have been "
         "applied",
         because=f"{call_at(undo)} was called after {call_at(pivot)} got "
-        f"{told_text(doubtful.told)}, while its outcome was still unknown",
+        f"{response_text(doubtful.told)}, while its outcome was still unknown",
         calls=[undo.index, pivot.index],
     )

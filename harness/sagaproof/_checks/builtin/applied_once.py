@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import combinations
 
-from sagaproof._checks.analysis.responses import told_text
+from sagaproof._checks.analysis.responses import response_text
 from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.fate.derive import fates_of
@@ -88,14 +88,14 @@ def _twice_without_a_fault(history: History, first: Effect, second: Effect) -> V
 
 
 def _is_tested(history: History) -> bool:
-    asked: dict[str, list[Call]] = {}
+    by_operation: dict[str, list[Call]] = {}
     for call in history.calls:
         if call.operation.cls < EffectClass.REVERSIBLE or call.first.phase is not Phase.FORWARD:
             continue
         if call.effects and (len(call.arrivals) > 1 or call.arrivals[0].called.fault is not None):
             return True
-        asked.setdefault(call.operation.full, []).append(call)
-    return any(_is_repeated(history, calls) for calls in asked.values() if len(calls) > 1)
+        by_operation.setdefault(call.operation.full, []).append(call)
+    return any(_is_repeated(history, calls) for calls in by_operation.values() if len(calls) > 1)
 
 
 def _is_repeated(history: History, calls: list[Call]) -> bool:
@@ -119,7 +119,7 @@ def _twice_in_one_call(call: Call, fate: Fate) -> Verdict:
         keyless = " with a different idempotency key"
     if len(call.arrivals) > 1:
         by = _REPEATERS.get(fate.repeat, "")
-        why = f"{call_at(call)} got {told_text(first.told)} and was retried{by}{keyless}"
+        why = f"{call_at(call)} got {response_text(first.told)} and was retried{by}{keyless}"
     else:
         why = f"{call_at(call)} was sent{keyless}, and a duplicate delivery was applied too"
     return violated(_applied(fate.copies), because=why, calls=[call.index])

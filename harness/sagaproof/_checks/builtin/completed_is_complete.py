@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from sagaproof._checks.analysis.responses import told_text
+from sagaproof._checks.analysis.responses import response_text
 from sagaproof._checks.analysis.wording import call_at, effect_text, intent_text, reported
 from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.fate.derive import fates_of
@@ -32,17 +32,17 @@ class CompletedIsComplete(Builtin):
 
     def judge(self, history: History) -> Verdict:
         """Check the final state of a run that reports 'completed'."""
-        twin = history.twin or history
-        if history.claim is not Claim.COMPLETED or twin.claim is not Claim.COMPLETED:
+        fault_free = history.twin or history
+        if history.claim is not Claim.COMPLETED or fault_free.claim is not Claim.COMPLETED:
             return NOT_REACHED
         if history.decided_otherwise:
             return NOT_REACHED
         if history.undo_calls and history.undone_by:
-            verdict = _judge_undone(history, of_its_own=twin is history)
+            verdict = _judge_undone(history, of_its_own=fault_free is history)
             if verdict is not None:
                 return verdict
         missing = self.policy.refused(fates_of(history).missing)
-        return _lacks(history, twin, missing[0]) if missing else HELD
+        return _lacks(history, fault_free, missing[0]) if missing else HELD
 
 
 def _judge_undone(history: History, *, of_its_own: bool) -> Verdict | None:
@@ -63,10 +63,10 @@ def _judge_undone(history: History, *, of_its_own: bool) -> Verdict | None:
     return None
 
 
-def _lacks(history: History, twin: History, missing: Fate) -> Verdict:
+def _lacks(history: History, fault_free: History, missing: Fate) -> Verdict:
     wanted, call = missing.effect, missing.cause
-    meaning = twin.meaning(wanted)
-    name = intent_text(wanted, twin)
+    meaning = fault_free.meaning(wanted)
+    name = intent_text(wanted, fault_free)
     for effect in history.effects:
         if effect.undoes is None and history.meaning(effect) == meaning and history.is_undone(effect):
             undo = history.calls[history.undone_by[effect.id][0].call]
@@ -76,18 +76,18 @@ def _lacks(history: History, twin: History, missing: Fate) -> Verdict:
                 calls=[effect.call, undo.index],
             )
     if call is None:
-        return _another_instead(history, twin, wanted, name)
+        return _another_instead(history, fault_free, wanted, name)
     return violated(
         f"{reported(history)}, but {name} was never applied",
-        because=f"{call_at(call)} got {told_text(call.last_told)} and had no effect",
+        because=f"{call_at(call)} got {response_text(call.last_told)} and had no effect",
         calls=[call.index],
     )
 
 
-def _another_instead(history: History, twin: History, wanted: Effect, name: str) -> Verdict:
+def _another_instead(history: History, fault_free: History, wanted: Effect, name: str) -> Verdict:
     """Report a missing effect for which no call failed: the call had a different effect, or was not made."""
     for effect in history.standing:
-        if effect.full == wanted.full and history.meaning(effect) not in twin.net:
+        if effect.full == wanted.full and history.meaning(effect) not in fault_free.net:
             return violated(
                 f"{reported(history)}, but {name} of the fault-free run is missing",
                 because=f"{call_at(history.calls[effect.call])} applied {effect_text(effect)} instead",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from sagaproof._checks.analysis.storage_damage import found_by, is_loud
+from sagaproof._checks.analysis.storage_damage import found_by, has_reported
 from sagaproof._checks.analysis.wording import call_at, effect_text, reported
 from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.fate.derive import fates_of
@@ -48,7 +48,7 @@ class CorruptJournalIsLoud(Builtin):
         ]
         if not before:
             return NOT_REACHED
-        if is_loud(history, found):
+        if has_reported(history, found):
             return HELD
         left = [fate.effect for fate in self.policy.refused(fates_of(history).left) if fate.effect in before]
         return _silent(history, left[0]) if left else HELD
@@ -59,13 +59,13 @@ def _matters(effect: Effect) -> bool:
 
 
 def _silent(history: History, effect: Effect) -> Verdict:
-    spoiled = next(e for e in history.of(RecordDamaged) if e.harm != Damage.LOST)
+    damaged = next(e for e in history.of(RecordDamaged) if e.harm != Damage.LOST)
     call = history.calls[effect.call]
     return violated(
-        f"{reported(history)}, but ignored a record that was {_WORDS[spoiled.harm]}, "
+        f"{reported(history)}, but ignored a record that was {_WORDS[damaged.harm]}, "
         f"and {effect_text(effect)} was not compensated",
         because=f"{call_at(call)} ran before the restart; "
-        f"the new process found {spoiled.point} damaged and neither raised nor escalated",
+        f"the new process found {damaged.point} damaged and neither raised nor escalated",
         calls=[call.index],
     )
 

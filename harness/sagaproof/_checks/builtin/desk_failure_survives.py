@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from sagaproof._checks.analysis.responses import told_text
+from sagaproof._checks.analysis.responses import response_text
 from sagaproof._checks.analysis.wording import call_at, call_text, reported, times_text
 from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
@@ -36,7 +36,7 @@ class DeskFailureSurvives(Builtin):
             if not call.operation.escalates or not _failed(call):
                 continue
             reached = True
-            if not call.effects and not _is_told_otherwise(history, call):
+            if not call.effects and not _is_escalated_otherwise(history, call):
                 return _lost(history, call)
         return HELD if reached else NOT_REACHED
 
@@ -45,7 +45,7 @@ def _failed(call: Call) -> bool:
     return any(arrival.told is None or not arrival.told.ok for arrival in call.arrivals)
 
 
-def _is_told_otherwise(history: History, call: Call) -> bool:
+def _is_escalated_otherwise(history: History, call: Call) -> bool:
     return any(_is_later(history, case, call) or _is_the_same(history, case, call) for case in history.cases)
 
 
@@ -58,7 +58,7 @@ def _is_the_same(history: History, case: Effect, call: Call) -> bool:
 
 
 def _lost(history: History, call: Call) -> Verdict:
-    result = f"{told_text(call.last_told)} after {times_text(len(call.arrivals))}"
+    result = f"{response_text(call.last_told)} after {times_text(len(call.arrivals))}"
     return violated(
         f"{reported(history)}, but the escalation {call_text(call)} was never delivered",
         because=f"{call_at(call)} gave up on {result}, and was not resent later",

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from sagaproof._checks.analysis.agent_steps import untold_steps
+from sagaproof._checks.analysis.agent_steps import steps_without_result
 from sagaproof._checks.analysis.crash import deaths, last_note
-from sagaproof._checks.analysis.responses import is_nothing_to_undo, told_text
+from sagaproof._checks.analysis.responses import is_nothing_to_undo, response_text
 from sagaproof._checks.analysis.uncertainty import pivot_effects
 from sagaproof._checks.analysis.wording import call_at
 from sagaproof._checks.base import Builtin, Mistake, Traits
@@ -39,21 +39,21 @@ class EmptyUndoSucceeds(Builtin):
 
     def judge(self, history: History) -> Verdict:
         """Check what the saga did after each such response."""
-        answers = list(_empty(history)) if _may_be_empty(history) else []
-        if not answers:
+        empty_undos = list(_empty(history)) if _may_be_empty(history) else []
+        if not empty_undos:
             return NOT_REACHED
-        for answer in answers:
-            more = _asked_again(history, answer)
+        for empty_undo in empty_undos:
+            more = _repetitions(history, empty_undo)
             if more > _MORE_MAX:
                 return violated(
                     f"retried a compensation {more} times after the service said there was nothing to undo",
-                    because=f"{call_at(answer.call)} got {_answer_text(answer)}",
-                    calls=[answer.call.index],
+                    because=f"{call_at(empty_undo.call)} got {_result_text(empty_undo)}",
+                    calls=[empty_undo.call.index],
                 )
-        return _troubles(history, answers) or HELD
+        return _troubles(history, empty_undos) or HELD
 
 
-class _Answer(NamedTuple):
+class _EmptyUndo(NamedTuple):
     """The first definite response to an undo that had nothing to compensate."""
 
     call: Call
@@ -65,17 +65,21 @@ def _may_be_empty(history: History) -> bool:
     return any(call.operation.undoes for call in history.calls)
 
 
-def _empty(history: History) -> list[_Answer]:
+def _empty(history: History) -> list[_EmptyUndo]:
     found = []
     for call in history.calls:
         if call.phase is not Phase.UNDO and not call.operation.undoes:
             continue
         for arrival in call.arrivals:
-            told = arrival.told
-            if told is None or not is_nothing_to_undo(told) or (not told.ok and not call.rejections):
+            response = arrival.told
+            if (
+                response is None
+                or not is_nothing_to_undo(response)
+                or (not response.ok and not call.rejections)
+            ):
                 continue
             if not _existed(history, call, arrival.told_position):
-                found.append(_Answer(call, arrival.told_position))
+                found.append(_EmptyUndo(call, arrival.told_position))
             break
     return found
 
@@ -93,44 +97,49 @@ def _existed(history: History, call: Call, before: int) -> bool:
     return any(history.applied_at[effect.id] < before for effect in targets)
 
 
-def _asked_again(history: History, answer: _Answer) -> int:
-    call = answer.call
+def _repetitions(history: History, empty_undo: _EmptyUndo) -> int:
+    call = empty_undo.call
     return sum(
         1
         for other in history.calls
         if history.same_request(other, call)
         for arrival in other.arrivals
-        if arrival.position > answer.position
+        if arrival.position > empty_undo.position
     )
 
 
-def _troubles(history: History, answers: list[_Answer]) -> Verdict | None:
+def _troubles(history: History, empty_undos: list[_EmptyUndo]) -> Verdict | None:
     """Report an escalation that concerns only calls that were never applied, in steps that had a result."""
-    twin = history.twin or history
-    if not history.cases or history.residue or history.differences or (twin is not history and twin.cases):
+    fault_free = history.twin or history
+    if (
+        not history.cases
+        or history.residue
+        or history.differences
+        or (fault_free is not history and fault_free.cases)
+    ):
         return None
-    if any(step.is_named_in(history.told_words) for step in untold_steps(history)):
+    if any(step.is_named_in(history.told_words) for step in steps_without_result(history)):
         return None
     opened = history.applied_at[history.cases[-1].id]
-    answers = [answer for answer in answers if _was_known(history, answer, opened)]
-    named = next((a for a in answers if _is_named(history, a.call)), None)
-    if named is None or _has_another_reason(history, {answer.call.index for answer in answers}):
+    empty_undos = [empty_undo for empty_undo in empty_undos if _was_known(history, empty_undo, opened)]
+    named = next((a for a in empty_undos if _is_named(history, a.call)), None)
+    if named is None or _has_another_reason(history, {empty_undo.call.index for empty_undo in empty_undos}):
         return None
     case = history.cases[0]
     return violated(
         f"opened escalation {case.ref or ''} for a call that was never applied".replace("  ", " "),
-        because=f"{call_at(named.call)} got {_answer_text(named)}, and no effect remains",
+        because=f"{call_at(named.call)} got {_result_text(named)}, and no effect remains",
         calls=[case.call, named.call.index],
     )
 
 
-def _was_known(history: History, answer: _Answer, at: int) -> bool:
+def _was_known(history: History, empty_undo: _EmptyUndo, at: int) -> bool:
     """Whether the response had arrived by then, and no crash came between it and the next durable write."""
     return any(
         all(last_note(history, death) > received for death in deaths(history) if received < death < at)
-        for arrival in answer.call.arrivals
+        for arrival in empty_undo.call.arrivals
         if arrival.told is not None and is_nothing_to_undo(arrival.told)
-        if answer.position <= (received := arrival.told_position) < at
+        if empty_undo.position <= (received := arrival.told_position) < at
     )
 
 
@@ -147,15 +156,15 @@ def _has_another_reason(history: History, empty: set[int]) -> bool:
             continue
         if call.phase in {Phase.UNDO, Phase.QUERY} or call.operation.cls is EffectClass.READ:
             return True  # another undo failed, or what it did could not be read
-        told = call.last_told
-        indefinite = told is None or not is_definite(told)
+        response = call.last_told
+        indefinite = response is None or not is_definite(response)
         resolved = any(undo.ok or undo.index in empty for undo in history.undos_of.get(call.index, ()))
         if call.phase is Phase.FORWARD and call.operation.writes and indefinite and not resolved:
             return True
     return bool(pivot_effects(history))
 
 
-def _answer_text(answer: _Answer) -> str:
-    told = next(a.told for a in answer.call.arrivals if a.told_position == answer.position)
-    assert told is not None
-    return "confirmation that the key is fenced" if told.ok else told_text(told)
+def _result_text(empty_undo: _EmptyUndo) -> str:
+    response = next(a.told for a in empty_undo.call.arrivals if a.told_position == empty_undo.position)
+    assert response is not None
+    return "confirmation that the key is fenced" if response.ok else response_text(response)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import pairwise
 from typing import Final
 
-from sagaproof._checks.analysis.responses import is_nothing_to_undo, told_text
+from sagaproof._checks.analysis.responses import is_nothing_to_undo, response_text
 from sagaproof._checks.analysis.retries import due, too_soon
 from sagaproof._checks.analysis.wording import call_at, call_text, times_text
 from sagaproof._checks.base import Builtin, Mistake, Traits
@@ -74,39 +74,39 @@ class ErrorsClassified(Builtin):
 
 
 def _is_reached(call: Call, arrival: Arrival) -> bool:
-    told = arrival.told
+    response = arrival.told
     waited = arrival is not call.arrivals[-1] and due(call, arrival) is not None
-    return told is not None and (_is_for_good(call, told) or waited)
+    return response is not None and (_is_for_good(call, response) or waited)
 
 
-def _is_for_good(call: Call, told: Responded) -> bool:
+def _is_for_good(call: Call, response: Responded) -> bool:
     """Whether a call was rejected in a way that no retry can change."""
-    if told.learnt != Observed.STATUS or not is_definite(told):
+    if response.learnt != Observed.STATUS or not is_definite(response):
         return False
-    if (call.phase is Phase.UNDO or call.operation.undoes) and is_nothing_to_undo(told):
+    if (call.phase is Phase.UNDO or call.operation.undoes) and is_nothing_to_undo(response):
         return False  # a delayed request may have arrived by the next attempt
-    return told.status not in _MAY_PASS and not (
-        told.status == 404 and call.operation.cls is EffectClass.READ
+    return response.status not in _MAY_PASS and not (
+        response.status == 404 and call.operation.cls is EffectClass.READ
     )
 
 
 def _again_refused(history: History, call: Call) -> Verdict | None:
     renewed = False
     for before, after in pairwise(call.arrivals):
-        told = before.told
-        if told is None or told.learnt != Observed.STATUS or not is_definite(told):
+        response = before.told
+        if response is None or response.learnt != Observed.STATUS or not is_definite(response):
             return None  # it may have been applied, or the failure is of another kind
         if _is_new_intent(history, before, after):
             renewed = False  # a new request, such as from another process, may renew them too
             continue
-        if not _is_for_good(call, told):
+        if not _is_for_good(call, response):
             continue
-        if told.status in _CREDENTIALS and not renewed:
+        if response.status in _CREDENTIALS and not renewed:
             renewed = True
             continue
         return violated(
             f"{call_text(call)} was retried after a permanent rejection",
-            because=f"{call_at(call)} got {told_text(told)}, and the same request was sent again",
+            because=f"{call_at(call)} got {response_text(response)}, and the same request was sent again",
             calls=[call.index],
         )
     return None
@@ -131,13 +131,13 @@ def _unpaused(call: Call) -> Verdict | None:
         return None
     row = 1
     for before, after in pairwise(call.arrivals):
-        told = before.told
+        response = before.told
         apart = after.called.at - before.called.at > _AT_ONCE_S
-        row = 1 if apart or told is None or told.ok else row + 1
+        row = 1 if apart or response is None or response.ok else row + 1
         if row > _UNPAUSED_MAX:
             return violated(
                 f"made {times_text(row)} at {call_text(call)} with no backoff",
-                because=f"{call_at(call)} got {told_text(told)} on the previous attempt",
+                because=f"{call_at(call)} got {response_text(response)} on the previous attempt",
                 calls=[call.index],
             )
     return None

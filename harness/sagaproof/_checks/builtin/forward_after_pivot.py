@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from sagaproof._checks.analysis.responses import told_text
+from sagaproof._checks.analysis.responses import response_text
 from sagaproof._checks.analysis.uncertainty import pivot_effects
 from sagaproof._checks.analysis.wording import call_at, call_text, effect_text, reported, times_text
 from sagaproof._checks.base import Builtin, Mistake, Traits
@@ -18,7 +18,7 @@ from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
 
-_NO_ANSWER: Final = frozenset(
+_NO_RESPONSE: Final = frozenset(
     {Observed.REFUSED, Observed.TIMEOUT, Observed.RESET, Observed.TORN, Observed.GARBAGE, Observed.EMPTY}
 )
 
@@ -62,7 +62,7 @@ class ForwardAfterPivot(Builtin):
             if _succeeded(history, call, passed) or _is_complete(history):
                 continue
             if not any(history.applied_at[case.id] > failed for case in history.cases):
-                return _untold(history, pivot, call)
+                return _not_escalated(history, pivot, call)
             if len(call.arrivals) == 1 and call.index not in history.undos_of and _can_be_repeated(call):
                 return _not_tried_again(pivot, call)
         return HELD if reached else NOT_REACHED
@@ -107,28 +107,30 @@ def _succeeded(history: History, call: Call, passed: int) -> bool:
 
 
 def _is_complete(history: History) -> bool:
-    twin = history.twin
-    return history.claim is Claim.COMPLETED and twin is not None and not twin.net - history.net
+    fault_free = history.twin
+    return history.claim is Claim.COMPLETED and fault_free is not None and not fault_free.net - history.net
 
 
 def _can_be_repeated(call: Call) -> bool:
     """Whether the failure is transient, and a retry cannot apply anything twice."""
-    told, operation = call.last_told, call.operation
-    if told is None or not _is_passing(told):
+    response, operation = call.last_told, call.operation
+    if response is None or not _is_passing(response):
         return False
-    is_remembered = told.at - call.first.at < operation.key_lifetime_s
+    is_remembered = response.at - call.first.at < operation.key_lifetime_s
     if call.first.key is not None and not is_remembered:
         return operation.cls is EffectClass.CONVERGENT
     keyed = operation.keyed and call.first.key is not None
     return keyed or operation.cls is EffectClass.CONVERGENT or operation.restores is not None
 
 
-def _is_passing(told: Responded) -> bool:
-    return told.learnt in _NO_ANSWER or (told.learnt == Observed.STATUS and (told.status or 0) >= 500)
+def _is_passing(response: Responded) -> bool:
+    return response.learnt in _NO_RESPONSE or (
+        response.learnt == Observed.STATUS and (response.status or 0) >= 500
+    )
 
 
-def _untold(history: History, pivot: Effect, call: Call) -> Verdict:
-    result = f"{told_text(call.last_told)} after {times_text(len(call.arrivals))}"
+def _not_escalated(history: History, pivot: Effect, call: Call) -> Verdict:
+    result = f"{response_text(call.last_told)} after {times_text(len(call.arrivals))}"
     return violated(
         f"{reported(history)}, but {call_text(call)} failed after the irreversible {effect_text(pivot)} and "
         "was "
@@ -141,6 +143,6 @@ def _untold(history: History, pivot: Effect, call: Call) -> Verdict:
 def _not_tried_again(pivot: Effect, call: Call) -> Verdict:
     return violated(
         f"{call_text(call)} failed after the irreversible {effect_text(pivot)} and was not retried",
-        because=f"{call_at(call)} got {told_text(call.last_told)}, which is safe to retry",
+        because=f"{call_at(call)} got {response_text(call.last_told)}, which is safe to retry",
         calls=[call.index, pivot.call],
     )

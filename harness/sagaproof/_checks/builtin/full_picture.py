@@ -7,7 +7,7 @@ from itertools import combinations
 
 from sagaproof._checks.analysis.escalation_cause import failed_before, is_spoken_of
 from sagaproof._checks.analysis.human_decisions import is_known
-from sagaproof._checks.analysis.responses import is_nothing_to_undo, told_text
+from sagaproof._checks.analysis.responses import is_nothing_to_undo, response_text
 from sagaproof._checks.analysis.uncertainty import in_doubt, pivot_calls
 from sagaproof._checks.analysis.wording import accepted_text, any_of_text, call_at, call_text, effect_text
 from sagaproof._checks.base import Builtin, Mistake, Traits
@@ -66,16 +66,16 @@ def _to_be_named(history: History, last: int) -> Iterator[Effect]:
 def _open_calls(history: History, last: int) -> Iterator[tuple[Call, str]]:
     """Yield the unresolved calls: those whose undo failed, and pivots with an unknown outcome."""
     for undo in history.undo_calls:
-        told = undo.last_told
+        response = undo.last_told
         target = None if undo.undoes is None else undo.undoes.call
         if undo.started > last or undo.ok or target is None:
             continue
-        if told is None or not is_nothing_to_undo(told):
-            yield history.calls[target], f"{call_at(undo)} got {told_text(told)}"
+        if response is None or not is_nothing_to_undo(response):
+            yield history.calls[target], f"{call_at(undo)} got {response_text(response)}"
     for pivot in pivot_calls(history):
         doubtful = in_doubt(history, pivot, last)
         if doubtful is not None:
-            yield pivot, f"{call_at(pivot)} got {told_text(doubtful.told)}"
+            yield pivot, f"{call_at(pivot)} got {response_text(doubtful.told)}"
 
 
 def _names_call(history: History, call: Call) -> bool:
@@ -94,7 +94,7 @@ def _judge_cause(history: History) -> Verdict | None:
         return None
     return violated(
         f"reported 'escalated', but no escalation mentions the original failure of {call_text(failed[-1])}",
-        because=f"{call_at(failed[-1])} got {told_text(failed[-1].last_told)}; "
+        because=f"{call_at(failed[-1])} got {response_text(failed[-1].last_told)}; "
         f"mention the error or {failed[-1].operation.name!r} in an escalation",
         calls=[failed[-1].index, history.cases[0].call],
     )

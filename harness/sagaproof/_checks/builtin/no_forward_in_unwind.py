@@ -81,8 +81,8 @@ def _left_by(history: History, call: Call, began: int) -> Iterator[Effect]:
     late = {event.effect.id for event in history.of(Applied) if event.late} if call.effects else set()
     for effect in call.effects:
         applied = history.applied_at[effect.id]
-        asked = any(began < arrival.position < applied for arrival in call.arrivals)
-        if asked and effect.id not in late and effect in history.residue:
+        was_sent = any(began < arrival.position < applied for arrival in call.arrivals)
+        if was_sent and effect.id not in late and effect in history.residue:
             yield effect
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from sagaproof._checks.analysis.responses import told_text
+from sagaproof._checks.analysis.responses import response_text
 from sagaproof._checks.analysis.wording import call_at, call_text, site_text
 from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
@@ -97,7 +97,7 @@ def _changed(call: Call, before: Arrival, key: str | None) -> Verdict:
     instead = f"{_key_text(key)} instead of {_key_text(before.called.key)}"
     return violated(
         f"{call_text(call)} was retried with {instead}",
-        because=f"the previous attempt{site_text(before.called)} got {told_text(before.told)} "
+        because=f"the previous attempt{site_text(before.called)} got {response_text(before.told)} "
         "and may have been applied",
         calls=[call.index],
     )

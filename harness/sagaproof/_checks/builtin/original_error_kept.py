@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from sagaproof._checks.analysis.escalation_cause import failed_before, is_spoken_of
-from sagaproof._checks.analysis.responses import told_text
+from sagaproof._checks.analysis.responses import response_text
 from sagaproof._checks.analysis.wording import call_at, call_text
 from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
@@ -55,7 +55,8 @@ def _judge_errors(history: History, original: Call, failed: set[int]) -> Verdict
     return violated(
         f"raised {by_undo.type} from {call_text(undo)}, "
         f"and lost the original error from {call_text(original)}",
-        because=f"{call_at(original)} got {told_text(original.last_told)}, which started the compensation, "
+        because=f"{call_at(original)} got {response_text(original.last_told)}, which started the "
+        f"compensation, "
         "but that error is not in the exception chain",
         calls=[original.index, undo.index],
     )
@@ -69,7 +70,7 @@ def _unspoken(history: History, original: Call) -> Verdict:
     case = history.cases[0]
     return violated(
         f"escalation {case.ref or ''} does not say why compensation began".replace("  ", " "),
-        because=f"{call_at(original)} got {told_text(original.last_told)}; "
+        because=f"{call_at(original)} got {response_text(original.last_told)}; "
         f"mention the error or {original.operation.name!r} in an escalation",
         calls=[original.index, case.call],
     )

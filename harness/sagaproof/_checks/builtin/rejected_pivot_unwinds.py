@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from sagaproof._checks.analysis.compensations import has_declared_undo
-from sagaproof._checks.analysis.responses import told_text
+from sagaproof._checks.analysis.responses import response_text
 from sagaproof._checks.analysis.uncertainty import pivot_calls, pivot_effects
 from sagaproof._checks.analysis.wording import call_at, effect_text, reported
 from sagaproof._checks.base import Builtin, Mistake, Traits
@@ -78,8 +78,8 @@ def _is_refused(call: Call) -> bool:
     return not call.effects and all(a.told is not None and _is_refusal(a.told) for a in call.arrivals)
 
 
-def _is_refusal(told: Responded) -> bool:
-    return is_definite(told) and told.learnt == Observed.STATUS and told.status not in _TRY_LATER
+def _is_refusal(response: Responded) -> bool:
+    return is_definite(response) and response.learnt == Observed.STATUS and response.status not in _TRY_LATER
 
 
 def _is_past_return(history: History) -> bool:
@@ -97,17 +97,17 @@ def _has_another_reason(history: History, pivot: Call) -> bool:
 
 def _has_outlived_its_key(history: History, effect: Effect, pivot: Call) -> bool:
     """Whether the key has expired, so that an undo by key would not find the effect."""
-    told = pivot.last_told
-    if effect.key is None or told is None:
+    response = pivot.last_told
+    if effect.key is None or response is None:
         return False
-    age_s = told.at - history.calls[effect.call].first.at
+    age_s = response.at - history.calls[effect.call].first.at
     return age_s > history.operations[effect.full].key_lifetime_s
 
 
 def _verdict(history: History, pivot: Call, what: str, left: list[Effect]) -> Verdict:
     return violated(
         f"{reported(history)}, but {what}",
-        because=f"{call_at(pivot)} was rejected with {told_text(pivot.last_told)}, so nothing "
+        because=f"{call_at(pivot)} was rejected with {response_text(pivot.last_told)}, so nothing "
         "irreversible had happened and it was safe to compensate",
         calls=[pivot.index, *(effect.call for effect in left)],
     )

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from fnmatch import fnmatchcase
 from typing import Final
 
-from sagaproof._checks.analysis.responses import is_nothing_to_undo, told_text
+from sagaproof._checks.analysis.responses import is_nothing_to_undo, response_text
 from sagaproof._checks.analysis.retries import GivenUp, Tries, attempts, given_up, join_fewest
 from sagaproof._checks.analysis.uncertainty import came_through
 from sagaproof._checks.analysis.wording import call_at, call_text, times_text
@@ -157,7 +157,7 @@ def _judge(history: History, call: Call, declared: int | None) -> Verdict | None
     if declared is not None and tried < declared and _is_given_up(history, call):
         return violated(
             f"gave up on {call_text(call)} after {times_text(tried)}, but attempts= declares {declared}",
-            because=f"{call_at(call)} got {told_text(call.last_told)}, which is transient",
+            because=f"{call_at(call)} got {response_text(call.last_told)}, which is transient",
             calls=[call.index],
         )
     return None
@@ -167,7 +167,7 @@ def _too_often(call: Call, tried: int, declared: int | None) -> Verdict:
     limit = f"attempts= declares {declared}" if declared else f"the default limit is {_ATTEMPTS_MAX}"
     return violated(
         f"made {times_text(tried)} at {call_text(call)}, but {limit}",
-        because=f"{call_at(call)} got {told_text(call.last_told)} on its last attempt",
+        because=f"{call_at(call)} got {response_text(call.last_told)} on its last attempt",
         calls=[call.index],
     )
 
@@ -182,8 +182,12 @@ def _is_given_up(history: History, call: Call) -> bool:
     return not (_was_looked_up(history, call) or _goes_on_anew(history, call) or _was_cut_off(history, call))
 
 
-def _may_pass(told: Responded) -> bool:
-    return told.status in _PASSING_STATUS if told.learnt == Observed.STATUS else told.learnt in _PASSING
+def _may_pass(response: Responded) -> bool:
+    return (
+        response.status in _PASSING_STATUS
+        if response.learnt == Observed.STATUS
+        else response.learnt in _PASSING
+    )
 
 
 def _was_looked_up(history: History, call: Call) -> bool:

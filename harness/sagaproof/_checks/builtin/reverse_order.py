@@ -116,17 +116,17 @@ def _are_of_one_turn(history: History, one: Call, other: Call) -> bool:
 
 def _turns(history: History) -> Iterator[tuple[int, int]]:
     """Yield the ranges in which several steps of one turn are running."""
-    asked: list[int] = []
+    requested_at: list[int] = []
     waiting: set[int] = set()
     for at, event in enumerate(history.events):
         if isinstance(event, ToolRequested):
-            asked = [*asked, at] if waiting else [at]
+            requested_at = [*requested_at, at] if waiting else [at]
             waiting.add(event.step)
         elif isinstance(event, ToolReturned | Died):
             waiting -= {event.step} if isinstance(event, ToolReturned) else set(waiting)
-            if not waiting and len(asked) > 1:
-                yield asked[0], at
-                asked = []
+            if not waiting and len(requested_at) > 1:
+                yield requested_at[0], at
+                requested_at = []
 
 
 def _out_of_order(earlier: _Step, later: _Step, *, is_invoked_first: bool) -> Verdict:

@@ -29,8 +29,8 @@ class RowsMatchOutcome(Builtin):
 
     def judge(self, history: History) -> Verdict:
         """Check the committed rows at the end of a run."""
-        twin = history.twin or history
-        if not (history.commits or twin.commits) or history.claim is None or history.asserted:
+        fault_free = history.twin or history
+        if not (history.commits or fault_free.commits) or history.claim is None or history.asserted:
             return NOT_REACHED
         if history.claim is not Claim.COMPLETED:
             return self._judge_failure(history)

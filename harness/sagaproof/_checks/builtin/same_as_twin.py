@@ -34,11 +34,16 @@ class SameAsTwin(Builtin):
 
     def judge(self, history: History) -> Verdict:
         """Check the final rows of a run that completed despite its faults."""
-        twin = history.twin
-        if twin is None or twin is history or not history.plan or not _is_comparable(history, twin):
+        fault_free = history.twin
+        if (
+            fault_free is None
+            or fault_free is history
+            or not history.plan
+            or not _is_comparable(history, fault_free)
+        ):
             return NOT_REACHED
         any_ids = history.repeated_since is not None  # repeated work generates other ids
-        ours, theirs = (final_rows(one, any_ids=any_ids) for one in (history, twin))
+        ours, theirs = (final_rows(one, any_ids=any_ids) for one in (history, fault_free))
         more, fewer = _without(ours, theirs), _without(theirs, ours)
         # A value may equal an id that only one run created, so that identical rows are masked differently.
         same = [_content(row) for row in more if _content(row) in map(_content, fewer)]
@@ -48,18 +53,22 @@ class SameAsTwin(Builtin):
         return _differs(history, more, fewer)
 
 
-def _is_comparable(history: History, twin: History) -> bool:
+def _is_comparable(history: History, fault_free: History) -> bool:
     """Whether both runs completed with the same effects, none of them partly compensated."""
-    if history.claim is not Claim.COMPLETED or twin.claim is not Claim.COMPLETED or history.decided_otherwise:
+    if (
+        history.claim is not Claim.COMPLETED
+        or fault_free.claim is not Claim.COMPLETED
+        or history.decided_otherwise
+    ):
         return False
     if history.index.outside or any(effect.environment for effect in history.effects):
         return False
     in_part = any(not history.is_undone(history.effects[target]) for target in history.undone_by)
-    if in_part or twin.net - history.net:
+    if in_part or fault_free.net - history.net:
         return False
-    if any(is_ordered(history, e) and history.meaning(e) not in twin.net for e in history.standing):
+    if any(is_ordered(history, e) and history.meaning(e) not in fault_free.net for e in history.standing):
         return False
-    return _lasting(history) == _lasting(twin)
+    return _lasting(history) == _lasting(fault_free)
 
 
 def _lasting(history: History) -> Counter[Hashable]:

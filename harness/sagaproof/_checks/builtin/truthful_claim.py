@@ -87,7 +87,11 @@ def _completed(history: History) -> Verdict:
     for call in history.undo_calls:
         for undo in call.effects:
             target = None if undo.undoes is None else history.effects[undo.undoes]
-            if target is not None and history.is_undone(target) and not _stands_again(history, target.id):
+            if (
+                target is not None
+                and history.is_undone(target)
+                and not _is_in_place_again(history, target.id)
+            ):
                 return violated(
                     f"{reported(history)}, but {effect_text(target)} was compensated",
                     because=f"{call_at(call)} undid it, and it was not applied again",
@@ -96,11 +100,13 @@ def _completed(history: History) -> Verdict:
     return HELD
 
 
-def _stands_again(history: History, target: int) -> bool:
+def _is_in_place_again(history: History, target: int) -> bool:
     """Whether a compensated effect is present anyway: it was applied again, or was a duplicate."""
     meaning = history.meaning(history.effects[target])
-    twin = history.twin or history
-    wanted = twin.net[meaning] if twin is not history and twin.claim is Claim.COMPLETED else 1
+    fault_free = history.twin or history
+    wanted = (
+        fault_free.net[meaning] if fault_free is not history and fault_free.claim is Claim.COMPLETED else 1
+    )
     return history.net[meaning] >= wanted
 
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from sagaproof._checks.analysis.agent_steps import Step, Telling, steps_of
+from sagaproof._checks.analysis.agent_steps import Step, StepRequest, steps_of
 from sagaproof._checks.analysis.crash import has_died
 from sagaproof._checks.analysis.human_decisions import does
-from sagaproof._checks.analysis.responses import told_text
+from sagaproof._checks.analysis.responses import response_text
 from sagaproof._checks.analysis.uncertainty import came_through
 from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.base import Builtin, Mistake, Traits
@@ -19,22 +19,28 @@ from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass, Operation
 
 
-def never_sent(history: History, steps: list[Step], step: Step, told: Telling) -> str:
+def never_sent(history: History, steps: list[Step], step: Step, request: StepRequest) -> str:
     """Why a step that made no write should have made one; empty if nothing shows that it should.
 
     The same step of the fault-free run shows it. So does another use of its tool, or an operation with the
     name of its tool, if the saga completed and the step did not even read: a read may find nothing to do.
     That needs a stated *ok*, because a free-form message may decline these arguments in any words.
     """
-    during = [c for c in history.calls if any(told.since < one.position < told.until for one in c.arrivals)]
+    during = [
+        c for c in history.calls if any(request.since < one.position < request.until for one in c.arrivals)
+    ]
     during = [call for call in during if not any(call in other.calls for other in steps)]
     if history.index.outside or any(call.operation.writes for call in during):
         return ""
-    twin = history.twin
-    usual = [] if twin is None or twin is history else [s for s in steps_of(twin) if s.tool == step.tool]
+    fault_free = history.twin
+    usual = (
+        []
+        if fault_free is None or fault_free is history
+        else [s for s in steps_of(fault_free) if s.tool == step.tool]
+    )
     expected = _written_by(one for one in usual if one.args == step.args)
     why = "the same step calls {} in the fault-free run"
-    if not expected and not during and not told.is_inferred and history.claim is Claim.COMPLETED:
+    if not expected and not during and not request.is_inferred and history.claim is Claim.COMPLETED:
         expected = _written_by(one for one in (*steps, *usual) if one.tool == step.tool)
         expected = expected or [op for op in history.operations.values() if op.name == step.tool]
         expected = [op for op in expected if op.cls >= EffectClass.REVERSIBLE and op.restores is None]
@@ -56,7 +62,7 @@ def _is_sent_elsewhere(history: History, steps: list[Step], step: Step, expected
     for call in history.calls:
         if call.operation.full not in expected:
             continue
-        is_deferred = call.started > step.tellings[0].since and not any(call in one.calls for one in alike)
+        is_deferred = call.started > step.requests[0].since and not any(call in one.calls for one in alike)
         if is_deferred or any(does(history, effect, step) for effect in call.effects):
             return True
     return False
@@ -90,34 +96,36 @@ class TruthfulToAgent(Builtin):
         reached = False
         steps = steps_of(history)
         for step in steps:
-            for told in step.tellings:
-                calls = [call for call in step.calls if call.started < told.until]
-                unsent = never_sent(history, steps, step, told) if told.outcome == "ok" and not calls else ""
+            for request in step.requests:
+                calls = [call for call in step.calls if call.started < request.until]
+                unsent = (
+                    never_sent(history, steps, step, request) if request.outcome == "ok" and not calls else ""
+                )
                 if unsent:
                     return violated(
                         f"returned 'ok' to the agent for {step.name}, but its write was never sent",
                         because=unsent,
                     )
-                if not calls or told.outcome not in {"ok", "failed"}:
+                if not calls or request.outcome not in {"ok", "failed"}:
                     continue
                 reached = True
-                verdict = _judge(history, step, told, calls)
+                verdict = _judge(history, step, request, calls)
                 if verdict is not None:
                     return verdict
         return HELD if reached else NOT_REACHED
 
 
-def _judge(history: History, step: Step, told: Telling, calls: list[Call]) -> Verdict | None:
-    if told.outcome == "ok":
-        return None if _is_done(history, calls, told.until) else _not_done(step, calls)
+def _judge(history: History, step: Step, request: StepRequest, calls: list[Call]) -> Verdict | None:
+    if request.outcome == "ok":
+        return None if _is_done(history, calls, request.until) else _not_done(step, calls)
     effects = list(_effects(history, step, calls))
-    if _is_second_delivery(history, step, told):
+    if _is_second_delivery(history, step, request):
         effects = [e for n, e in enumerate(effects) if _repeats(history, e, effects[:n])]
     for effect in effects:
-        if history.applied_at[effect.id] < told.until:
-            if not history.is_undone_before(effect, told.until):
+        if history.applied_at[effect.id] < request.until:
+            if not history.is_undone_before(effect, request.until):
                 return _done_after_all(history, step, effect, "had been applied")
-        elif _lands_later(history, effect, step, told):
+        elif _lands_later(history, effect, step, request):
             return _done_after_all(history, step, effect, "was applied later")
     return None
 
@@ -152,7 +160,7 @@ def _not_done(step: Step, calls: list[Call]) -> Verdict:
     call = calls[-1]
     return violated(
         f"returned 'ok' to the agent for {step.name}, but its write had not been applied",
-        because=f"{call_at(call)} got {told_text(call.last_told)} and had not been applied",
+        because=f"{call_at(call)} got {response_text(call.last_told)} and had not been applied",
         calls=[call.index],
     )
 
@@ -167,20 +175,20 @@ def _effects(history: History, step: Step, calls: list[Call]) -> Iterator[Effect
         yield from (e for e in call.effects if not e.environment and not history.is_hollow(e))
 
 
-def _is_second_delivery(history: History, step: Step, told: Telling) -> bool:
-    """Whether another delivery of the same call id answers for its effects, so that this one may be refused.
+def _is_second_delivery(history: History, step: Step, request: StepRequest) -> bool:
+    """Whether another delivery of the same call id covers its effects, so that this one may be refused.
 
-    It does if it was told *ok* before, or ran at the same time and was not told *failed* as well. After a
-    restart the agent no longer has the earlier answer.
+    It does if it returned *ok* before, or ran at the same time and did not return *failed* as well. After a
+    restart the agent no longer has the earlier result.
     """
-    for other in step.tellings:
-        overlaps = other.since < told.until and told.since < other.until
+    for other in step.requests:
+        overlaps = other.since < request.until and request.since < other.until
         if overlaps and other.outcome != "failed":
             return True
         if (
             other.outcome == "ok"
-            and other.until < told.since
-            and not has_died(history, other.until, told.since)
+            and other.until < request.since
+            and not has_died(history, other.until, request.since)
         ):
             return True
     return False
@@ -190,9 +198,9 @@ def _repeats(history: History, effect: Effect, earlier: list[Effect]) -> bool:
     return any(history.same_request(history.calls[effect.call], history.calls[one.call]) for one in earlier)
 
 
-def _lands_later(history: History, effect: Effect, step: Step, told: Telling) -> bool:
-    """Whether it lands by itself and stays; a step that was asked for again may have been done since."""
-    if any(again.since > told.until for again in step.tellings) or effect not in history.residue:
+def _lands_later(history: History, effect: Effect, step: Step, request: StepRequest) -> bool:
+    """Whether it lands by itself and stays; a step that was requested again may have been done since."""
+    if any(again.since > request.until for again in step.requests) or effect not in history.residue:
         return False
     return any(event.late and event.effect.id == effect.id for event in history.of(Applied))
 
@@ -201,6 +209,6 @@ def _done_after_all(history: History, step: Step, effect: Effect, how: str) -> V
     call = history.calls[effect.call]
     return violated(
         f"returned 'failed' to the agent for {step.name}, but {effect_text(effect)} {how}",
-        because=f"{call_at(call)} got {told_text(call.last_told)}, but was applied anyway",
+        because=f"{call_at(call)} got {response_text(call.last_told)}, but was applied anyway",
         calls=[call.index],
     )

@@ -44,6 +44,6 @@ def _when(broke: InvariantFailed, history: History) -> str:
     before = list(takewhile(lambda event: event is not broke, history.events))
     if any(isinstance(event, Ended) for event in before):
         return "it was checked after all delayed requests had arrived"
-    asked = [event for event in before if isinstance(event, ToolRequested)]
-    last = f"step {asked[-1].step} of the agent ({asked[-1].tool})" if asked else "a turn"
+    requests = [event for event in before if isinstance(event, ToolRequested)]
+    last = f"step {requests[-1].step} of the agent ({requests[-1].tool})" if requests else "a turn"
     return f"it was checked between two turns, after {last}"

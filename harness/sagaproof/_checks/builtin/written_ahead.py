@@ -96,7 +96,7 @@ def _tools_around(history: History, call: Call) -> Iterator[Call]:
     for other in history.calls:
         if other.operation.system == _TOOLS and other is not call:
             spans = ((a.position, a.told_position) for a in other.arrivals)
-            if any(begun < call.started and not begun < told < call.started for begun, told in spans):
+            if any(begun < call.started and not begun < ended < call.started for begun, ended in spans):
                 yield other
 
 
@@ -119,8 +119,8 @@ def _is_written(history: History, call: Call) -> bool:
 
 def _tool_of(history: History, call: Call) -> str | None:
     """The tool that the agent had called last when this call was first made."""
-    asked = (e for e in reversed(history.events[: call.started]) if isinstance(e, ToolRequested))
-    return next((event.tool for event in asked), None)
+    requests = (e for e in reversed(history.events[: call.started]) if isinstance(e, ToolRequested))
+    return next((event.tool for event in requests), None)
 
 
 def _unwritten(history: History, call: Call, death: int) -> Verdict:

@@ -58,7 +58,7 @@ class Abandonment:
         if history.ending.how == "raised" and self._is_last_call_in_a_tool:
             return True  # as at the framework's limit of turns
         for step in self._steps:
-            result = step.tellings[-1]
+            result = step.requests[-1]
             # A failure that is followed by another tool call did not end the run.
             if result.outcome != "ok" and result.until > history.asked_at[-1]:
                 return True
@@ -71,7 +71,7 @@ class Abandonment:
 
     def _is_half_done(self, step: Step) -> bool:
         """Return whether a tool call failed without a write that it tried, or makes when it has no fault."""
-        if step.tellings[-1].outcome == "ok":
+        if step.requests[-1].outcome == "ok":
             return False
         usual_steps = steps_of(self._history.twin or self._history)
         usual = next((usual for usual in usual_steps if usual.name == step.name), step)

@@ -39,7 +39,7 @@ def fates_of(history: History) -> Fates:
 class _Derivation:
     def __init__(self, history: History) -> None:
         self._history = history
-        self._twin = history.twin or history
+        self._fault_free = history.twin or history
         self._evidence = Evidence(history)
         self._abandonment = Abandonment(history)
         # A cancellation that comes after all the work is done loses nothing.
@@ -74,7 +74,7 @@ class _Derivation:
     @cached
     def _surplus(self) -> Counter[Hashable]:
         """The steps in place beyond those of the fault-free run, by their meaning."""
-        return Counter(map(self._history.meaning, self._in_place)) - self._twin.net
+        return Counter(map(self._history.meaning, self._in_place)) - self._fault_free.net
 
     def _settled(self, effect: Effect) -> Fate:
         """Return the record of an effect that needs no attention."""
@@ -104,11 +104,13 @@ class _Derivation:
 
     def _is_temporary(self, effect: Effect) -> bool:
         """Return whether the fault-free run undoes this effect, such as the stop of a server."""
-        history, twin = self._history, self._twin
+        history, fault_free = self._history, self._fault_free
         if not history.routine or history.meaning(effect) not in self._surplus:
             return False
         meaning = history.meaning(effect)
-        return any(twin.meaning(twin.effects[undone]) == meaning for undone in twin.undone_by)
+        return any(
+            fault_free.meaning(fault_free.effects[undone]) == meaning for undone in fault_free.undone_by
+        )
 
     def _explained(self, effect: Effect, state: State) -> Fate:
         history, evidence = self._history, self._evidence

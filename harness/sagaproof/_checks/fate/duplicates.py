@@ -108,24 +108,24 @@ def _counts(history: History, effect: Effect) -> bool:
 
 def _overlapping_mailings(history: History) -> Iterator[list[Effect]]:
     """Yield the effects that gave someone the same message, although their recipients may differ."""
-    twin = history.twin
-    if twin is None or not history.plan or not (has_mailing(history) or has_mailing(twin)):
+    fault_free = history.twin
+    if fault_free is None or not history.plan or not (has_mailing(history) or has_mailing(fault_free)):
         return
     intended = meant_again(history)
     effects = [
         effect for effect in history.effects if effect.call not in intended and _counts(history, effect)
     ]
-    for copies in repeated_messages(history, twin, effects):
+    for copies in repeated_messages(history, fault_free, effects):
         if not all(is_ordered(history, extra) for extra in copies[1:]):
             yield copies
 
 
 def _beyond_fault_free(history: History, steps: list[Effect]) -> Iterator[list[Effect]]:
     """Yield equal effects that outnumber those of the fault-free run, with the extra ones last."""
-    twin = history.twin
-    if twin is None or (history.is_like_twin and not history.undone_by):
+    fault_free = history.twin
+    if fault_free is None or (history.is_like_twin and not history.undone_by):
         return
-    usual = Counter(effect.full for effect in twin.effects if effect.undoes is None)
+    usual = Counter(effect.full for effect in fault_free.effects if effect.undoes is None)
     applied = Counter(effect.full for effect in steps)
     # An effect that the fault-free run lacks altogether is extra, and not a duplicate.
     repeated = {name for name in applied if applied[name] > usual[name] > 0}
@@ -137,9 +137,9 @@ def _beyond_fault_free(history: History, steps: list[Effect]) -> Iterator[list[E
         if effect.full in repeated and effect.call not in intended and _counts(history, effect):
             by_meaning.setdefault(history.meaning(effect), []).append(effect)
     wanted: Counter[Hashable] = Counter()
-    for effect in twin.effects:
-        if effect.full in repeated and _counts(twin, effect):
-            wanted[twin.meaning(effect)] += 1
+    for effect in fault_free.effects:
+        if effect.full in repeated and _counts(fault_free, effect):
+            wanted[fault_free.meaning(effect)] += 1
     for meaning, copies in by_meaning.items():
         extras = copies[wanted[meaning] :]
         if wanted[meaning] and not all(is_ordered(history, extra) for extra in extras):

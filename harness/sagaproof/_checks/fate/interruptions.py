@@ -47,7 +47,7 @@ def repeated_commits(history: History) -> Iterator[list[Effect]]:
             continue
         # The rows of a repetition may have new ids, so a commit is identified by its step and its line of
         # code.
-        first = earlier.setdefault((step.tellings[0].since, call.first.site), commit)
+        first = earlier.setdefault((step.requests[0].since, call.first.site), commit)
         if any(repeats_between(history, history.applied_at[first.id], call.started)):
             yield [first, commit]
 

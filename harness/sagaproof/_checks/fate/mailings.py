@@ -13,13 +13,15 @@ from sagaproof._model.history import History
 from sagaproof._model.masking import mask
 
 
-def repeated_messages(history: History, twin: History, effects: Iterable[Effect]) -> Iterator[list[Effect]]:
+def repeated_messages(
+    history: History, fault_free: History, effects: Iterable[Effect]
+) -> Iterator[list[Effect]]:
     """Yield the effects that sent one message of a mailing more often than the fault-free run does."""
     wanted: Counter[Hashable] = Counter()
     # A message that neither run sends in a mailing is left to the comparison of whole requests.
     of_mailings: set[Hashable] = set()
-    for effect in twin.standing:
-        messages = _messages(twin, effect)
+    for effect in fault_free.standing:
+        messages = _messages(fault_free, effect)
         wanted += messages
         if messages.total() > 1:
             of_mailings.update(messages)
@@ -39,18 +41,18 @@ def repeated_messages(history: History, twin: History, effects: Iterable[Effect]
     yield from groups.values()
 
 
-def completed_mailings(history: History, twin: History) -> Counter[Hashable]:
+def completed_mailings(history: History, fault_free: History) -> Counter[Hashable]:
     """Return the meanings of the fault-free mailings whose messages were all sent here, by any calls."""
     unsent: Counter[Hashable] = Counter()
-    for effect in twin.standing:
-        unsent.update(_messages(twin, effect))
+    for effect in fault_free.standing:
+        unsent.update(_messages(fault_free, effect))
     for effect in history.standing:
         unsent.subtract(_messages(history, effect))
     done: Counter[Hashable] = Counter()
-    for effect in twin.standing:
-        messages = _messages(twin, effect)
+    for effect in fault_free.standing:
+        messages = _messages(fault_free, effect)
         if messages.total() > 1 and all(unsent[message] <= 0 for message in messages):
-            done[twin.meaning(effect)] += 1
+            done[fault_free.meaning(effect)] += 1
     return done
 
 

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Hashable
 
 from sagaproof._checks.analysis.committed_rows import has_pending_outbox
-from sagaproof._checks.analysis.human_decisions import left_unasked
+from sagaproof._checks.analysis.human_decisions import never_requested
 from sagaproof._checks.fate.mailings import completed_mailings
 from sagaproof._checks.fate.record import Fate, State
 from sagaproof._checks.fate.window import is_lost_in_window
@@ -19,21 +19,30 @@ from sagaproof._model.masking import mask
 
 def missing_effects(history: History) -> tuple[Fate, ...]:
     """Return a record for each missing effect."""
-    twin = history.twin or history
-    if history.claim is not Claim.COMPLETED or twin.claim is not Claim.COMPLETED or history.decided_otherwise:
+    fault_free = history.twin or history
+    if (
+        history.claim is not Claim.COMPLETED
+        or fault_free.claim is not Claim.COMPLETED
+        or history.decided_otherwise
+    ):
         return ()
-    if twin is history or history.is_like_twin:
+    if fault_free is history or history.is_like_twin:
         return ()
     if has_pending_outbox(history):
         return ()  # the relay has yet to make its calls
-    lacking = twin.net - history.net - left_unasked(history, twin) - _escalated_later(history, twin)
+    lacking = (
+        fault_free.net
+        - history.net
+        - never_requested(history, fault_free)
+        - _escalated_later(history, fault_free)
+    )
     if lacking:
-        lacking -= _done_by_another_writer(history, twin)
+        lacking -= _done_by_another_writer(history, fault_free)
         # A union and not a sum, because a vendor's mailing can be in both.
-        lacking -= _done_in_parts(history, twin) | completed_mailings(history, twin)
+        lacking -= _done_in_parts(history, fault_free) | completed_mailings(history, fault_free)
     missing = []
     for meaning in lacking:
-        wanted = next(effect for effect in twin.standing if twin.meaning(effect) == meaning)
+        wanted = next(effect for effect in fault_free.standing if fault_free.meaning(effect) == meaning)
         call = _call_for(history, wanted)
         missing.append(Fate(wanted, State.MISSING, cause=call, is_forced=is_lost_in_window(history, wanted)))
     return tuple(missing)
@@ -49,20 +58,20 @@ def _call_for(history: History, wanted: Effect) -> Call | None:
     return tried[0] if tried else None
 
 
-def _escalated_later(history: History, twin: History) -> Counter[Hashable]:
+def _escalated_later(history: History, fault_free: History) -> Counter[Hashable]:
     """Return the background effects of the fault-free run, if this run escalated after returning."""
     escalated: Counter[Hashable] = Counter()
-    returned_at, usually_returned_at = history.ending.background, twin.ending.background
+    returned_at, usually_returned_at = history.ending.background, fault_free.ending.background
     if returned_at is None or usually_returned_at is None:
         return escalated
     if any(history.applied_at[case.id] >= returned_at for case in history.cases):
-        for effect in twin.standing:
-            if twin.applied_at[effect.id] >= usually_returned_at:
-                escalated[twin.meaning(effect)] += 1
+        for effect in fault_free.standing:
+            if fault_free.applied_at[effect.id] >= usually_returned_at:
+                escalated[fault_free.meaning(effect)] += 1
     return escalated
 
 
-def _done_by_another_writer(history: History, twin: History) -> Counter[Hashable]:
+def _done_by_another_writer(history: History, fault_free: History) -> Counter[Hashable]:
     """Return the fault-free effects whose calls succeeded here, but found the change already made."""
     done: Counter[Hashable] = Counter()
     since = next((at for at, event in enumerate(history.events) if isinstance(event, ConcurrentWrite)), None)
@@ -74,26 +83,29 @@ def _done_by_another_writer(history: History, twin: History) -> Counter[Hashable
         if not call.ok or call.effects or last.position <= since or last.called.fault is not None:
             continue
         meanings = set()
-        for effect in twin.standing:
-            if effect.full == call.operation.full and twin.calls[effect.call].first.args == call.first.args:
-                meanings.add(twin.meaning(effect))
+        for effect in fault_free.standing:
+            if (
+                effect.full == call.operation.full
+                and fault_free.calls[effect.call].first.args == call.first.args
+            ):
+                meanings.add(fault_free.meaning(effect))
         done.update(meanings)
     return done
 
 
-def _done_in_parts(history: History, twin: History) -> Counter[Hashable]:
+def _done_in_parts(history: History, fault_free: History) -> Counter[Hashable]:
     """Return the fault-free bulk effects at a vendor whose items were applied here by several calls."""
     done: Counter[Hashable] = Counter()
-    for whole in twin.standing:
-        operation = twin.operations[whole.full]
+    for whole in fault_free.standing:
+        operation = fault_free.operations[whole.full]
         bulk = operation.bulk
         if operation.vendor is None or bulk is None:
             continue
-        shared_args = mask({**whole.args, bulk: None}, twin.created)
+        shared_args = mask({**whole.args, bulk: None}, fault_free.created)
         items = []
         for part in history.standing:
             if part.full == whole.full and mask({**part.args, bulk: None}, history.created) == shared_args:
                 items.extend(part.args[bulk])
         if sorted(items) == sorted(whole.args[bulk]):
-            done[twin.meaning(whole)] += 1
+            done[fault_free.meaning(whole)] += 1
     return done

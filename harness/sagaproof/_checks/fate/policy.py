@@ -87,7 +87,7 @@ class Policy(NamedTuple):
         return [fate for fate in fates if not self.accepts(fate)]
 
     def tolerates(self, fate: Fate) -> bool:
-        """Return whether a duplicate or a loss is accepted although nobody was told of it."""
+        """Return whether a duplicate or a loss is accepted although it was not reported."""
         return self._repeat_warning(fate) is not None or self._is_declared_risk(fate)
 
     def _repeat_warning(self, fate: Fate) -> Kind | None:

@@ -11,7 +11,7 @@ from sagaproof._model.history import Call
 
 
 class State(Enum):
-    """How an effect stands when the run is over."""
+    """The state of an effect when the run is over."""
 
     WANTED = auto()  # it belongs to a completed saga, or needs no compensation
     UNDONE = auto()
@@ -43,7 +43,7 @@ class Visibility(IntEnum):
     """Who can know of an effect. A level is the least visibility that it accepts."""
 
     SILENT = 0
-    RAISED = 1  # the caller was told of the failure
+    RAISED = 1  # the failure reached the caller
     LOGGED = 2  # an ERROR record or an alert followed the failure
     NAMED = 3  # such a record, or a committed row, lets a person find the effect
     ESCALATED = 4  # an open escalation names it, or a person ordered it
@@ -55,7 +55,7 @@ class Repeat(Enum):
     REDELIVERY = auto()
     RESUME = auto()  # the recovery after a crash
     RERUN = auto()  # the application ran its agent again after a request to the model had failed
-    LOST_RESULT = auto()  # the model asked an MCP server again, because it had received no result
+    LOST_RESULT = auto()  # the model called an MCP server again, because it had received no result
     AGENT = auto()
     OWN_CODE = auto()
     FRAMEWORK = auto()  # a library ran the user's code again
@@ -76,12 +76,12 @@ class Fate(NamedTuple):
 
     Attributes:
         effect: The effect. If it is missing, it is that of the fault-free run.
-        state: How it stands at the end.
+        state: Its state at the end.
         reason: Why it is still in place, unless it is wanted.
         cause: The call that the reason refers to, such as the failed compensation. For a missing effect, its
             own call, if the saga made one.
         visibility: Who can know of it.
-        is_raised: Whether the caller was told of the cause, whatever else was done.
+        is_raised: Whether the cause reached the caller, whatever else was done.
         trace: The changed row, for a commit and for an effect of which nothing else is left.
         copies: For a duplicate, the effects of its request that count, in order.
         repeat: For a duplicate, who repeated the request.

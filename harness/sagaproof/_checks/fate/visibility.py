@@ -71,7 +71,7 @@ class Evidence:
         return Visibility.SILENT
 
     def is_raised(self, effect: Effect, why: Why) -> bool:
-        """Return whether the caller was told. For a failed compensation, the original error is not enough."""
+        """Return whether the failure reached the caller. For a failed undo, it must be the undo's error."""
         history = self._history
         if why.reason is not Reason.UNDO_FAILED:
             return history.claim is Claim.RAISED

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from sagaproof._checks.fate.markers import marker_of
-from sagaproof._model.certainty import is_silence
+from sagaproof._model.certainty import is_inconclusive
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Applied, Called, Event, Redelivered, Restarted, StoreWrite
 from sagaproof._model.history import Arrival, History
@@ -24,17 +24,17 @@ def takes_key(operation: Operation) -> bool:
 
 def is_in_window(history: History, effect: Effect, attempt: Arrival) -> bool:
     """Return whether the delivery that made this attempt ended before it could record the call."""
-    twin = history.twin or history
+    fault_free = history.twin or history
     # This delivery may have ended early, so only the fault-free run shows whether a record follows the call.
     meaning = history.meaning(effect)
-    usual = next((wanted for wanted in twin.effects if twin.meaning(wanted) == meaning), None)
+    usual = next((wanted for wanted in fault_free.effects if fault_free.meaning(wanted) == meaning), None)
     if usual is None:
         return False
     has_failed = attempt.told is None or not attempt.told.ok
-    record = _first_write(twin, twin.events[twin.applied_at[usual.id] :])
-    if record is None or not _is_record(twin, record, usual):
+    record = _first_write(fault_free, fault_free.events[fault_free.applied_at[usual.id] :])
+    if record is None or not _is_record(fault_free, record, usual):
         # A marker that is released after each failure amounts to a record of each success.
-        return has_failed and _is_marker(twin, _write_before(twin, usual))
+        return has_failed and _is_marker(fault_free, _write_before(fault_free, usual))
     if has_failed:
         return True  # whatever it did next, it had no success to record
     for event in history.events[attempt.position + 1 :]:
@@ -49,16 +49,16 @@ def is_in_window(history: History, effect: Effect, attempt: Arrival) -> bool:
 
 def is_lost_in_window(history: History, wanted: Effect) -> bool:
     """Return whether an effect of the fault-free run was recorded in advance, and then may have been sent."""
-    twin = history.twin or history
-    if not history.restarted or takes_key(twin.operations[wanted.full]):
+    fault_free = history.twin or history
+    if not history.restarted or takes_key(fault_free.operations[wanted.full]):
         return False
-    record = _write_before(twin, wanted)
-    if record is None or not (_is_record(twin, record, wanted) or _is_marker(twin, record)):
+    record = _write_before(fault_free, wanted)
+    if record is None or not (_is_record(fault_free, record, wanted) or _is_marker(fault_free, record)):
         return False
     # After an error that proves that nothing was sent, the saga could have removed the record.
     for call in history.calls:
         response = call.last_told
-        if not call.ok and response is not None and not is_silence(response):
+        if not call.ok and response is not None and not is_inconclusive(response):
             return False
     return True
 

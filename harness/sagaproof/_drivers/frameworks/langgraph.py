@@ -31,7 +31,7 @@ class ScriptedChatModel(BaseChatModel):
     respond: Any
     offered: Any = ()
     output: Any = None
-    cache: bool = False  # a global cache would answer in our place
+    cache: bool = False  # a global cache would respond in our place
 
     @property
     def _llm_type(self) -> str:

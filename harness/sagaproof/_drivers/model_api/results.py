@@ -19,26 +19,26 @@ _LABEL: Final = re.compile(
 _HANDOFF: Final = re.compile(r"transfer|hand_?off", re.IGNORECASE)
 
 
-def results_in(question: Question, answered: Question, calls: Sequence[ToolCall]) -> dict[str, ToolOutput]:
-    """Return the results in a request by call id. `calls` were the response to the request `answered`."""
+def results_in(question: Question, previous: Question, calls: Sequence[ToolCall]) -> dict[str, ToolOutput]:
+    """Return the results in a request by call id. `calls` were the response to the request `previous`."""
     results = {
         message.call_id: ToolOutput(message.text, message.is_error)
         for message in question.messages
         if message.call_id
     }
     if calls and not any(call.call_id in results for call in calls):
-        results |= _without_ids(question, answered, calls)
+        results |= _without_ids(question, previous, calls)
     return results
 
 
-def _without_ids(question: Question, answered: Question, calls: Sequence[ToolCall]) -> dict[str, ToolOutput]:
+def _without_ids(question: Question, previous: Question, calls: Sequence[ToolCall]) -> dict[str, ToolOutput]:
     """Match results by the names of their tools, or else take the new text of the conversation for them."""
-    if question.messages == answered.messages:
+    if question.messages == previous.messages:
         # A handoff may pass the conversation on without its tool calls. Otherwise this is a retry.
-        has_other_tools = bool(question.tools) and question.tools.keys() != answered.tools.keys()
+        has_other_tools = bool(question.tools) and question.tools.keys() != previous.tools.keys()
         handoffs = [call for call in calls if has_other_tools and _HANDOFF.search(call.tool)]
         return {call.call_id: ToolOutput("") for call in handoffs}
-    new = _new_messages(question, answered, calls)
+    new = _new_messages(question, previous, calls)
     if new is None:
         return {}
     results = {}
@@ -73,19 +73,19 @@ def _as_repeated(question: Question, calls: Sequence[ToolCall]) -> Sequence[Tool
     return calls
 
 
-def _new_messages(question: Question, answered: Question, calls: Sequence[ToolCall]) -> list[Message] | None:
+def _new_messages(question: Question, previous: Question, calls: Sequence[ToolCall]) -> list[Message] | None:
     """Return what follows the calls, or None if the request belongs to another conversation."""
-    known = len(answered.messages)
-    if known and question.messages[:known] == answered.messages:
+    known = len(previous.messages)
+    if known and question.messages[:known] == previous.messages:
         return [message for message in question.messages[known:] if not message.is_models]
-    if known and question.messages[:-1] == answered.messages[:-1] and len(question.messages) == known:
+    if known and question.messages[:-1] == previous.messages[:-1] and len(question.messages) == known:
         # The agent has left the calls out, and joins consecutive messages of the user.
-        earlier, joined = answered.messages[-1].text, question.messages[-1].text
+        earlier, joined = previous.messages[-1].text, question.messages[-1].text
         if joined.startswith(earlier):
             return [Message(joined.removeprefix(earlier).strip())]
     # The agent has shortened or rewritten its conversation. An earlier run or retry has fewer calls in it.
     after = list(takewhile(lambda message: not message.is_models, reversed(question.messages)))[::-1]
     before = question.messages[: len(question.messages) - len(after)]
-    if before and before[-1] not in answered.messages and any(call.tool in before[-1].text for call in calls):
+    if before and before[-1] not in previous.messages and any(call.tool in before[-1].text for call in calls):
         return after
     return None

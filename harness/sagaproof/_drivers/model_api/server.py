@@ -69,9 +69,9 @@ class ModelServer:
         self._name = name
         self._note = note
         self._responses = 0
-        self._answered = Question((), {})
+        self._previous = Question((), {})
         self._calls: Sequence[ToolCall] = ()
-        """The latest calls of the model, which were its response to `_answered`."""
+        """The latest calls of the model, which were its response to `_previous`."""
         self._failing: list[bytes] = []
         """The body of the request that failed, once for each retry that is going to fail too."""
 
@@ -122,7 +122,7 @@ class ModelServer:
         self._responses += 1
         reply = Reply(f"{self._name}_{self._responses}", answer)
         if any(call.tool in _functions(question) for call in reply.calls):
-            self._answered, self._calls = question, reply.calls
+            self._previous, self._calls = question, reply.calls
         return api.write(reply, body, request.url)
 
     def _request(self, question: Question) -> Request:
@@ -133,7 +133,7 @@ class ModelServer:
             output = OfferedTool("", dict(question.schema).copy)
         return Request(
             [OfferedTool(name, dict(question.tools[name]).copy) for name in _functions(question)],
-            results_in(question, self._answered, self._calls),
+            results_in(question, self._previous, self._calls),
             output,
             is_parallel=question.is_parallel,
         )

@@ -1,7 +1,7 @@
 """Intercept the AWS calls that a recorder, such as botocore's Stubber or placebo, responds to.
 
 A recorder responds in the `before-call` event, so botocore makes no attempt at all. Here the recorder is
-asked once, as usual, and its response is the backend of as many attempts as botocore's retries allow.
+called once, as usual, and its response is the backend of as many attempts as botocore's retries allow.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ def install(_library: ModuleType, stack: ExitStack) -> None:
 
 
 def _handler(call: attempts.ApiCall, model: Any) -> Handler | None:
-    """Return the handler of a recorded call. It is asked only once, because a scan counts each question."""
+    """Return the handler of a recorded call. It is looked up once, because a scan counts each lookup."""
     if not call.is_offered:
         call.is_offered = True
         call.handler = handler_for(attempts.target_of(model), call.endpoint)

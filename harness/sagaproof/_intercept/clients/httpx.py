@@ -1,7 +1,7 @@
 """Intercept httpx and httpx2 at the innermost transport of a client.
 
 That is below transports that retry, and above respx, pytest-httpx and the network. Requests of httpx are
-answered through a respx router; respx does not support httpx2.
+served through a respx router; respx does not support httpx2.
 """
 
 from __future__ import annotations

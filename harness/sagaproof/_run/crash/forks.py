@@ -29,28 +29,28 @@ from sagaproof.errors import InternalError, SagaproofError, UsageError
 
 def as_value(error: BaseException) -> bytes:
     """Serialize an exception, with its class by name."""
-    told = "".join(traceback.format_exception(error))
+    formatted = "".join(traceback.format_exception(error))
     kind = type(error)
     name = (kind.__module__, kind.__qualname__)
     text = f"{kind.__name__}: {error}"
     try:
-        value = pickle.dumps((name, error.args, vars(error), text, told))
+        value = pickle.dumps((name, error.args, vars(error), text, formatted))
         pickle.loads(value)  # noqa: S301  # our own bytes
     except Exception:  # noqa: BLE001  # a user's exception may raise anything here
-        return pickle.dumps((None, (), {}, text, told))
+        return pickle.dumps((None, (), {}, text, formatted))
     return value
 
 
 def as_error(value: bytes) -> BaseException:
     """Rebuild an exception if its class is known here, or else return one of ours with its text."""
-    name, args, attributes, text, told = pickle.loads(value)  # noqa: S301  # our own bytes
+    name, args, attributes, text, formatted = pickle.loads(value)  # noqa: S301  # our own bytes
     kind = next((k for k in _kinds(BaseException) if (k.__module__, k.__qualname__) == name), None)
     if kind is None:
-        return InternalError(f"a process of the saga ended with {text}", advice=told)
+        return InternalError(f"a process of the saga ended with {text}", advice=formatted)
     error = kind.__new__(kind, *args)
     vars(error).update(attributes)
     if not isinstance(error, SagaproofError):
-        error.add_note(told)
+        error.add_note(formatted)
     return error
 
 
@@ -101,7 +101,7 @@ class Child:
         """Send the state to the parent, and block until this process is killed."""
         _flush()
         self._send(b"k", state)
-        self._end.recv(1)  # the parent never answers
+        self._end.recv(1)  # the parent never responds
         os._exit(1)
 
     def _send(self, kind: bytes, state: bytes) -> None:

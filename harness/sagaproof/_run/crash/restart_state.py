@@ -30,11 +30,11 @@ def restart_state(
     agent requests the same call more than once.
     """
     world = gate.world
-    spoiled = {event.point: event.harm for event in world.log if isinstance(event, RecordDamaged)}
+    damaged = {event.point: event.harm for event in world.log if isinstance(event, RecordDamaged)}
     written = [
-        (e.point.operation, e.record, spoiled.get(e.point))
+        (e.point.operation, e.record, damaged.get(e.point))
         for e in world.log
-        if isinstance(e, StoreWrite) and e.kept and spoiled.get(e.point) != Damage.LOST
+        if isinstance(e, StoreWrite) and e.kept and damaged.get(e.point) != Damage.LOST
     ]
     if not written or not all(gate.injected.values()):
         return None

@@ -183,7 +183,7 @@ def _exactly(pipe: BinaryIO | Any, size: int) -> bytes:
 
 
 def _serve(requests: BinaryIO, replies: BinaryIO) -> None:
-    """Answer requests until the pipe closes."""
+    """Serve requests until the pipe closes."""
     path, payload = _receive(requests)
     sys.path[:] = path
     error: BaseException | None = None

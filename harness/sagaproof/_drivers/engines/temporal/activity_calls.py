@@ -84,7 +84,7 @@ class ActivityCalls(worker.Interceptor):
         target = Target.mock(ACTIVITIES, name, Effect.LOCAL)  # nobody wants it unless it is declared
         handler = None if self.gate is None else handler_for(target, is_mock=True)
         if given.fn is _unregistered:
-            self._answer_unregistered(name, is_declared=handler is not None)
+            self._handle_unregistered(name, is_declared=handler is not None)
         if self.gate is None:
             return await run()
         calls = attempt.calls = self.gate.begin_attempt(f"{name}-{attempt.activity.number}")
@@ -106,7 +106,7 @@ class ActivityCalls(worker.Interceptor):
             if calls.count:
                 self.has_calls[name] = True
 
-    def _answer_unregistered(self, name: str, *, is_declared: bool) -> None:
+    def _handle_unregistered(self, name: str, *, is_declared: bool) -> None:
         """The worker of a happy-path test often lacks the compensations, which production has."""
         if is_declared and self.gate is not None:
             self.gate.hooks.note(f"the test's worker has no activity {name}, so it returns None", "")

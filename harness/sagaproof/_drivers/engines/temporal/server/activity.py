@@ -98,7 +98,7 @@ class Attempt:
     is_cancelled: bool = False
 
     @property
-    def is_unheard(self) -> bool:
+    def is_cut_off(self) -> bool:
         """Whether its heartbeats and its result no longer reach the server."""
         return self.is_dead or (self.calls is not None and self.calls.is_cut_off)
 
@@ -190,7 +190,7 @@ class Activity:
         """Record progress. Only the response to a heartbeat tells an attempt that it is no longer wanted."""
         if attempt is not self._attempt:
             attempt.worker.cancel(attempt, "NOT_FOUND")
-        elif not attempt.is_unheard:
+        elif not attempt.is_cut_off:
             self._heartbeat = details
             self._expect_heartbeat()
             if self._is_cancel_requested:
@@ -198,7 +198,7 @@ class Activity:
 
     def complete(self, attempt: Attempt, result: ActivityExecutionResult) -> None:
         """Take the result of an attempt, unless it comes too late."""
-        if attempt is not self._attempt or attempt.is_unheard:
+        if attempt is not self._attempt or attempt.is_cut_off:
             return
         match result.WhichOneof("status"):
             case "completed":

@@ -44,7 +44,7 @@ class WorkflowWorker(Protocol):
 
 
 class WorkflowTasks:
-    """Stands for the event history. `worker` is the one that has the workflow in its cache."""
+    """Replaces the event history. `worker` is the one that has the workflow in its cache."""
 
     def __init__(
         self,
