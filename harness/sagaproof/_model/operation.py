@@ -43,7 +43,7 @@ def effect_class(effect: object, cls: object, *, of: str) -> EffectClass:
     Raises `UsageError`, which names the declaration `of`, unless exactly one of them is given and valid.
     """
     by_name = {member.name.lower(): member for member in EffectClass}
-    advice = f"Pass effect= with one of {', '.join(map(repr, by_name))} (or cls= with 1 to 5)."
+    advice = f"Pass effect= with one of {', '.join(map(repr, by_name))}."
     if (effect is None) == (cls is None):
         problem = "has no effect class" if effect is None else "has both effect= and cls="
         raise UsageError(f"{of} {problem}", advice=advice)

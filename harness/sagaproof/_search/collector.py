@@ -12,7 +12,7 @@ from sagaproof._checks.protocol import Facts, RunCheck, RunName, State, Verdict
 from sagaproof._coverage.results import CodeFound
 from sagaproof._model.finding import Finding, FindingKey
 from sagaproof._model.history import History
-from sagaproof._model.notice import Notice, harness_error, incomplete, note
+from sagaproof._model.notice import Notice, detail, harness_error, incomplete, note
 from sagaproof._model.operation import Operation
 from sagaproof._model.plan import Plan
 from sagaproof._model.point import PointClass
@@ -64,6 +64,10 @@ class Collector:
     def note(self, *texts: str) -> None:
         """Add notes, which do not affect the status."""
         self.add(*map(note, texts))
+
+    def detail(self, *texts: str) -> None:
+        """Add information that calls for no action."""
+        self.add(*map(detail, texts))
 
     def incomplete(self, reason: str) -> None:
         """Mark the campaign as incomplete."""

@@ -49,7 +49,7 @@ class Conclusion:
         self.conclude_campaign_checks()
         self._publish(list(filter(self._reproduces, collector.findings())))
         collector.add(*evaluator.candidates.gaps())
-        collector.note(*(f"advice: {text}" for text in advice_for(self._worker.baselines.values())))
+        collector.detail(*(f"advice: {text}" for text in advice_for(self._worker.baselines.values())))
         self._report_unreached(facts)
         collector.set_statistics(facts, evaluator.candidates.excluded, self._judge.sometimes.conclude(facts))
         collector.add(*self._judge.sometimes.gaps())
@@ -61,7 +61,7 @@ class Conclusion:
         findings = self._collector.findings()
         slugs = ", ".join(check.slug for check in self._judge.campaign_checks.checks)
         if plan and slugs and not compared and not findings:
-            self._collector.note(f"a replay skips the checks that compare runs: {slugs}")
+            self._collector.detail(f"a replay skips the checks that compare runs: {slugs}")
         self._publish(findings)
 
     def conclude_sample(self, histories: Mapping[RunName, History]) -> None:

@@ -160,7 +160,7 @@ class Explorer:
         for name, baseline in self._baselines.items():
             for event in baseline.of(Together):
                 bound = "" if event.preemptions is None else f", with preemptions={event.preemptions}"
-                self._collector.note(
+                self._collector.detail(
                     f"{len(self._stores[name].by_plan)} schedules of {event.sagas} sagas{bound}"
                 )
 

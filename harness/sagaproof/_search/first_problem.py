@@ -74,7 +74,7 @@ class FirstProblem:
                     self.found = self._show(campaign)
                     if self.found:
                         self._shown_suspect = (stores[name], failing)
-                        Collector(campaign).note("fail-fast stopped at a plan that also failed last time")
+                        Collector(campaign).detail("fail-fast stopped at a plan that also failed last time")
                         return campaign
         return None
 

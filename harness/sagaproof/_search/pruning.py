@@ -153,7 +153,7 @@ class Pruner:
             for rule in RULES:
                 active = [one for one in decisions if one.rule == rule and rule in self._enabled]
                 if (wrong := self._find_mismatch(script, active, compare, exhausted)) is not None:
-                    self._collector.note(
+                    self._collector.detail(
                         f"'{wrong.result.plan}' was wrongly pruned as equivalent to "
                         f"'{wrong.representative.plan}', so {rule} is disabled for this campaign"
                     )

@@ -56,8 +56,7 @@ def _judge_errors(history: History, original: Call, failed: set[int]) -> Verdict
         f"raised {by_undo.type} from {call_text(undo)}, "
         f"and lost the original error from {call_text(original)}",
         because=f"{call_at(original)} got {response_text(original.last_told)}, which started the "
-        f"compensation, "
-        "but that error is not in the exception chain",
+        "compensation, but that error is not in the exception chain",
         calls=[original.index, undo.index],
     )
 

@@ -334,7 +334,7 @@ class HostedWorkflow(HostedSaga):
             raise UsageError(
                 "no activity of the workflow makes a call that is intercepted",
                 advice=f'Declare the activities themselves: observed("{ACTIVITIES}", writes=[{writes}]). '
-                "Give a step that cannot be compensated irreversible=True, and list those that change "
+                'Give a step that cannot be compensated effect="irreversible", and list those that change '
                 "nothing in reads=.",
             )
         for name in unchecked:
