@@ -32,7 +32,7 @@ class PartialEffect(Exception):
         text: The error message.
     """
 
-    def __init__(self, answer: object = None, text: str = "the call was only partially applied") -> None:
+    def __init__(self, answer: object = None, text: str = "only a part of the work was done") -> None:
         self.answer = answer
         super().__init__(text)
 
