@@ -121,11 +121,11 @@ async def test_arguments_arrive_typed_and_converted_once(address):
     "answer",
     [SimpleNamespace(id="ch_9"), {"id": "ch_9", "x": object()}, {"id": "ch_9", "x": "x" * 3_000_000}],
 )
-async def test_answer_that_cannot_travel_is_undone_by_its_reference_and_fails_a_read(address, answer):
+async def test_response_that_cannot_travel_is_undone_by_its_reference_and_fails_a_read(address, answer):
     async with driving(address) as order:
         result = await order.run("charge quote", charge=[answer], quote=[answer])
     assert result["status"] == "compensated"
-    assert "left out" in result["results"][0]
+    assert "omitted" in result["results"][0]
     assert "cannot reach the workflow" in result["results"][1]
     assert order.service.received("refund")[0][0] == "ch_9"
 
@@ -257,7 +257,7 @@ async def test_invalid_decisions_leave_no_trace_in_the_history(address):
             (good | {"anyway": "no"}, "anyway: Input should be"),
             (good | {"wyh": "x"}, "wyh: Extra"),
             (good | {"by": " "}, "by=' '"),
-            (good | {"choice": "accept"}, "say why"),
+            (good | {"choice": "accept"}, "explanation"),
             (good | {"steps": {"call_1": "x"}}, "takes no steps"),
             (good | {"choice": "go on"}, "cannot go on: compensation"),
         ]:

@@ -260,14 +260,14 @@ def charge():
     ],
     ids=lambda value: type(value).__name__,
 )
-def test_answer_keeps_its_reference_and_what_json_can_hold(answer, kept):
+def test_response_keeps_its_reference_and_what_json_can_hold(answer, kept):
     result, (step,) = undone_after(lambda: answer)
     assert (result.outcome, step.ref) == ("ok", "ch_1")
     assert step.answer == result.value == {"id": "ch_1", **kept}
     assert "made-up" not in json.dumps(step.answer)
 
 
-def test_stream_in_an_answer_is_named_and_not_read():
+def test_stream_in_a_response_is_named_and_not_read():
     stream = io.BytesIO(b"abc")
     result, _ = undone_after(lambda: {"id": "ch_1", "Payload": stream})
     assert "JSON: Payload (BytesIO)" in result.text
