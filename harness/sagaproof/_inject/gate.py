@@ -115,7 +115,7 @@ class Gate:
         self._injector = Injector(plan)
         self._has_faults = bool(plan) or hooks.live is not None
         self._early = {injection.point for injection in plan if FAULTS[injection.fault].is_early}
-        """The points of the events that overtake the response to the call that causes them."""
+        """The points of the events that are delivered early: before a response or a commit."""
         self._arrivals = 0
         self._resolving = 0
         """The depth of `resolve`. A mock or a wrapped function that it runs may call the gate again."""
