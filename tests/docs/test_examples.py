@@ -8,6 +8,7 @@ from contextlib import redirect_stdout
 from pathlib import Path
 
 import pytest
+import sqlalchemy  # noqa: F401  # its compiled modules fail if pytester unloads it between two guides
 from tests.snapshot import require_kept
 
 from sagaproof import AfterRestart
