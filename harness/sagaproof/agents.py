@@ -9,7 +9,7 @@ Pass the results to `agent=` and `recover=` of `@explore`, `AgentMachine` or `Sc
 `model_api` responds to the agent's own client, in any framework or none. The other wrappers for models pass a
 model object to a factory instead, for a client that `model_api` does not support. A factory takes the model,
 and the world if it has a second required parameter. It returns the framework's agent, or runs the agent
-itself and may return the outcome. Each of these frameworks is an extra, such as `sagaproof[langgraph]`.
+itself and may return the outcome. Each of these frameworks is an extra, such as `langgraph`.
 
 If the function is an `async def`, the run is asynchronous.
 

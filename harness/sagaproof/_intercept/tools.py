@@ -61,7 +61,7 @@ class Tools(System):
         super().__init__()
         self._declared = {}
         self._functions: dict[str, Callable[..., Any]] = {}
-        self.specs: dict[str, ToolSpec] = {}
+        self._tool_specs: dict[str, ToolSpec] = {}
         self._wrapped_in: dict[str, int] = {}
         self.outcomes: deque[_Outcome] = deque()
 
@@ -70,7 +70,7 @@ class Tools(System):
         super().reset()
         self._declared = {}
         self._functions.clear()
-        self.specs.clear()
+        self._tool_specs.clear()
         self._wrapped_in.clear()
         self.outcomes.clear()
 
@@ -100,7 +100,7 @@ class Tools(System):
                 f"tool {spec.name!r} has key={spec.key!r}, which is not one of its parameters",
                 advice=f"Name one of ({', '.join(described.params)}), or pass key=False.",
             )
-        self.specs[spec.name] = spec
+        self._tool_specs[spec.name] = spec
         self._wrapped_in[spec.name] = process
         self._declare(described, fn)
         self._link_undoes()
@@ -116,7 +116,7 @@ class Tools(System):
 
     def _link_undoes(self) -> None:
         """Link each undo to the tools that it compensates, in whichever order they were wrapped."""
-        for forward, spec in self.specs.items():
+        for forward, spec in self._tool_specs.items():
             known = self._declared.get(self._name_of(spec.undo))
             if known is None or forward in known.operation.undoes:
                 continue
@@ -128,13 +128,17 @@ class Tools(System):
 
     def require_undos(self) -> None:
         """Raise `UsageError` if an `undo=` names no tool, since it would silently count as missing."""
-        for forward, spec in self.specs.items():
+        for forward, spec in self._tool_specs.items():
             if spec.undo is not None and self._name_of(spec.undo) not in self._declared:
                 name = self._name_of(spec.undo) or repr(spec.undo)
                 raise UsageError(
                     f"tool {forward!r} has undo={name!r}, which is not a tool",
                     advice=suggest(name, self._declared) or "Wrap it with world.tool too.",
                 )
+
+    def carries_key(self, name: str, args: Mapping[str, Any]) -> bool:
+        """Return whether a call of the tool `name` has an idempotency key."""
+        return self._tool_specs[name].has_key(args)
 
     def undo_functions(self) -> list[Callable[..., Any]]:
         """Return the wrapped functions that are undos."""
@@ -198,7 +202,7 @@ def _run_tool(
         return result
     ref = reference_of(described, args, result)
     is_repeatable = "idempotent" in described.traits or (
-        "may-be-keyed" in described.traits and ref is not None and tools.specs[described.name].has_key(args)
+        "may-be-keyed" in described.traits and ref is not None and tools.carries_key(described.name, args)
     )
     row = {"tool": described.name, "ref": ref, "args": dict(args)}
     for key, known in list(tools.effects.rows.items()):

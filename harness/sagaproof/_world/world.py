@@ -29,7 +29,7 @@ _LIBRARIES: Final = (str(Path(__file__).parent), sysconfig.get_path("stdlib"), s
 _NOT_TRANSFERRED: Final = frozenset(vars(System)) | {
     *("clock", "ids", "keys", "tables", "on_outside_write", "on_outside_event"),
     *("_writes", "_emitted", "_table_by_name", "_invariant_methods"),
-    *("_declared", "_functions", "_undos", "_wrapped_in", "outcomes"),  # the callables of `world.tool`
+    *("_declared", "_functions", "_tool_specs", "_wrapped_in", "outcomes"),  # the callables of `world.tool`
 }
 """The attributes that sagaproof sets on a system. Any other attribute is state of the user's fake."""
 
