@@ -41,12 +41,6 @@ class ToolSpec:
     can_fail: bool = True
     key: str | Literal[False] | None = None
 
-    def has_key(self, args: Mapping[str, Any]) -> bool:
-        """Return whether a call with these arguments carries an idempotency key."""
-        if self.key is None:
-            return has_key(args)
-        return self.key is not False and bool(args.get(self.key))
-
 
 class Tools(System):
     """The system behind `world.tool`. It has a row for each successful call that is not undone."""
@@ -138,7 +132,10 @@ class Tools(System):
 
     def carries_key(self, name: str, args: Mapping[str, Any]) -> bool:
         """Return whether a call of the tool `name` has an idempotency key."""
-        return self._tool_specs[name].has_key(args)
+        key = self._tool_specs[name].key
+        if key is None:
+            return has_key(args)
+        return key is not False and bool(args.get(key))
 
     def undo_functions(self) -> list[Callable[..., Any]]:
         """Return the wrapped functions that are undos."""

@@ -51,12 +51,12 @@ class Notice(NamedTuple):
 
 
 def note(text: str) -> Notice:
-    """Return a notice that the user should read, although it fails nothing. It is shown as a warning."""
+    """Return a notice that the user should read, although it fails nothing."""
     return Notice("note", "", text)
 
 
 def detail(text: str) -> Notice:
-    """Return a notice that calls for no action. It is shown only with -v."""
+    """Return a notice that calls for no action."""
     return Notice("detail", "", text)
 
 

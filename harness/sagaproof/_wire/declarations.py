@@ -130,7 +130,7 @@ class Write:
 
     @property
     def irreversible(self) -> bool:
-        """Whether the call is a pivot."""
+        """Whether the call is a pivot. Released versions have this attribute."""
         return self.effect is EffectClass.IRREVERSIBLE
 
     @property
