@@ -14,7 +14,7 @@ from sagaproof._intercept.dispatcher import Dispatcher
 from sagaproof._intercept.network_guard import Leak, LeakGuard
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Logged, ToolRequested
-from sagaproof._model.notice import Notice, note
+from sagaproof._model.notice import Notice, detail, note
 from sagaproof._model.operation import Operation
 from sagaproof._model.plan import Plan
 from sagaproof._model.point import Phase
@@ -273,6 +273,8 @@ class Environment:
             for text in () if dialect is None else dialect.assumptions:
                 self._notes.setdefault(text, Notice("note", name, text))
         for system in self.dispatcher.observed:
+            for text in system.details:
+                self._notes.setdefault(text, detail(text))
             for text in system.notes:
                 self.note(text)
             for text in system.assumptions:

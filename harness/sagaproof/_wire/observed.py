@@ -86,6 +86,8 @@ class ObservedSystem(System):
         self.fixture_value: Callable[[str], Any] = _no_fixtures
         self.errors: list[UsageError] = []
         self.notes: dict[str, None] = {}
+        self.details: dict[str, None] = {}
+        """The notices that only restate a declaration."""
         self.assumptions: dict[str, None] = {}
         """The notes that say which exceptions its client is assumed to raise."""
         self.called: set[str] = set()
@@ -238,7 +240,9 @@ class ObservedSystem(System):
                 "to write() for one that is not"
             )
         elif endpoint.key != endpoint.aws.token:
-            self._note(f"{self.name} is assumed to honour the idempotency key in {endpoint.key}, as declared")
+            self.details.setdefault(
+                f"{self.name} is assumed to honour the idempotency key in {endpoint.key}, as declared"
+            )
         key = self.normalizer.identifier(operation.full, "key", value)
         # Many services scope keys by endpoint, so one key may serve several operations.
         entry = self.keys.get(key, self.clock.now())
