@@ -10,6 +10,7 @@ from typing import Any, TypeAlias
 
 from sagaproof.saga._engine.core import Core
 from sagaproof.saga._journal.state import StepState
+from sagaproof.saga._tools.result import OK_PREFIX
 from sagaproof.saga._tools.schema import BadArguments
 from sagaproof.saga.tool import EffectClass, Tool
 
@@ -117,7 +118,7 @@ def _note_reported(core: Core, origins: Mapping[str, _Origin], earlier: Sequence
         if step is None or step.call_id not in core.unreported:
             continue
         request = _request_of(step, call_id, origins.get(call_id), earlier)
-        if request is not None and isinstance(request.result, str) and request.result.startswith("ok: "):
+        if request is not None and isinstance(request.result, str) and request.result.startswith(OK_PREFIX):
             core.unreported.discard(step.call_id)
 
 

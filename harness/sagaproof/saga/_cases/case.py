@@ -39,8 +39,14 @@ class UndoFailure:
         return undo_failure_line(self.undo, self.error, self.attempts)
 
 
+class _StoredTitle:
+    """A slot that is not a dataclass field, so that `asdict`, `replace` and `==` ignore it."""
+
+    __slots__ = ("_stored_title",)
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Case:
+class Case(_StoredTitle):
     """A request for a person's attention, with a snapshot of the saga. Credentials are redacted.
 
     Attributes:
@@ -92,7 +98,7 @@ class Case:
     @property
     def title(self) -> str:
         """A one-line summary that is the same each time the case is sent."""
-        return on_one_line(self._title)
+        return on_one_line(getattr(self, "_stored_title", None) or self._title)
 
     @property
     def _title(self) -> str:
@@ -131,7 +137,10 @@ class Case:
         fields["undo_failures"] = tuple(UndoFailure(**failure) for failure in package["undo_failures"])
         lists = {"todo", "notes", "decisions", "missed"} & fields.keys()
         fields |= {name: tuple(fields[name]) for name in lists}
-        return cls(**fields)
+        case = cls(**fields)
+        # Another release may have worded the title, and a desk may reject a known key with a new body.
+        object.__setattr__(case, "_stored_title", package.get("title"))
+        return case
 
     def text(self) -> str:
         """Return the case as readable text, without a trailing newline."""

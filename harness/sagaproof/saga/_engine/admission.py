@@ -11,7 +11,7 @@ from sagaproof.saga._engine.access import checkpoint
 from sagaproof.saga._engine.approval import approval_fields, require_approval
 from sagaproof.saga._engine.attempts import Attempts
 from sagaproof.saga._engine.core import Core, describe_error, json_copy
-from sagaproof.saga._engine.pivot import pivot_refusal, unsettled_reason
+from sagaproof.saga._engine.pivot import Objection, pivot_refusal, unsettled_reason
 from sagaproof.saga._journal.keys import UNDO_SUFFIX, id_problem, key_of, key_of_read
 from sagaproof.saga._journal.state import StepState, UndoState
 from sagaproof.saga._tools.result import Outcome, Result, refused
@@ -214,16 +214,18 @@ async def _refuse_by_rules(core: Core, tool: Tool, args: dict[str, Any], call_id
         f"{tool.name} is not allowed after the irreversible call {pivot.tool} ({pivot.call_id}), which "
         "was or may have been applied, because the saga can no longer compensate it"
     )
-    return await _record_refusal(core, tool, args, call_id, text)
+    return await _record_refusal(core, tool, args, call_id, Objection("after-pivot", text))
 
 
-async def _record_refusal(core: Core, tool: Tool, args: dict[str, Any], call_id: str, reason: str) -> Result:
+async def _record_refusal(
+    core: Core, tool: Tool, args: dict[str, Any], call_id: str, reason: Objection
+) -> Result:
     pivot = core.state.pivot
-    body: dict[str, Any] = {"call_id": call_id, "tool": tool.name, "args": args, "text": reason}
+    body: dict[str, Any] = {"call_id": call_id, "tool": tool.name, "args": args, "why": reason.why}
     body["pivot"] = None if pivot is None else pivot.call_id
-    if all(note.body != body for note in core.state.notes):  # a resumed agent asks again
-        await core.write("note", body)
-    return refused(reason)
+    if not any(note.matches(body) for note in core.state.notes):  # a resumed agent repeats its calls
+        await core.write("note", {**body, "text": reason.text})
+    return refused(reason.text)
 
 
 async def _prepare(

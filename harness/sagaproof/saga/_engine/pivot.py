@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
 from sagaproof.saga._engine.core import Core, describe_error, json_copy
 from sagaproof.saga._engine.outcomes import resolve
@@ -31,10 +31,21 @@ class PivotView:
     done: tuple[Step, ...]
 
 
-async def pivot_refusal(core: Core, tool: Tool, args: dict[str, Any], *, alone: bool) -> str | None:
+class Objection(NamedTuple):
+    """The reason for refusing a call.
+
+    `why` identifies it in the journal and must not change between releases. `text` may be reworded.
+    """
+
+    why: str
+    text: str
+
+
+async def pivot_refusal(core: Core, tool: Tool, args: dict[str, Any], *, alone: bool) -> Objection | None:
     """Return why an irreversible call may not be made now; None if it may."""
     if not alone:
-        return f"{tool.name} is irreversible: call it alone, after the other calls of this turn have returned"
+        text = f"{tool.name} is irreversible: call it alone, after the other calls of this turn have returned"
+        return Objection("not-alone", text)
     if core.in_flight:
         return unsettled_reason(core)
     open_before = unknown_steps(core.state)
@@ -43,27 +54,30 @@ async def pivot_refusal(core: Core, tool: Tool, args: dict[str, Any], *, alone: 
     return unsettled_reason(core) or _newly_failed(open_before) or await _run_before_pivot(core, tool, args)
 
 
-def unsettled_reason(core: Core) -> str | None:
+def unsettled_reason(core: Core) -> Objection | None:
     """Describe the in-flight or unknown calls that block an irreversible call; None if there are none."""
     if core.in_flight:
-        return f"still in flight: {', '.join(core.in_flight)}. Wait for their results"
-    names = [f"{step.tool} ({step.call_id})" for step in unknown_steps(core.state)]
+        names = ", ".join(core.in_flight)
+        return Objection(f"in-flight: {names}", f"still in flight: {names}. Wait for their results")
+    names = ", ".join(f"{step.tool} ({step.call_id})" for step in unknown_steps(core.state))
     if not names:
         return None
-    return (
-        f"an irreversible call must wait until the outcome of these calls is known: {', '.join(names)}. "
-        "Repeat them with the same arguments, or give up"
+    return Objection(
+        f"unknown: {names}",
+        f"an irreversible call must wait until the outcome of these calls is known: {names}. "
+        "Repeat them with the same arguments, or give up",
     )
 
 
-def _newly_failed(steps: list[StepState]) -> str | None:
+def _newly_failed(steps: list[StepState]) -> Objection | None:
     """Describe the unknown calls that turned out to have failed, which the agent must learn first."""
-    names = [f"{step.tool} ({step.call_id})" for step in steps if step.outcome is Outcome.FAILED]
+    names = ", ".join(f"{step.tool} ({step.call_id})" for step in steps if step.outcome is Outcome.FAILED)
     if not names:
         return None
-    return (
-        f"these earlier calls were not applied after all: {', '.join(names)}. "
-        "Decide whether to repeat them before making an irreversible call"
+    return Objection(
+        f"failed: {names}",
+        f"these earlier calls were not applied after all: {names}. "
+        "Decide whether to repeat them before making an irreversible call",
     )
 
 
@@ -97,7 +111,7 @@ def pivot_view(core: Core, tool: Tool, args: dict[str, Any]) -> PivotView:
     return PivotView(core.state.id, core.state.goal, tool.name, json_copy(args), done)
 
 
-async def _run_before_pivot(core: Core, tool: Tool, args: dict[str, Any]) -> str | None:
+async def _run_before_pivot(core: Core, tool: Tool, args: dict[str, Any]) -> Objection | None:
     """Run the `before_pivot` callback, and return its objection if it has one."""
     check = core.config.before_pivot
     if check is None:
@@ -108,7 +122,7 @@ async def _run_before_pivot(core: Core, tool: Tool, args: dict[str, Any]) -> str
     except Exception as error:  # a failing check counts as a refusal
         if core.flow_of(error) is not None:
             raise
-        return f"{tool.name} was blocked: {describe_error(error)}"
+        objection = describe_error(error)
     if objection is None:
         return None
-    return f"{tool.name} was blocked: {objection}"
+    return Objection(f"before-pivot: {objection}", f"{tool.name} was blocked: {objection}")

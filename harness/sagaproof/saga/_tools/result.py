@@ -20,6 +20,9 @@ class Outcome(StrEnum):
     UNKNOWN = "unknown"
 
 
+OK_PREFIX = "ok: "
+"""Marks a success in stored conversations, which the adapters read back. It must not be reworded."""
+
 _ADVICE = (
     "It may have been applied or may be applied later. Do not assume that it succeeded or failed: repeat "
     "the same call with the same arguments, finish, or give up."
@@ -55,7 +58,7 @@ class Result:
         error = self.error and redact_text(self.error, self._names)
         if self.outcome is Outcome.OK:
             value = _as_text(self.value, self._names, self._ref)
-            return encodable(f"ok: {value}" + (f" ({error})" if error else ""))
+            return encodable(f"{OK_PREFIX}{value}" + (f" ({error})" if error else ""))
         if self.outcome is Outcome.FAILED:
             return encodable(f"failed, not applied: {error}")
         return encodable(f"unknown: {error}. {_ADVICE}")
