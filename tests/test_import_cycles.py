@@ -5,14 +5,10 @@ from graphlib import CycleError, TopologicalSorter
 import grimp
 import pytest
 
-KNOWN = {("sagaproof._intercept.interceptors", "sagaproof._intercept.failures")}
-
 
 def find_cycle(*packages):
     graph = grimp.build_graph(*packages, cache_dir=None)
     imports = {module: graph.find_modules_directly_imported_by(module) for module in graph.modules}
-    for importer, imported in KNOWN:
-        imports.get(importer, set()).discard(imported)
     try:
         TopologicalSorter(imports).prepare()
     except CycleError as error:

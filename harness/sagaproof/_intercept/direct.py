@@ -9,6 +9,7 @@ from typing import Any, Final
 from sagaproof._inject.gate import Gate
 from sagaproof._inject.reply import Reply
 from sagaproof._inject.response_faults import ALTERED_RESPONSES
+from sagaproof._intercept.tagging import tagged
 from sagaproof._model.fault import Observed
 from sagaproof._wire.messages import Failure
 from sagaproof._world.delivery import Delivery
@@ -137,8 +138,7 @@ def result_or_raise(reply: Reply, error_for: ErrorFor | None = None) -> Any:
         error = error_for(reply.status or 0)
     else:
         error = _exception(reply)
-    error.sagaproof_call = reply.call  # type: ignore[attr-defined]  # ties the exception to its call
-    raise error
+    raise tagged(error, reply.call)
 
 
 def _exception(reply: Reply) -> Exception:

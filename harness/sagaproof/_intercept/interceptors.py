@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from importlib import import_module
 from types import ModuleType
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from sagaproof._intercept.forwarding import is_forwarding
 from sagaproof._sandbox.patching import ImportWatcher, Patches
@@ -16,8 +16,6 @@ from sagaproof.errors import UsageError
 
 if TYPE_CHECKING:
     from sagaproof._intercept.failures import Client
-
-E = TypeVar("E", bound=BaseException)
 
 _INTERCEPTORS: Final = {
     "httpx": "httpx",
@@ -158,9 +156,3 @@ def sharing_clock(transport: Any) -> Any:
     sharing = copy.copy(transport)  # the original may be in use by another saga
     sharing.app = app
     return sharing
-
-
-def tagged(error: E, call: int | None) -> E:
-    """Link an exception to the call whose failure it is."""
-    error.sagaproof_call = call  # type: ignore[attr-defined]
-    return error

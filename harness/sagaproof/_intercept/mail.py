@@ -7,7 +7,8 @@ from email.utils import parseaddr
 from typing import Any, Final
 
 from sagaproof._intercept.failures.failed_call import FailedCall
-from sagaproof._intercept.interceptors import Result, handler_for, tagged
+from sagaproof._intercept.interceptors import Result, handler_for
+from sagaproof._intercept.tagging import tagged
 from sagaproof._wire.dialect import json_response
 from sagaproof._wire.mail_messages import fields_of_message
 from sagaproof._wire.messages import MAIL_CONNECT, MAIL_SEND, Failure, Request, Response

@@ -16,7 +16,8 @@ from aiohttp.connector import Connection
 
 from sagaproof._intercept.cassettes import played
 from sagaproof._intercept.forwarding import require_local, send_over_socket, serialized
-from sagaproof._intercept.interceptors import PATCHES, Result, handler_for, tagged
+from sagaproof._intercept.interceptors import PATCHES, Result, handler_for
+from sagaproof._intercept.tagging import tagged
 from sagaproof._sandbox.asyncio_compat import has_ready_callbacks
 from sagaproof._sandbox.greenlet_bridge import is_bridged, wait
 from sagaproof._sandbox.patching import require

@@ -15,7 +15,7 @@ from types import ModuleType
 from typing import Any
 
 from sagaproof._intercept.failures.sdks import aiosmtplib_error
-from sagaproof._intercept.interceptors import PATCHES, Handler, handler_for, tagged
+from sagaproof._intercept.interceptors import PATCHES, Handler, handler_for
 from sagaproof._intercept.mail import (
     accept_stages,
     error_on_open_connection,
@@ -25,6 +25,7 @@ from sagaproof._intercept.mail import (
 )
 from sagaproof._intercept.network_guard import discards_mail_to
 from sagaproof._intercept.socket_addresses import is_loopback
+from sagaproof._intercept.tagging import tagged
 from sagaproof._sandbox.greenlet_bridge import wait
 from sagaproof._sandbox.patching import require
 from sagaproof._wire.messages import MAIL_SEND, Failure, Response

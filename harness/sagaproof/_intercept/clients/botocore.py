@@ -27,7 +27,8 @@ from botocore.exceptions import ClientError
 from sagaproof._intercept.failures.failed_call import FailedCall
 from sagaproof._intercept.failures.sdks import aws_error_body, botocore_error
 from sagaproof._intercept.forwarding import Send
-from sagaproof._intercept.interceptors import PATCHES, Handler, handler_for, tagged
+from sagaproof._intercept.interceptors import PATCHES, Handler, handler_for
+from sagaproof._intercept.tagging import tagged
 from sagaproof._sandbox.patching import require
 from sagaproof._wire.aws import aws_operation
 from sagaproof._wire.aws_batches import ACCEPTED_HEADER

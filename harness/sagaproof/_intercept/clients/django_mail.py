@@ -11,8 +11,9 @@ from typing import Any
 
 from sagaproof._intercept.failures.failed_call import FailedCall
 from sagaproof._intercept.failures.sdks import smtplib_error
-from sagaproof._intercept.interceptors import PATCHES, handler_for, tagged
+from sagaproof._intercept.interceptors import PATCHES, handler_for
 from sagaproof._intercept.mail import mail_request
+from sagaproof._intercept.tagging import tagged
 from sagaproof._wire.messages import MAIL_SEND, Response
 
 

@@ -26,15 +26,8 @@ import respx
 from respx.models import ResolvedRoute, SideEffectError
 
 from sagaproof._intercept.forwarding import Send, is_forwarding
-from sagaproof._intercept.interceptors import (
-    PATCHES,
-    Handler,
-    Result,
-    handler_for,
-    is_active,
-    sharing_clock,
-    tagged,
-)
+from sagaproof._intercept.interceptors import PATCHES, Handler, Result, handler_for, is_active, sharing_clock
+from sagaproof._intercept.tagging import tagged
 from sagaproof._sandbox.greenlet_bridge import wait
 from sagaproof._sandbox.patching import require
 from sagaproof._wire.messages import Failure, Request, Response, Target, Truncated

@@ -18,7 +18,8 @@ from sagaproof._intercept.forwarding import (
     require_local,
     send_over_socket,
 )
-from sagaproof._intercept.interceptors import PATCHES, handler_for, tagged
+from sagaproof._intercept.interceptors import PATCHES, handler_for
+from sagaproof._intercept.tagging import tagged
 from sagaproof._wire.messages import Failure, Request, Target
 
 

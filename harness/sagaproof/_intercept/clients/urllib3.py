@@ -21,7 +21,8 @@ from sagaproof._intercept.forwarding import (
     require_local,
     send_over_socket,
 )
-from sagaproof._intercept.interceptors import PATCHES, handler_for, is_active, tagged
+from sagaproof._intercept.interceptors import PATCHES, handler_for, is_active
+from sagaproof._intercept.tagging import tagged
 from sagaproof._sandbox.patching import require
 from sagaproof._wire.messages import Failure, Request, Target
 

@@ -11,7 +11,7 @@ from sagaproof._inject.gate import Gate
 from sagaproof._intercept.databases.backend import Backend, RowChange, Statement, in_caller
 from sagaproof._intercept.databases.outer_transaction import OuterTransaction
 from sagaproof._intercept.databases.system import Database
-from sagaproof._intercept.interceptors import tagged
+from sagaproof._intercept.tagging import tagged
 from sagaproof._model.fault import Application
 from sagaproof._sandbox.interrupts import SagaStopped
 from sagaproof.errors import SagaproofError

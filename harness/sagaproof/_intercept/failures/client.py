@@ -9,7 +9,7 @@ from typing import Any
 from sagaproof._intercept.failures.construction import construct
 from sagaproof._intercept.failures.failed_call import FailedCall
 from sagaproof._intercept.failures.table import Library
-from sagaproof._intercept.interceptors import tagged
+from sagaproof._intercept.tagging import tagged
 from sagaproof._model.claim import CALL_HEADER
 from sagaproof._wire.declarations import Errors
 from sagaproof._wire.messages import Failure, Outcome, Response, Target, header

@@ -24,7 +24,7 @@ from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 from sagaproof._drivers.engines.temporal.server import worker as stand_in
 from sagaproof._drivers.engines.temporal.server.activity import CALL_SOURCE
 from sagaproof._drivers.engines.temporal.server.server import Server
-from sagaproof._intercept.interceptors import tagged
+from sagaproof._intercept.tagging import tagged
 from sagaproof._sandbox.asyncio_compat import set_running_loop
 from sagaproof._sandbox.patching import Patches, require
 from sagaproof.errors import UsageError
