@@ -29,6 +29,9 @@ if TYPE_CHECKING:
     from sagaproof._world.table import Table
     from sagaproof.errors import SagaproofError
 
+__version__: str
+"""The version of the installed package."""
+
 _WHERE = {
     "AgentMachine": "_api.agent_machine",
     "Facts": "_checks.protocol",
@@ -93,6 +96,12 @@ __all__ = [
 
 
 def __getattr__(name: str) -> Any:
+    if name == "__version__":
+        metadata = import_module("importlib.metadata")
+        try:
+            return metadata.version("sagaproof")
+        except metadata.PackageNotFoundError:
+            return "0+unknown"  # a copy of the source that was never installed
     if name not in _WHERE:
         msg = f"module 'sagaproof' has no attribute {name!r}"
         raise AttributeError(msg)
