@@ -89,6 +89,11 @@ class Tools(System):
             traits=frozenset(traits),
             params=tuple(inspect.signature(fn).parameters),
         )
+        if spec.key and spec.idempotent is False:
+            raise UsageError(
+                f"tool {spec.name!r} has key={spec.key!r}, but idempotent=False ignores the key",
+                advice="Remove idempotent=False if the tool honours the key, or else remove key=.",
+            )
         if spec.key and spec.key not in described.params:
             raise UsageError(
                 f"tool {spec.name!r} has key={spec.key!r}, which is not one of its parameters",

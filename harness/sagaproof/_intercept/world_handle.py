@@ -172,7 +172,8 @@ class WorldHandle:
                 with a name such as `key` or `idempotency_key`. A repeated call that has a key and returns the
                 same reference is not a second effect.
             idempotent: Whether repeating a call, or undoing what does not exist, changes nothing. By default
-                that is assumed for undos that are at most "reversible".
+                that is assumed for undos that are at most "reversible". False cannot be combined with a
+                named `key`.
             errors: Returns the exception that the callable's client would raise for a status such as 503.
                 Without it, a status is raised as `ToolError`.
             name: Replaces the callable's name in plans.
