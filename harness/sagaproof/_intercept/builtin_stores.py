@@ -114,12 +114,12 @@ def mapping(entries: MutableMapping[Any, Any]) -> Store:
         entries.clear()
         entries.update(old)
 
-    def spoil(old: dict[Any, Any]) -> None:
+    def corrupt(old: dict[Any, Any]) -> None:
         for key, value in entries.items():
             if key not in old or old[key] != value:
                 entries[key] = None
 
-    return Store(before, lose=lose, tear=spoil, garble=spoil)
+    return Store(before, lose=lose, tear=corrupt, garble=corrupt)
 
 
 def sequence(entries: MutableSequence[Any]) -> Store:
@@ -128,7 +128,7 @@ def sequence(entries: MutableSequence[Any]) -> Store:
     def lose(length: int) -> None:
         del entries[length:]
 
-    def spoil(length: int) -> None:
+    def corrupt(length: int) -> None:
         entries[length:] = [None] * (len(entries) - length)
 
-    return Store(lambda: len(entries), lose=lose, tear=spoil, garble=spoil)
+    return Store(lambda: len(entries), lose=lose, tear=corrupt, garble=corrupt)

@@ -58,7 +58,7 @@ class Dispatcher:
     outside, their requests reach the user's mocks directly.
 
     For reports it keeps `would_hang`, the places where a client without a read timeout got no response;
-    `unrouted`, the requests that no operation answers; and `passed`, the other hosts that were contacted.
+    `unrouted`, the requests that no operation handles; and `passed`, the other hosts that were contacted.
     `on_passed_write` is called with the host and the user's line for each write to one of those in a run,
     and `on_passed_mail` with that line for each message if mail is not declared.
     """

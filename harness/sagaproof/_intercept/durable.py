@@ -30,11 +30,11 @@ def durable(
             begun = gate.begin_write(operation, _record(args, kwargs), store)
             stored = False
             try:
-                answer = await write(*args, **kwargs) if begun.is_applied else None
+                result = await write(*args, **kwargs) if begun.is_applied else None
                 stored = begun.is_applied
             finally:
                 gate.end_write(begun, stored=stored)
-            return answer
+            return result
 
         return async_wrapper
 
@@ -44,11 +44,11 @@ def durable(
         begun = gate.begin_write(operation, _record(args, kwargs), store)
         stored = False
         try:
-            answer = write(*args, **kwargs) if begun.is_applied else None
+            result = write(*args, **kwargs) if begun.is_applied else None
             stored = begun.is_applied
         finally:
             gate.end_write(begun, stored=stored)
-        return answer
+        return result
 
     return wrapper
 

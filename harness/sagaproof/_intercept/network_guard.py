@@ -39,7 +39,7 @@ class LeakGuard:
     `allow_hosts` are names, patterns (`*.acme.test`) or addresses that may be reached all the same; an
     allowed name must be resolved through `socket.getaddrinfo`, as clients written in Python do. `sites`
     tells, by host, the place of a connection that a thread of a library makes, where none of the user's
-    code is at work (`Dispatcher.passed` is such a mapping). `faked` are the hosts for which a system answers:
+    code is at work (`Dispatcher.passed` is such a mapping). `faked` are the hosts that a system serves:
     a connection to one of them comes from a client that is not intercepted.
 
     `leaks` keeps each attempt, so that one whose error was swallowed is not lost. Entering a second guard
@@ -130,7 +130,7 @@ class LeakGuard:
         return any(fnmatchcase(host, pattern) for pattern in self._allowed)
 
     def _resolve_and_remember(self, host: Any, *args: Any, **kwargs: Any) -> Any:
-        """`socket.getaddrinfo`, whose answers for an allowed host may be connected to."""
+        """`socket.getaddrinfo`, whose results for an allowed host may be connected to."""
         found = self._resolve(host, *args, **kwargs)
         if self._allows(normal(host)):
             self._reached |= {normal(address[0]) for *_, address in found}

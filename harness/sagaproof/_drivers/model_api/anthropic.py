@@ -11,7 +11,7 @@ from sagaproof._drivers.model_api.api import (
     Api,
     Json,
     Message,
-    Question,
+    Prompt,
     Reply,
     arguments_of,
     event_stream,
@@ -24,7 +24,7 @@ _USAGE: Final = {"input_tokens": 1, "output_tokens": 1}
 _OVERLOADED: Final = {"type": "error", "error": {"type": "overloaded_error", "message": "Overloaded"}}
 
 
-def _read(body: Json) -> Question:
+def _read(body: Json) -> Prompt:
     declared = body.get("tools") or ()
     tools = {tool["name"]: tool["input_schema"] for tool in declared if "input_schema" in tool}
     choice = body.get("tool_choice") or {"type": "auto"}
@@ -32,7 +32,7 @@ def _read(body: Json) -> Question:
         tools = only(tools, [choice["name"]])
     # `output_format` is the spelling of the beta.
     output = (body.get("output_config") or {}).get("format") or body.get("output_format")
-    return Question(
+    return Prompt(
         [part for message in body["messages"] for part in _messages(message)],
         {} if choice["type"] == "none" else tools,
         must_call=choice["type"] in {"any", "tool"},

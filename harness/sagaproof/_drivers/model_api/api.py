@@ -6,7 +6,7 @@ import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple, TypeAlias
 
-from sagaproof._drivers.frameworks.messages import Response as Answer
+from sagaproof._drivers.frameworks.messages import Response as Content
 from sagaproof._model.script import ToolCall
 from sagaproof._wire.messages import Response
 
@@ -36,7 +36,7 @@ class Message(NamedTuple):
     is_error: bool = False
 
 
-class Question(NamedTuple):
+class Prompt(NamedTuple):
     """A request to a model.
 
     Attributes:
@@ -60,17 +60,17 @@ class Reply(NamedTuple):
     """A response of the model. `id` is unique in a run, since frameworks merge messages with equal ids."""
 
     id: str
-    answer: Answer
+    content: Content
 
     @property
     def text(self) -> str | None:
         """The text, unless the model calls tools."""
-        return self.answer if isinstance(self.answer, str) else None
+        return self.content if isinstance(self.content, str) else None
 
     @property
     def calls(self) -> Sequence[ToolCall]:
         """The tool calls."""
-        return () if isinstance(self.answer, str) else self.answer
+        return () if isinstance(self.content, str) else self.content
 
 
 class Api(NamedTuple):
@@ -84,7 +84,7 @@ class Api(NamedTuple):
     """
 
     name: str
-    read: Callable[[Json], Question]
+    read: Callable[[Json], Prompt]
     write: Callable[[Reply, Json, str], Response]
     overloaded: Response
 

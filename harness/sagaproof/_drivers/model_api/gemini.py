@@ -13,7 +13,7 @@ from sagaproof._drivers.model_api.api import (
     Json,
     Message,
     NotUnderstood,
-    Question,
+    Prompt,
     Reply,
     arguments_of,
     event_stream,
@@ -41,7 +41,7 @@ def _listed(value: Any) -> list[dict[str, Any]]:
     return [_fields(item) for item in ([value] if isinstance(value, dict) else value or ())]
 
 
-def _read(request: Json) -> Question:
+def _read(request: Json) -> Prompt:
     body = _fields(request)
     config = _fields(body.get("generationConfig"))
     if (config.get("candidateCount") or 1) > 1:
@@ -54,7 +54,7 @@ def _read(request: Json) -> Question:
     schema = _schema(config, "response")
     if schema is None and config.get("responseMimeType") == "application/json":
         schema = {}
-    return Question(
+    return Prompt(
         [message for content in _listed(body["contents"]) for message in _messages(content)],
         {} if mode == "NONE" else only(tools, calling.get("allowedFunctionNames") or tools),
         must_call=mode == "ANY",

@@ -14,7 +14,7 @@ from sagaproof._drivers.model_api.api import (
     Json,
     Message,
     NotUnderstood,
-    Question,
+    Prompt,
     Reply,
     arguments_text,
     event_stream,
@@ -31,7 +31,7 @@ OVERLOADED: Final = json_response(
 )
 
 
-def _read(body: Json) -> Question:
+def _read(body: Json) -> Prompt:
     if (body.get("n") or 1) > 1:
         raise NotUnderstood(f"it asks for n={body['n']} choices")
     declared = body.get("tools") or ()
@@ -44,7 +44,7 @@ def _read(body: Json) -> Question:
         choice = choice["allowed_tools"]["mode"]
     elif isinstance(choice, dict):
         tools, choice = only(tools, [choice.get("function", choice)["name"]]), "required"
-    return Question(
+    return Prompt(
         [_message(message) for message in body["messages"] if message["role"] not in {"system", "developer"}],
         {} if choice == "none" else tools,
         must_call=choice in {"required", "any"},

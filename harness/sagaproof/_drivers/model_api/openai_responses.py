@@ -14,7 +14,7 @@ from sagaproof._drivers.model_api.api import (
     Json,
     Message,
     NotUnderstood,
-    Question,
+    Prompt,
     Reply,
     arguments_text,
     event_stream,
@@ -33,7 +33,7 @@ _USAGE: Final = {
 }
 
 
-def _read(body: Json) -> Question:
+def _read(body: Json) -> Prompt:
     if body.get("background"):
         raise NotUnderstood("it asks for a response in the background")
     declared = body.get("tools") or ()
@@ -46,7 +46,7 @@ def _read(body: Json) -> Question:
         choice = choice.get("mode", "required")
     given = body.get("input") or ()
     items = [{"role": "user", "content": given}] if isinstance(given, str) else given
-    return Question(
+    return Prompt(
         [_message(item) for item in items if item.get("role") not in {"system", "developer"}],
         {} if choice == "none" else tools,
         must_call=choice == "required",

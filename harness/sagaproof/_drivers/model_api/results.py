@@ -8,7 +8,7 @@ from itertools import takewhile
 from typing import Final
 
 from sagaproof._drivers.frameworks.messages import ToolOutput
-from sagaproof._drivers.model_api.api import Message, Question
+from sagaproof._drivers.model_api.api import Message, Prompt
 from sagaproof._model.script import ToolCall
 
 _LABEL: Final = re.compile(
@@ -19,26 +19,26 @@ _LABEL: Final = re.compile(
 _HANDOFF: Final = re.compile(r"transfer|hand_?off", re.IGNORECASE)
 
 
-def results_in(question: Question, previous: Question, calls: Sequence[ToolCall]) -> dict[str, ToolOutput]:
+def results_in(prompt: Prompt, previous: Prompt, calls: Sequence[ToolCall]) -> dict[str, ToolOutput]:
     """Return the results in a request by call id. `calls` were the response to the request `previous`."""
     results = {
         message.call_id: ToolOutput(message.text, message.is_error)
-        for message in question.messages
+        for message in prompt.messages
         if message.call_id
     }
     if calls and not any(call.call_id in results for call in calls):
-        results |= _without_ids(question, previous, calls)
+        results |= _without_ids(prompt, previous, calls)
     return results
 
 
-def _without_ids(question: Question, previous: Question, calls: Sequence[ToolCall]) -> dict[str, ToolOutput]:
+def _without_ids(prompt: Prompt, previous: Prompt, calls: Sequence[ToolCall]) -> dict[str, ToolOutput]:
     """Match results by the names of their tools, or else take the new text of the conversation for them."""
-    if question.messages == previous.messages:
+    if prompt.messages == previous.messages:
         # A handoff may pass the conversation on without its tool calls. Otherwise this is a retry.
-        has_other_tools = bool(question.tools) and question.tools.keys() != previous.tools.keys()
+        has_other_tools = bool(prompt.tools) and prompt.tools.keys() != previous.tools.keys()
         handoffs = [call for call in calls if has_other_tools and _HANDOFF.search(call.tool)]
         return {call.call_id: ToolOutput("") for call in handoffs}
-    new = _new_messages(question, previous, calls)
+    new = _new_messages(prompt, previous, calls)
     if new is None:
         return {}
     results = {}
@@ -53,7 +53,7 @@ def _without_ids(question: Question, previous: Question, calls: Sequence[ToolCal
     texts = [_LABEL.sub("", message.text) for message in new]
     if len(texts) != len(calls):
         texts = _split("\n".join(texts), len(calls))
-    ordered = _as_repeated(question, calls)
+    ordered = _as_repeated(prompt, calls)
     return {call.call_id: ToolOutput(text) for call, text in zip(ordered, texts, strict=True)}
 
 
@@ -64,28 +64,28 @@ def _split(text: str, count: int) -> list[str]:
     return lines if len(lines) == count and not is_heading else [text] * count
 
 
-def _as_repeated(question: Question, calls: Sequence[ToolCall]) -> Sequence[ToolCall]:
+def _as_repeated(prompt: Prompt, calls: Sequence[ToolCall]) -> Sequence[ToolCall]:
     """Return the calls in the order in which the agent repeats their ids, which is that of their results."""
-    text = next((message.text for message in reversed(question.messages) if message.is_models), "")
+    text = next((message.text for message in reversed(prompt.messages) if message.is_models), "")
     positions = {word: position for position, word in enumerate(re.findall(r"[\w-]+", text))}
     if all(call.call_id in positions for call in calls):
         return sorted(calls, key=lambda call: positions[call.call_id])
     return calls
 
 
-def _new_messages(question: Question, previous: Question, calls: Sequence[ToolCall]) -> list[Message] | None:
+def _new_messages(prompt: Prompt, previous: Prompt, calls: Sequence[ToolCall]) -> list[Message] | None:
     """Return what follows the calls, or None if the request belongs to another conversation."""
     known = len(previous.messages)
-    if known and question.messages[:known] == previous.messages:
-        return [message for message in question.messages[known:] if not message.is_models]
-    if known and question.messages[:-1] == previous.messages[:-1] and len(question.messages) == known:
+    if known and prompt.messages[:known] == previous.messages:
+        return [message for message in prompt.messages[known:] if not message.is_models]
+    if known and prompt.messages[:-1] == previous.messages[:-1] and len(prompt.messages) == known:
         # The agent has left the calls out, and joins consecutive messages of the user.
-        earlier, joined = previous.messages[-1].text, question.messages[-1].text
+        earlier, joined = previous.messages[-1].text, prompt.messages[-1].text
         if joined.startswith(earlier):
             return [Message(joined.removeprefix(earlier).strip())]
     # The agent has shortened or rewritten its conversation. An earlier run or retry has fewer calls in it.
-    after = list(takewhile(lambda message: not message.is_models, reversed(question.messages)))[::-1]
-    before = question.messages[: len(question.messages) - len(after)]
+    after = list(takewhile(lambda message: not message.is_models, reversed(prompt.messages)))[::-1]
+    before = prompt.messages[: len(prompt.messages) - len(after)]
     if before and before[-1] not in previous.messages and any(call.tool in before[-1].text for call in calls):
         return after
     return None

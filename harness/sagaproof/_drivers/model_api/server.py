@@ -9,7 +9,7 @@ from typing import Final
 
 from sagaproof._drivers.frameworks.messages import ModelUnavailable, OfferedTool, Request, Respond
 from sagaproof._drivers.model_api import anthropic, gemini, openai_chat, openai_responses
-from sagaproof._drivers.model_api.api import Api, Json, NotUnderstood, Question, Reply
+from sagaproof._drivers.model_api.api import Api, Json, NotUnderstood, Prompt, Reply
 from sagaproof._drivers.model_api.embeddings import embed
 from sagaproof._drivers.model_api.results import results_in
 from sagaproof._drivers.model_api.token_counts import TOKEN_COUNTS
@@ -69,7 +69,7 @@ class ModelServer:
         self._name = name
         self._note = note
         self._responses = 0
-        self._previous = Question((), {})
+        self._previous = Prompt((), {})
         self._calls: Sequence[ToolCall] = ()
         """The latest calls of the model, which were its response to `_previous`."""
         self._failing: list[bytes] = []
@@ -112,34 +112,34 @@ class ModelServer:
             return api.overloaded
         self._failing.clear()
         with _reading():
-            question = api.read(body)
-        self._note_other_tools(question)
+            prompt = api.read(body)
+        self._note_other_tools(prompt)
         try:
-            answer = self._respond(self._request(question))
+            content = self._respond(self._request(prompt))
         except ModelUnavailable:
             self._failing = [request.body] * (_ATTEMPTS_IN_OUTAGE - 1)
             return api.overloaded
         self._responses += 1
-        reply = Reply(f"{self._name}_{self._responses}", answer)
-        if any(call.tool in _functions(question) for call in reply.calls):
-            self._previous, self._calls = question, reply.calls
+        reply = Reply(f"{self._name}_{self._responses}", content)
+        if any(call.tool in _functions(prompt) for call in reply.calls):
+            self._previous, self._calls = prompt, reply.calls
         return api.write(reply, body, request.url)
 
-    def _request(self, question: Question) -> Request:
+    def _request(self, prompt: Prompt) -> Request:
         output = None
-        if (name := _output_tool(question)) is not None:
-            output = OfferedTool(name, dict(question.tools[name]).copy)
-        elif question.schema is not None:
-            output = OfferedTool("", dict(question.schema).copy)
+        if (name := _output_tool(prompt)) is not None:
+            output = OfferedTool(name, dict(prompt.tools[name]).copy)
+        elif prompt.schema is not None:
+            output = OfferedTool("", dict(prompt.schema).copy)
         return Request(
-            [OfferedTool(name, dict(question.tools[name]).copy) for name in _functions(question)],
-            results_in(question, self._previous, self._calls),
+            [OfferedTool(name, dict(prompt.tools[name]).copy) for name in _functions(prompt)],
+            results_in(prompt, self._previous, self._calls),
             output,
-            is_parallel=question.is_parallel,
+            is_parallel=prompt.is_parallel,
         )
 
-    def _note_other_tools(self, question: Question) -> None:
-        for kind in question.other_tools:
+    def _note_other_tools(self, prompt: Prompt) -> None:
+        for kind in prompt.other_tools:
             if not _READ_ONLY_TOOL.search(kind):
                 self._note(
                     f"the agent offers a tool of the type {kind!r}, and sagaproof calls only function tools",
@@ -158,18 +158,18 @@ def _reading() -> Iterator[None]:
         raise NotUnderstood(f"its body has an unknown structure ({error})") from error
 
 
-def _functions(question: Question) -> list[str]:
+def _functions(prompt: Prompt) -> list[str]:
     """Return the names of the tools that do something."""
-    output = _output_tool(question)
-    return [name for name in question.tools if name != output and not _OUTPUT_TOOL.fullmatch(name)]
+    output = _output_tool(prompt)
+    return [name for name in prompt.tools if name != output and not _OUTPUT_TOOL.fullmatch(name)]
 
 
-def _output_tool(question: Question) -> str | None:
+def _output_tool(prompt: Prompt) -> str | None:
     """Return the tool that takes the final response. The APIs do not tell it from the other tools."""
-    names = list(question.tools)
+    names = list(prompt.tools)
     if known := next((name for name in names if _OUTPUT_TOOL.fullmatch(name)), None):
         return known
-    if not question.must_call or not names:
+    if not prompt.must_call or not names:
         return None
     # Other frameworks name it after the class of the response. A model that has to call a tool with such a
     # name, or the only tool, is being asked for data.
