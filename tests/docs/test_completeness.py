@@ -45,9 +45,11 @@ def test_every_outcome_is_explained(page):
     assert [claim for claim in Claim if f'`"{claim}"`' not in text] == []
 
 
-def test_every_builtin_check_belongs_to_a_rule(page):
+def test_the_rules_name_checks_that_exist(page):
+    """The complete list is the generated index, so a new check needs no entry here."""
     named = re.findall(r"`([\w-]+)`", section(page("docs/concepts.md"), "Rules of a correct saga"))
-    assert set(named) == {check.slug for check in catalogue.ALL} - {"user-assertion", "user-invariant"}
+    assert named
+    assert set(named) <= {check.slug for check in catalogue.ALL}
 
 
 def test_options_page_lists_the_whole_table(page):
