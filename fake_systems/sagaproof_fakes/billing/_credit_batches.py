@@ -21,6 +21,7 @@ class CreditBatches(Credits):
         route="POST /credit-batches",
         status=201,
         ref="batch",
+        undo="reverse_credits",
         bulk="items",
         meanwhile={"consumed": "_first_credit_spent"},
     )
@@ -48,7 +49,6 @@ class CreditBatches(Credits):
         effect="compensable",
         route="POST /credit-batches/{batch}/reverse",
         ref="batch",
-        undoes="issue_credits",
     )
     def reverse_credits(self, *, batch: str) -> dict[str, Any]:
         """Reverse all credits of a batch that are not reversed yet; refused if one of them has been spent."""

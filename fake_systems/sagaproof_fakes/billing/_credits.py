@@ -25,6 +25,7 @@ class Credits(Books):
         status=201,
         ref="id",
         amount="amount",
+        undo="reverse_credit",
         meanwhile={"meddled": "_credit_explained", "consumed": "_credit_spent"},
     )
     def issue_credit(
@@ -51,7 +52,6 @@ class Credits(Books):
         route="POST /credits/{credit_id}/reverse",
         ref="credit_id",
         amount="amount",
-        undoes="issue_credit",
     )
     def reverse_credit(self, *, credit_id: str, reason: str | None = None) -> dict[str, Any]:
         """Reverse a credit with a line of the same amount. Both lines remain."""

@@ -23,6 +23,7 @@ class Customers(Books):
         route="POST /customers",
         status=201,
         ref="id",
+        undo="delete_customer",
         meanwhile={"meddled": "_email_changed", "consumed": "_customer_credited"},
     )
     def create_customer(
@@ -43,7 +44,6 @@ class Customers(Books):
         effect="reversible",
         route="DELETE /customers/{customer_id}",
         ref="customer_id",
-        undoes="create_customer",
     )
     def delete_customer(self, *, customer_id: str) -> dict[str, Any]:
         """Delete a customer. This is refused while they have an invoice, a payment or a credit."""

@@ -23,6 +23,7 @@ class Invoices(Books):
         status=201,
         ref="id",
         amount="total",
+        undo="delete_invoice",
         meanwhile={"meddled": "_invoice_described", "consumed": "_invoice_finalized"},
     )
     def create_invoice(
@@ -55,7 +56,6 @@ class Invoices(Books):
         route="DELETE /invoices/{invoice_id}",
         ref="invoice_id",
         amount="total",
-        undoes="create_invoice",
     )
     def delete_invoice(self, *, invoice_id: str) -> dict[str, Any]:
         """Delete a draft or a void invoice. Any other has a number and cannot be deleted."""
@@ -67,6 +67,7 @@ class Invoices(Books):
         route="POST /invoices/{invoice_id}/finalize",
         ref="invoice_id",
         amount="total",
+        undo="void_invoice",
         meanwhile={"meddled": "_invoice_described", "consumed": "_invoice_paid"},
     )
     def finalize_invoice(self, *, invoice_id: str) -> dict[str, Any]:
@@ -79,7 +80,6 @@ class Invoices(Books):
         route="POST /invoices/{invoice_id}/void",
         ref="invoice_id",
         amount="total",
-        undoes="finalize_invoice",
     )
     def void_invoice(self, *, invoice_id: str) -> dict[str, Any]:
         """Void an open or uncollectible invoice for good. A paid one is credited, a draft deleted."""
@@ -92,6 +92,7 @@ class Invoices(Books):
         route="POST /invoices/{invoice_id}/uncollectible",
         ref="invoice_id",
         amount="total",
+        undo="reopen_invoice",
     )
     def mark_uncollectible(self, *, invoice_id: str) -> dict[str, Any]:
         """Write an open invoice off as uncollectible."""
@@ -103,7 +104,6 @@ class Invoices(Books):
         route="POST /invoices/{invoice_id}/reopen",
         ref="invoice_id",
         amount="total",
-        undoes="mark_uncollectible",
     )
     def reopen_invoice(self, *, invoice_id: str) -> dict[str, Any]:
         """Make an uncollectible invoice an open one again."""

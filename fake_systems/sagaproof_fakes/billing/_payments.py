@@ -24,6 +24,7 @@ class Payments(Invoices):
         status=201,
         ref="id",
         amount="amount",
+        undo="void_payment",
         meanwhile={"meddled": "_payment_referred", "consumed": "_payment_captured"},
     )
     def authorize_payment(
@@ -44,7 +45,6 @@ class Payments(Invoices):
         route="POST /payments/{payment_id}/void",
         ref="payment_id",
         amount="amount",
-        undoes="authorize_payment",
     )
     def void_payment(self, *, payment_id: str) -> dict[str, Any]:
         """Release an authorization, or close a payment that was refunded in full."""
@@ -56,6 +56,7 @@ class Payments(Invoices):
         route="POST /payments/{payment_id}/capture",
         ref="payment_id",
         amount="amount",
+        undo="refund_payment",
         meanwhile={"meddled": "_payment_refunded_in_part", "consumed": "_payment_refunded"},
     )
     def capture_payment(self, *, payment_id: str, amount: int | None = None) -> dict[str, Any]:
@@ -69,6 +70,7 @@ class Payments(Invoices):
         status=201,
         ref="id",
         amount="amount",
+        undo="refund_payment",
         meanwhile={"meddled": "_payment_refunded_in_part", "consumed": "_payment_refunded"},
     )
     def charge(
@@ -83,6 +85,7 @@ class Payments(Invoices):
         route="POST /invoices/{invoice_id}/pay",
         ref="payment_id",
         amount="amount",
+        undo="refund_payment",
         meanwhile={"meddled": "_payment_refunded_in_part", "consumed": "_payment_refunded"},
     )
     def pay_invoice(self, *, invoice_id: str, amount: int | None = None) -> dict[str, Any]:
@@ -108,7 +111,6 @@ class Payments(Invoices):
         route="POST /payments/{payment_id}/refund",
         ref="payment_id",
         amount="amount",
-        undoes=("capture_payment", "charge", "pay_invoice"),
     )
     def refund_payment(
         self, *, payment_id: str, amount: int | None = None, reason: str | None = None

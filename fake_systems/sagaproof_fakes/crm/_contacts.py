@@ -38,6 +38,7 @@ class Contacts(Records):
         route="POST /contacts",
         status=201,
         ref="id",
+        undo="delete_contact",
         meanwhile={"meddled": "_name_corrected", "consumed": "_contact_orders"},
     )
     def create_contact(self, email: str, name: str) -> Row:
@@ -49,9 +50,7 @@ class Contacts(Records):
         key = self._new_id(self.contacts, "con", None)
         return self._insert(self.contacts, {"id": key, "name": name, "email": email})
 
-    @operation(
-        effect="reversible", route="DELETE /contacts/{contact_id}", ref="contact_id", undoes="create_contact"
-    )
+    @operation(effect="reversible", route="DELETE /contacts/{contact_id}", ref="contact_id")
     def delete_contact(self, contact_id: str, if_match: str | None = None) -> Row:
         """Remove a customer to whom nothing refers yet (else 409)."""
         row = self._find(self.contacts, contact_id)

@@ -24,6 +24,7 @@ class Notes(Tickets):
         route="POST /tickets/{ticket_id}/notes",
         status=201,
         ref="id",
+        undo="delete_note",
         meanwhile={"meddled": "_note_edited"},
     )
     def add_note(self, ticket_id: str, text: str) -> Row:
@@ -31,7 +32,7 @@ class Notes(Tickets):
         self._writable(ticket_id, None)
         return self._note(ticket_id, text)
 
-    @operation(effect="reversible", route="DELETE /notes/{note_id}", ref="note_id", undoes="add_note")
+    @operation(effect="reversible", route="DELETE /notes/{note_id}", ref="note_id")
     def delete_note(self, note_id: str) -> Row:
         """Remove a note."""
         row = self._find(self.notes, note_id)
@@ -43,6 +44,7 @@ class Notes(Tickets):
         route="POST /note-batches",
         status=201,
         ref="batch",
+        undo="delete_notes",
         bulk="ticket_ids",
         meanwhile={"meddled": "_note_edited"},
     )
@@ -57,7 +59,7 @@ class Notes(Tickets):
         refused = [one for one in ticket_ids if one not in writable]
         return {"batch": key, "notes": notes, "refused": refused}
 
-    @operation(effect="reversible", route="DELETE /note-batches/{batch}", ref="batch", undoes="add_notes")
+    @operation(effect="reversible", route="DELETE /note-batches/{batch}", ref="batch")
     def delete_notes(self, batch: str) -> Row:
         """Remove the notes of a batch that are still there."""
         row = self._find(self.batches, batch)

@@ -43,7 +43,7 @@ class Desk(Records):
         self._answers = ()
         super().reset()
 
-    @operation(effect="convergent", route="POST /cases", status=201, ref="id", escalates=True)
+    @operation(effect="convergent", route="POST /cases", status=201, ref="id", alert=True)
     def open_case(self, title: str, package: dict[str, Any]) -> Row:
         """Open a case with a title and a JSON package of details.
 

@@ -40,6 +40,7 @@ class Accounts(Records):
         route="POST /accounts",
         status=201,
         ref="id",
+        undo="close_account",
         meanwhile={"meddled": "_account_renamed", "consumed": "_account_used"},
     )
     def create_account(
@@ -70,7 +71,6 @@ class Accounts(Records):
         effect="reversible",
         route="POST /accounts/{account_id}/close",
         ref="account_id",
-        undoes="create_account",
     )
     def close_account(self, *, account_id: str) -> dict[str, Any]:
         """Close an account for good; refused while it has a balance, or something pending."""

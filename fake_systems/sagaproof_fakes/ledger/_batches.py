@@ -20,6 +20,7 @@ class Batches(Transfers):
         route="POST /transfer-batches",
         status=201,
         ref="batch",
+        undo="reverse_transfers",
         bulk="items",
         meanwhile={"consumed": "_account_of_batch_frozen"},
     )
@@ -47,7 +48,6 @@ class Batches(Transfers):
         effect="compensable",
         route="POST /transfer-batches/{batch}/reverse",
         ref="batch",
-        undoes="post_transfers",
     )
     def reverse_transfers(self, *, batch: str) -> dict[str, Any]:
         """Reverse all transfers of a batch that are not reversed yet, or none, if one cannot be."""

@@ -84,6 +84,7 @@ class Transfers(Accounts):
         status=201,
         ref="id",
         amount="amount",
+        undo="void_pending",
         meanwhile={"meddled": "_transfer_referred", "consumed": "_pending_posted"},
     )
     def create_pending(
@@ -126,7 +127,6 @@ class Transfers(Accounts):
         route="POST /pending/{pending_id}/void",
         ref="pending_id",
         amount="amount",
-        undoes="create_pending",
     )
     def void_pending(self, *, pending_id: str) -> dict[str, Any]:
         """Release a pending transfer."""

@@ -28,6 +28,7 @@ class Drafts(Records):
         route="POST /drafts",
         status=201,
         ref="id",
+        undo="delete_draft",
         meanwhile={"meddled": "_draft_edited", "consumed": "_draft_sent"},
     )
     def create_draft(self, to: str, subject: str, body: str, corrects: str | None = None) -> Row:
@@ -36,7 +37,7 @@ class Drafts(Records):
         self._must_be_sent(corrects)
         return self._draft(self._new_id(self.drafts, "draft", None), to, subject, body, corrects)
 
-    @operation(effect="reversible", route="DELETE /drafts/{draft_id}", ref="draft_id", undoes="create_draft")
+    @operation(effect="reversible", route="DELETE /drafts/{draft_id}", ref="draft_id")
     def delete_draft(self, draft_id: str) -> Row:
         """Throw a draft away, unless it has been sent (409)."""
         row = self._unsent(draft_id)
@@ -58,6 +59,7 @@ class Drafts(Records):
         route="POST /scheduled",
         status=201,
         ref="id",
+        undo="cancel_scheduled",
         meanwhile={"meddled": "_scheduled_edited", "consumed": "_scheduled_sent"},
     )
     def schedule_send(
@@ -82,7 +84,6 @@ class Drafts(Records):
         effect="reversible",
         route="POST /scheduled/{scheduled_id}/cancel",
         ref="scheduled_id",
-        undoes="schedule_send",
     )
     def cancel_scheduled(self, scheduled_id: str) -> Row:
         """Cancel a scheduled mail. One that is due gets 409 (`already_sent`)."""

@@ -96,6 +96,7 @@ def operation(
         ref: The parameter or response field that identifies the object.
         amount: The parameter or response field that holds an amount in minor units.
         undo: The name of the operation that compensates this one. It finds the effect by its own `ref`.
+            An operation that a subclass redeclares inherits it.
         restores: `(table, field)`. Writing the previous value of that field undoes a write.
         alert: Whether a call alerts a person.
         key: False if the operation ignores idempotency keys. By default every write honours them.
@@ -162,7 +163,7 @@ def declared(
     for name, member in inspect.getmembers(owner, inspect.isfunction):
         mark = getattr(member, _MARK, None)
         if isinstance(mark, _Mark):
-            marks[name] = mark
+            marks[name] = _with_inherited_undo(owner, name, mark)
         if getattr(member, _INVARIANT, False):
             invariants.append(name)
     operations = {
@@ -173,6 +174,21 @@ def declared(
         required = known.required if undoes_by_key else frozenset()
         check_sound(known.operation, known.types, required, operations, owner)
     return operations, tuple(invariants)
+
+
+def _with_inherited_undo(owner: type, name: str, mark: _Mark) -> _Mark:
+    """Keep the undo of an operation that a subclass redeclares, unless the subclass has removed that undo."""
+    for base in owner.__mro__:
+        declaration = getattr(vars(base).get(name), _MARK, None)
+        if declaration is not None and declaration.undo is not None:
+            undo = declaration.undo
+            is_removed = _is_operation(base, undo) and not _is_operation(owner, undo)
+            return replace(mark, undo=None if is_removed else undo)
+    return mark
+
+
+def _is_operation(owner: type, name: str) -> bool:
+    return hasattr(getattr(owner, name, None), _MARK)
 
 
 def _with_undos_linked(marks: Mapping[str, _Mark], system: str) -> dict[str, _Mark]:

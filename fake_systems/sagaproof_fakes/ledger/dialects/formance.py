@@ -72,7 +72,9 @@ class Formance(Dialect[Ledger]):
         """Accept any credentials."""
         return {"access_token": "test", "token_type": "Bearer"}
 
-    @operation(effect="compensable", route=f"POST {_BASE}/transactions", ref="data.id")
+    @operation(
+        effect="compensable", route=f"POST {_BASE}/transactions", ref="data.id", undo="offset_transfer"
+    )
     def post_transfer(
         self,
         *,
@@ -109,7 +111,6 @@ class Formance(Dialect[Ledger]):
         effect="compensable",
         route=f"POST {_BASE}/transactions",
         ref="reverses",
-        undoes="post_transfer",
     )
 
     @operation(

@@ -72,7 +72,9 @@ class Connect(Resources):
         with self.fake.on_account(PLATFORM):
             return ACCOUNT.view(self._find(ACCOUNT, name))
 
-    @endpoint(effect="compensable", route="POST /v1/transfers", ref="id", amount="amount")
+    @endpoint(
+        effect="compensable", route="POST /v1/transfers", ref="id", amount="amount", undo="reverse_transfer"
+    )
     def create_transfer(self, *, amount: int, currency: str, destination: str, **details: Any) -> Object:
         """Move money to a connected account."""
         self._find(ACCOUNT, destination, 400)
@@ -83,7 +85,6 @@ class Connect(Resources):
         route="POST /v1/transfers/{transfer}/reversals",
         ref="transfer",
         amount="amount",
-        undoes="create_transfer",
     )
     def reverse_transfer(self, *, transfer: str, amount: int | None = None, **details: Any) -> Object:
         """Take the rest of a transfer back, or `amount`."""

@@ -21,7 +21,7 @@ _CREATE: Final = "POST /v1/credit_notes"
 class CreditNotes(Invoices):
     """The routes below `/v1/credit_notes`."""
 
-    @endpoint(effect="compensable", route=_CREATE, ref="id", amount="amount")
+    @endpoint(effect="compensable", route=_CREATE, ref="id", amount="amount", undo="void_credit_note")
     def issue_credit_note(
         self,
         *,
@@ -82,7 +82,6 @@ class CreditNotes(Invoices):
         route="POST /v1/credit_notes/{credit_note}/void",
         ref="credit_note",
         amount="amount",
-        undoes="issue_credit_note",
     )
     def void_credit_note(self, *, credit_note: str) -> Object:
         """Void a credit note, as long as its invoice is open."""

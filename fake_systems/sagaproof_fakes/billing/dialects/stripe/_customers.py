@@ -19,7 +19,7 @@ _BALANCE: Final = "POST /v1/customers/{customer}/balance_transactions"
 class Customers(Cards):
     """The routes below `/v1/customers`."""
 
-    @endpoint(effect="reversible", route="POST /v1/customers", ref="id")
+    @endpoint(effect="reversible", route="POST /v1/customers", ref="id", undo="delete_customer")
     def create_customer(self, **details: Any) -> Object:
         """Create a customer."""
         fake = self.fake
@@ -48,8 +48,7 @@ class Customers(Cards):
         effect="reversible",
         route="DELETE /v1/customers/{customer}",
         ref="customer",
-        undoes="create_customer",
-        keyed=False,
+        key=False,
     )
     def delete_customer(self, *, customer: str) -> Object:
         """Delete a customer. Their subscriptions end, and their payments and invoices remain."""
@@ -72,7 +71,7 @@ class Customers(Cards):
         rows = [row for row in self.fake.customers.where(status="active") if email in {None, row["email"]}]
         return self.page("/v1/customers", rows, self._customer_view, paging)
 
-    @endpoint(effect="compensable", route=_BALANCE, ref="id", amount="amount")
+    @endpoint(effect="compensable", route=_BALANCE, ref="id", amount="amount", undo="reverse_adjustment")
     def adjust_balance(
         self, *, customer: str, amount: int, currency: str, reverses: str | None = None, **details: Any
     ) -> Object:
@@ -103,7 +102,6 @@ class Customers(Cards):
         route=_BALANCE,
         ref="reverses",
         amount="amount",
-        undoes="adjust_balance",
     )
 
     @endpoint(effect="read", route="GET /v1/customers/{customer}/balance_transactions")

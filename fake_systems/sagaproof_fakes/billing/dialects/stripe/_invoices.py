@@ -21,7 +21,7 @@ from sagaproof_fakes.billing.dialects.stripe._versions import LATE_INTENTS
 class Invoices(Collection, Catalogue):
     """The routes below `/v1/invoices` and `/v1/invoiceitems`."""
 
-    @endpoint(effect="reversible", route="POST /v1/invoices", ref="id")
+    @endpoint(effect="reversible", route="POST /v1/invoices", ref="id", undo="delete_invoice")
     def create_invoice(
         self,
         *,
@@ -80,8 +80,7 @@ class Invoices(Collection, Catalogue):
         effect="reversible",
         route="DELETE /v1/invoices/{invoice}",
         ref="invoice",
-        undoes="create_invoice",
-        keyed=False,
+        key=False,
     )
     def delete_invoice(self, *, invoice: str) -> Object:
         """Delete a draft with its items."""
@@ -93,7 +92,9 @@ class Invoices(Collection, Catalogue):
             self.fake._update(self.fake.items, item, {"status": "deleted"})
         return {"id": invoice, "object": "invoice", "deleted": True}
 
-    @endpoint(effect="reversible", route="POST /v1/invoices/{invoice}/finalize", ref="invoice")
+    @endpoint(
+        effect="reversible", route="POST /v1/invoices/{invoice}/finalize", ref="invoice", undo="void_invoice"
+    )
     def finalize_invoice(self, *, invoice: str, auto_advance: bool | None = None) -> Object:
         """Turn a draft into an open invoice."""
         row = self.invoice(invoice)
@@ -106,7 +107,6 @@ class Invoices(Collection, Catalogue):
         effect="reversible",
         route="POST /v1/invoices/{invoice}/void",
         ref="invoice",
-        undoes="finalize_invoice",
     )
     def void_invoice(self, *, invoice: str) -> Object:
         """Void an invoice that is not paid."""
@@ -123,7 +123,11 @@ class Invoices(Collection, Catalogue):
         return self._published(invoice, "invoice.sent")
 
     @endpoint(
-        effect="compensable", route="POST /v1/invoices/{invoice}/pay", ref="invoice", amount="amount_paid"
+        effect="compensable",
+        route="POST /v1/invoices/{invoice}/pay",
+        ref="invoice",
+        amount="amount_paid",
+        undo="refund_invoice",
     )
     def pay_invoice(
         self, *, invoice: str, payment_method: str | None = None, paid_out_of_band: bool = False
@@ -146,7 +150,6 @@ class Invoices(Collection, Catalogue):
         route="POST /v1/refunds",
         ref="invoice",
         amount="amount",
-        undoes="pay_invoice",
     )
 
     @endpoint(effect="read", route="GET /v1/invoices/{invoice}", ref="invoice")
@@ -177,7 +180,7 @@ class Invoices(Collection, Catalogue):
 
     # Items
 
-    @endpoint(effect="reversible", route="POST /v1/invoiceitems", ref="id")
+    @endpoint(effect="reversible", route="POST /v1/invoiceitems", ref="id", undo="delete_invoice_item")
     def create_invoice_item(
         self,
         *,
@@ -228,8 +231,7 @@ class Invoices(Collection, Catalogue):
         effect="reversible",
         route="DELETE /v1/invoiceitems/{item}",
         ref="item",
-        undoes="create_invoice_item",
-        keyed=False,
+        key=False,
     )
     def delete_invoice_item(self, *, item: str) -> Object:
         """Delete an item that is pending or on a draft."""

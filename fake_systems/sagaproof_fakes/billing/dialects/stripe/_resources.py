@@ -224,7 +224,7 @@ def _operations(resource: Resource) -> Iterator[tuple[str, Callable[..., Any]]]:
         "get": {"effect": "read", "route": f"GET {one}", "ref": noun},
         "list": {"effect": "read", "route": f"GET {resource.path}"},
         "update": {"effect": effect, "route": f"POST {one}", "ref": noun, "restores": restores},
-        "delete": {**undo, "route": f"DELETE {one}", "keyed": False},
+        "delete": {**undo, "route": f"DELETE {one}", "key": False},
     }
     for verb, options in declarations.items():
         if verb in verbs:

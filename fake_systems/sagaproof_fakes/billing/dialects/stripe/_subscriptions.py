@@ -33,7 +33,7 @@ class Subscriptions(BillingCycle):
 
     undo_parts: ClassVar = {"create_subscription": ("revoke_subscription", "refund_subscription")}
 
-    @endpoint(effect="compensable", route="POST /v1/subscriptions", ref="id")
+    @endpoint(effect="compensable", route="POST /v1/subscriptions", ref="id", undo="revoke_subscription")
     def create_subscription(self, *, customer: str, **details: Any) -> Object:
         """Create a subscription, and charge its first invoice unless the request defers that."""
         row = self._new_subscription(customer, self._items([], details["items"]), details)
@@ -54,7 +54,7 @@ class Subscriptions(BillingCycle):
             self._change_billing(self._set(row, **self._settings(row, details)), details)
         return self._subscription_view(self.fake.subscriptions[subscription])
 
-    @endpoint(effect="irreversible", route=_CANCEL, ref="subscription", keyed=False)
+    @endpoint(effect="irreversible", route=_CANCEL, ref="subscription", key=False)
     def cancel_subscription(self, *, subscription: str, **details: Any) -> Object:
         """End a subscription now. It cannot be resumed, and nothing is refunded."""
         row = self._find(SUBSCRIPTION, subscription)
@@ -77,8 +77,7 @@ class Subscriptions(BillingCycle):
         effect="reversible",
         route=_CANCEL,
         ref="subscription",
-        undoes="create_subscription",
-        keyed=False,
+        key=False,
     )
     refund_subscription = variant(
         Payments.refund_payment,
@@ -119,7 +118,7 @@ class Subscriptions(BillingCycle):
         self._change_item(self.get_subscription_item(item=item)["subscription"], {**details, "id": item})
         return self.get_subscription_item(item=item)
 
-    @endpoint(route="DELETE /v1/subscription_items/{item}", ref="item", keyed=False, **_CHANGE)
+    @endpoint(route="DELETE /v1/subscription_items/{item}", ref="item", key=False, **_CHANGE)
     def delete_subscription_item(self, *, item: str, **details: Any) -> Object:
         """Remove an item, unless it is the last."""
         subscription = self.get_subscription_item(item=item)["subscription"]

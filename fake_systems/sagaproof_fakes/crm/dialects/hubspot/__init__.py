@@ -411,9 +411,10 @@ def _operations() -> Iterator[tuple[str, Callable[..., Any]]]:
         one, name = f"{objects}/{{object_id}}", kind.name
         own: dict[str, Any] = {"fixed": {"kind": path}}
         write = {**own, "effect": "reversible"}
+        undo = f"archive_{name}"
         yield (
             f"create_{name}",
-            variant(_Objects.create, route=f"POST {objects}", status=201, ref="id", **write),
+            variant(_Objects.create, route=f"POST {objects}", status=201, ref="id", undo=undo, **write),
         )
         yield (
             f"update_{name}",
@@ -422,13 +423,12 @@ def _operations() -> Iterator[tuple[str, Callable[..., Any]]]:
             ),
         )
         yield (
-            f"archive_{name}",
+            undo,
             variant(
                 _Objects.archive,
                 route=f"DELETE {one}",
                 status=204,
                 ref="object_id",
-                undoes=(f"create_{name}", f"upsert_{name}"),
                 **write,
             ),
         )
@@ -438,6 +438,7 @@ def _operations() -> Iterator[tuple[str, Callable[..., Any]]]:
                 _Objects.upsert,
                 route=f"POST {objects}/batch/upsert",
                 ref="results.0.id",
+                undo=undo,
                 restores=(kind.table, "*"),
                 **write,
             ),
