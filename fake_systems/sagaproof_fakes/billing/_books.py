@@ -106,7 +106,7 @@ class Books(Records):
         }
 
     def _credited(self, invoice: str) -> int:
-        """What stands as credit on an invoice."""
+        """The unreversed credit on an invoice."""
         return sum(
             row["amount"] for row in self._credit_lines(invoice=invoice) if row["status"] != "reversed"
         )
@@ -126,10 +126,10 @@ def known_currency(currency: str) -> str:
 
 
 def invoice_view(row: Row) -> dict[str, Any]:
-    """An invoice as answers show it."""
+    """An invoice as responses show it."""
     return {**row, "amount_remaining": row["total"] - row["amount_paid"]}
 
 
 def payment_view(row: Row) -> dict[str, Any]:
-    """A payment as answers show it; `amount` is what was captured, before that what is authorized."""
+    """A payment as responses show it; `amount` is what was captured, before that what is authorized."""
     return {**row, "amount": row["captured"] or row["authorized"]}

@@ -55,13 +55,13 @@ class CreditBatches(Credits):
         row = self._find(self.batches, batch)
         if row["status"] == "reversed":
             raise Refusal(409, "already_reversed", f"{batch} has been reversed")
-        standing = [one for one in row["credits"] if self.credits[one]["status"] != "reversed"]
-        for credit in standing:
+        unreversed = [one for one in row["credits"] if self.credits[one]["status"] != "reversed"]
+        for credit in unreversed:
             _state.reverse(self.credits[credit])
-        for credit in standing:
+        for credit in unreversed:
             self.reverse_credit(credit_id=credit)
         self._update(self.batches, row, {"status": "reversed"})
-        return {"batch": batch, "status": "reversed", "credits": standing}
+        return {"batch": batch, "status": "reversed", "credits": unreversed}
 
     def _issue_item(self, item: Any) -> str:
         if not isinstance(item, Mapping) or not {"customer", "amount"} <= item.keys() <= _TAKEN:

@@ -50,9 +50,9 @@ class Customers(Books):
         row = self._find(self.customers, customer_id)
         if row["status"] == "deleted":
             raise Refusal(409, "already_deleted", f"{customer_id} has been deleted")
-        standing = self._standing(customer_id)
-        if standing is not None:
-            raise Refusal(409, "customer_in_use", f"{customer_id} still has {standing}: undo it first")
+        dependent = self._first_dependent(customer_id)
+        if dependent is not None:
+            raise Refusal(409, "customer_in_use", f"{customer_id} still has {dependent}: undo it first")
         return self._customer_view(self._update(self.customers, row, {"status": "deleted"}))
 
     @operation(
@@ -98,7 +98,7 @@ class Customers(Books):
         spendable = sum(c["amount"] for c in self._credit_lines(customer=row["id"], status="issued"))
         return {**row, "credit_balance": spendable}
 
-    def _standing(self, customer: str) -> str | None:
+    def _first_dependent(self, customer: str) -> str | None:
         """Something of this customer's that has not been taken back."""
         for table in (self.invoices, self.payments, self.credits):
             gone = dict(table.info.gone)
@@ -109,5 +109,5 @@ class Customers(Books):
 
 
 def matches(row: Row, wanted: Row) -> bool:
-    """Whether a row has all the values that are asked for; None asks for nothing."""
+    """Whether a row has all the requested values; None matches any."""
     return all(value is None or row.get(field) == value for field, value in wanted.items())

@@ -156,7 +156,7 @@ class Payments(Invoices):
         }
 
     def _captured(self, row: Row) -> dict[str, Any]:
-        """The payment as answers show it, and as whoever listens is told of it."""
+        """The payment as responses show it, and as events carry it."""
         view = payment_view(row)
         self.emit("payment.captured", view)
         return view

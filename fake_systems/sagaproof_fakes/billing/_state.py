@@ -1,7 +1,7 @@
 """The rules of billing: for each transition of an invoice, a payment or a credit, the fields that change.
 
 Pure: a row in, the changed fields out, or a `Refusal`. A code that starts with `already_` says that what was
-asked for is so. Nothing here writes.
+requested is already done. Nothing here writes.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ def finalize(invoice: Row, number: str) -> Fields:
 
 
 def void_invoice(invoice: Row, credited: int) -> Fields:
-    """An open or uncollectible invoice on which no money and no credit stands becomes void."""
+    """An open or uncollectible invoice without payments or credits becomes void."""
     _demand(
         invoice,
         ("open", "uncollectible"),
@@ -173,5 +173,7 @@ def _text(row: Row, doing: str, why: tuple[str, str]) -> tuple[str, str]:
 
 def _at_most(amount: int, limit: int, row: Row, what: str) -> None:
     if amount > limit:
-        asked, most = pretty(amount, row["currency"]), pretty(limit, row["currency"])
-        raise Refusal(422, "amount_too_large", f"{asked} is more than {most}, which {what} on {row['id']}")
+        requested, most = pretty(amount, row["currency"]), pretty(limit, row["currency"])
+        raise Refusal(
+            422, "amount_too_large", f"{requested} is more than {most}, which {what} on {row['id']}"
+        )

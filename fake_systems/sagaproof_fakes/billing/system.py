@@ -82,7 +82,7 @@ class Billing(Subscriptions):
 
     @invariant
     def credits_stay_within_their_invoice(self) -> str | None:
-        """What stands as credit on an invoice is at most its total."""
+        """The unreversed credit on an invoice is at most its total."""
         for invoice in {row["invoice"] for row in self._credit_lines()} - {None}:
             if self._credited(invoice) > self.invoices[invoice]["total"]:
                 return f"{invoice} is credited with {self._credited(invoice)} and has less as its total"

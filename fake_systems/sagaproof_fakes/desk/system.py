@@ -25,7 +25,7 @@ class Desk(Records):
 
     def __init__(self) -> None:
         super().__init__()
-        self._answers: tuple[str, ...] = ()
+        self._resolutions: tuple[str, ...] = ()
 
     def add_case(self, case_id: str, *, title: str, package: Mapping[str, Any] | None = None) -> Row:
         """Set up a case that is open before the run begins, and return its row."""
@@ -36,11 +36,11 @@ class Desk(Records):
 
         Each decision sends a `case.resolved` event, and the last one counts.
         """
-        self._answers = resolutions
+        self._resolutions = resolutions
 
     def reset(self) -> None:
-        """Be empty, with nobody who answers."""
-        self._answers = ()
+        """Remove all cases and the automatic resolutions."""
+        self._resolutions = ()
         super().reset()
 
     @operation(effect="convergent", route="POST /cases", status=201, ref="id", alert=True)
@@ -57,7 +57,7 @@ class Desk(Records):
                 return row
         opened = self._open(self._new_id(self.cases, "case", None), title, package)
         row = opened
-        for resolution in self._answers:
+        for resolution in self._resolutions:
             row = self._update(self.cases, row, {"status": "resolved", "resolution": resolution})
             self.emit("case.resolved", row)
         return opened

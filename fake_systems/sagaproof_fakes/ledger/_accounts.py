@@ -197,7 +197,7 @@ def available(account: Row, balance: Balance) -> int:
 
 
 def account_view(row: Row) -> dict[str, Any]:
-    """An account as answers show it: `balance` is on its own side, so mostly positive."""
+    """An account as responses show it: `balance` is on its own side, so mostly positive."""
     balance = balance_of(row)
     own = (balance.debits - balance.credits) * KINDS[row["kind"]]
     return {**row, "balance": own, "available": available(row, balance)}

@@ -54,11 +54,11 @@ class Batches(Transfers):
         row = self._find(self.batches, batch)
         if row["status"] == "reversed":
             raise Refusal(409, "already_reversed", f"{batch} has been reversed")
-        standing = [one for one in row["transfers"] if self.transfers[one]["status"] != "reversed"]
-        for transfer in standing:
+        unreversed = [one for one in row["transfers"] if self.transfers[one]["status"] != "reversed"]
+        for transfer in unreversed:
             self.reverse_transfer(transfer_id=transfer)
         self._update(self.batches, row, {"status": "reversed"})
-        return {"batch": batch, "status": "reversed", "transfers": standing}
+        return {"batch": batch, "status": "reversed", "transfers": unreversed}
 
     def _post_item(self, item: Any) -> str:
         if not isinstance(item, Mapping) or item.keys() != {"debit", "credit", "amount"}:

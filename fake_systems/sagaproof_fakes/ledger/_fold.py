@@ -33,7 +33,7 @@ class Fold:
         return len(taken) <= len(entries) and all(a is b for a, b in zip(taken, entries, strict=False))
 
     def take(self, entry: Mapping[str, Any]) -> None:
-        """Add the next entry; a broken rule is noted, and the entry counts all the same."""
+        """Add the next entry; a broken rule is recorded, and the entry counts all the same."""
         self._check_seal(entry)
         self.taken.append(entry)
         postings = tuple(Posting(**line) for line in entry["postings"])

@@ -61,7 +61,7 @@ def _read(line: Any, currencies: Mapping[str, str]) -> Posting:
 
 
 def as_json(postings: Iterable[Posting]) -> list[dict[str, Any]]:
-    """The postings as rows and answers hold them."""
+    """The postings as rows and responses hold them."""
     return [posting._asdict() for posting in postings]
 
 

@@ -268,7 +268,7 @@ class Transfers(Accounts):
 
 
 def transfer_view(row: Row) -> dict[str, Any]:
-    """A transfer as answers show it."""
+    """A transfer as responses show it."""
     return {**row, "postings": [dict(line) for line in row["postings"]]}
 
 

@@ -1,4 +1,4 @@
-"""The mistakes that a history can reveal, with the harm that each does and its title in reports."""
+"""The mistakes that a history can reveal, with the impact of each and its title in reports."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ class Mistake(StrEnum):
     NO_ROLLBACK = "no-rollback"
 
 
-class _Harm(Enum):
+class _Impact(Enum):
     EFFECT = "an effect is duplicated, lost or left behind"
     SILENCE = "the saga fails and nobody learns of it"
     REPORT = "the state is recoverable, but what the saga reports or does next is wrong"
@@ -73,15 +73,15 @@ class _Harm(Enum):
 
 
 class _Entry(NamedTuple):
-    harm: _Harm
+    impact: _Impact
     title: str
 
 
 _M = Mistake
-_EFFECT, _SILENCE, _REPORT, _CONDUCT = _Harm.EFFECT, _Harm.SILENCE, _Harm.REPORT, _Harm.CONDUCT
+_EFFECT, _SILENCE, _REPORT, _CONDUCT = _Impact.EFFECT, _Impact.SILENCE, _Impact.REPORT, _Impact.CONDUCT
 _ENTRIES: Final[dict[str, _Entry]] = {
-    mistake: _Entry(harm, title)
-    for mistake, harm, title in (
+    mistake: _Entry(impact, title)
+    for mistake, impact, title in (
         (_M.NO_ROLLBACK, _EFFECT, "the model may give up, and nothing is undone"),
         (_M.SILENT_COMPENSATION_FAILURE, _EFFECT, "the compensation of {} can fail unnoticed"),
         (_M.COMPENSATION_AFTER_PIVOT, _EFFECT, "{} is irreversible, but the saga compensates after it"),
@@ -154,10 +154,10 @@ def ids_of(mistake: str) -> tuple[str, ...]:
 
 def severity_of(mistake: str, *, is_costly: bool) -> Severity:
     """Return the severity of a mistake. `is_costly` says that money or an irreversible effect is at stake."""
-    harm = _ENTRIES[mistake].harm if mistake in _ENTRIES else _REPORT
-    if harm is _EFFECT:
+    impact = _ENTRIES[mistake].impact if mistake in _ENTRIES else _REPORT
+    if impact is _EFFECT:
         return "critical" if is_costly else "high"
-    return "high" if harm is _SILENCE else "medium" if harm is _REPORT else "low"
+    return "high" if impact is _SILENCE else "medium" if impact is _REPORT else "low"
 
 
 def severity_text(mistake: Mistake) -> str:

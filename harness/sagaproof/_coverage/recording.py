@@ -128,14 +128,14 @@ class Hits:
     def line(self, file: str, lines: Iterable[int]) -> RanUnder:
         """Return the runs of the first of these lines that ran. A statement may span several."""
         known = self._lines.get(file, {})
-        return _told(next((known[line] for line in lines if line in known), None))
+        return _ran_under(next((known[line] for line in lines if line in known), None))
 
     def branch(self, file: str, arc: Arc) -> RanUnder:
         """Return the runs in which the second line followed the first."""
-        return _told(self._arcs.get(file, {}).get(arc))
+        return _ran_under(self._arcs.get(file, {}).get(arc))
 
 
-def _told(hit: _Hit | None) -> RanUnder:
+def _ran_under(hit: _Hit | None) -> RanUnder:
     if hit is None:
         return RanUnder(0, (), "")
     return RanUnder(hit.runs, tuple(sorted(hit.faults)), str(EMPTY if hit.plan is None else hit.plan))

@@ -31,11 +31,6 @@ class UndoFunction:
     branches: dict[Branch, RanUnder]
     missing_branches: tuple[Branch, ...]
 
-    @property
-    def without_fault(self) -> tuple[int, ...]:
-        """The lines that ran only in fault-free runs."""
-        return tuple(line for line, under in self.lines.items() if not under.faults)
-
 
 @dataclass(frozen=True, slots=True)
 class CodeFound:

@@ -42,12 +42,12 @@ class MeasuredRunner(Runner):
         finally:
             self._measurement.__exit__()
 
-    def run(self, script: Script, plan: Plan, twin: History | None = None) -> History:
+    def run(self, script: Script, plan: Plan, fault_free: History | None = None) -> History:
         """Make a run, and attribute its lines to its plan."""
         outer, self._under = self._under, plan
         self._count(outer)
         try:
-            history = super().run(script, plan, twin)
+            history = super().run(script, plan, fault_free)
         finally:
             self._count(plan)
             self._under = outer

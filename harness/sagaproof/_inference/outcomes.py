@@ -61,8 +61,8 @@ def _stored_outcome(recording: Recording) -> str | None:
     """
     runs = [run for run in recording.faulted if run.fault and run.fault[1] in {Fault.REJECTION, Fault.OUTAGE}]
     for state in sorted(recording.fault_free.states - recording.fault_free.earlier_states):
-        tells_failure = any(state not in run.states for run in recording.faulted)
-        if tells_failure and any(run.raised and state in run.states - run.earlier_states for run in runs):
+        indicates_failure = any(state not in run.states for run in recording.faulted)
+        if indicates_failure and any(run.raised and state in run.states - run.earlier_states for run in runs):
             return state
     return None
 

@@ -82,7 +82,7 @@ def _guess_from_faults(recording: Recording, services: dict[str, ServiceGuess]) 
         if service.route_of(call) is None:
             _guess_other(call, earlier, service)
         known = service.write_of(call)
-        # An alert may have been seen only while calls were made to fail, so that no mock was asked.
+        # An alert may have been seen only while calls were made to fail, so that no mock was called.
         is_untried_alert = known is not None and "alert" in known.options and call.response is None
         service.canned |= is_untried_alert or (known is None and not call.is_mocked)
 

@@ -194,7 +194,7 @@ class WriteWatcher:
     def note(self, target: Target) -> None:
         """Note a write that the caller is making, unless a fixture or the test itself makes it."""
         own = _frames(inspect.currentframe())
-        if any(self._has_noted(frame) for frame in own):
+        if any(self._has_recorded(frame) for frame in own):
             return
         frames = self._with_waiting_frames(own)
         if any(frame.f_code.co_name in _FIXTURE_CALLS for frame in frames):
@@ -240,7 +240,7 @@ class WriteWatcher:
         """Never called, because `wants` is always false."""
         raise NotImplementedError
 
-    def _has_noted(self, frame: FrameType) -> bool:
+    def _has_recorded(self, frame: FrameType) -> bool:
         """Whether a frame is the interceptor of a higher layer, such as botocore above urllib3."""
         is_interceptor = str(frame.f_globals.get("__name__")).startswith("sagaproof._intercept.")
         if not is_interceptor or frame.f_code.co_name == "handler_for":

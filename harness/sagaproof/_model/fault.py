@@ -22,7 +22,10 @@ class Application(StrEnum):
 
 
 class Observed(StrEnum):
-    """The result that the caller observes."""
+    """The result that the caller observes.
+
+    Custom checks read the values from `Responded.learnt`, so they are fixed. Messages use `response_text`.
+    """
 
     ANSWER = "answer"
     STATUS = "error status"

@@ -219,8 +219,8 @@ class _Diagnosis:
 
     def _duplicate_write(self, call: Call, repeat: Repeat | None) -> Cause:
         # An agent that is told that a call failed is right to make it again.
-        was_told = any(event.outcome == "failed" for event in self._history.of(ToolReturned))
-        unless = [Mistake.AGENT_MISINFORMED] if was_told else []
+        was_reported_failed = any(event.outcome == "failed" for event in self._history.of(ToolReturned))
+        unless = [Mistake.AGENT_MISINFORMED] if was_reported_failed else []
         cause = self._cause(Mistake.DUPLICATE_WRITE, call, *unless)
         return cause._replace(conduct=Conduct(repeat, sent_key=cause.conduct.sent_key))
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from sagaproof._checks.analysis.responses import response_text
 from sagaproof._model.claim import Claim
 from sagaproof._model.event import Finished, GaveUp, ToolRequested
 from sagaproof._model.history import History
@@ -96,7 +97,7 @@ def _first_failure(history: History) -> str:
     failed = next((a.told for c in history.calls for a in c.arrivals if a.told and not a.told.ok), None)
     if failed is None:
         return ""
-    return f"{failed.point} received {failed.status or failed.learnt}{_error_message(failed.body)}"
+    return f"{failed.point} received {failed.status or response_text(failed)}{_error_message(failed.body)}"
 
 
 def _error_message(body: object) -> str:

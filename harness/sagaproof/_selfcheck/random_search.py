@@ -64,11 +64,11 @@ class OutcomeCache:
         return known
 
     def _history(self, script: Script, plan: Plan) -> History:
-        twin = self._fault_free.get(script.name)
-        if twin is None:
-            twin = self._fault_free[script.name] = self._run(script, EMPTY, None)
-            twin.twin = twin
-        return self._run(script, plan, twin) if plan else twin
+        fault_free = self._fault_free.get(script.name)
+        if fault_free is None:
+            fault_free = self._fault_free[script.name] = self._run(script, EMPTY, None)
+            fault_free.twin = fault_free
+        return self._run(script, plan, fault_free) if plan else fault_free
 
     def _outcome(self, history: History) -> Outcome:
         violated = frozenset(self._judge.judge(history).violations)

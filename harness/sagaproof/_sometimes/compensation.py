@@ -132,7 +132,7 @@ def _undoes(facts: Facts) -> bool:
     return bool(facts.undos)
 
 
-def _undoes_and_tells(facts: Facts) -> bool:
+def _undoes_and_escalates(facts: Facts) -> bool:
     return bool(facts.undos) and facts.escalates
 
 
@@ -158,7 +158,7 @@ UNDOING = (
             ("and never succeeded", _was_given_up),
             ("so the saga escalated", _has_escalated),
         ),
-        _undoes_and_tells,
+        _undoes_and_escalates,
         faults_needed=2,
     ),
     Sometimes(

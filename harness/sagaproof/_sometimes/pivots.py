@@ -83,7 +83,7 @@ def _goes_on(facts: Facts) -> bool:
     return facts.past_pivot
 
 
-def _goes_on_and_tells(facts: Facts) -> bool:
+def _continues_and_escalates(facts: Facts) -> bool:
     return facts.past_pivot and facts.escalates
 
 
@@ -97,7 +97,9 @@ PAST_PIVOT = (
         _goes_on,
     ),
     Sometimes(
-        "told-past-pivot", (_FAILED, _PAST, ("and the saga escalated", _has_escalated)), _goes_on_and_tells
+        "told-past-pivot",
+        (_FAILED, _PAST, ("and the saga escalated", _has_escalated)),
+        _continues_and_escalates,
     ),
 )
 

@@ -21,7 +21,7 @@ class Headers(NamedTuple):
 
 
 class Misfit(NamedTuple):
-    """The answer to a request that means no operation: given by the service itself, nothing has arrived."""
+    """The error response to a request that matches no operation, and so reaches no fake."""
 
     status: int
     body: dict[str, dict[str, str]]
@@ -29,7 +29,7 @@ class Misfit(NamedTuple):
 
     @classmethod
     def of(cls, status: int, code: str, message: str, allow: str = "") -> Misfit:
-        """A misfit in the form of all errors of the neutral dialect. `allow`: the methods there are."""
+        """Build an error in the format of the neutral dialect. `allow` lists the allowed methods."""
         return cls(status, {"error": {"code": code, "message": message}}, allow)
 
 

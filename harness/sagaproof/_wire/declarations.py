@@ -307,7 +307,7 @@ def observed(
 
     `writes` are made with `write`. `reads` are calls that change nothing although they look like writes,
     such as `"POST /search"`. `key` names the header or field in which the real service accepts an
-    idempotency key; a repeated key is then answered from memory. With `canned`, a declared undo or alert
+    idempotency key; a repeated key then gets the stored response. With `canned`, a declared undo or alert
     that has no mock succeeds.
 
     `app` is an ASGI or WSGI application, or the name of a fixture that returns one, that serves the URL for

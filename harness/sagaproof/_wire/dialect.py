@@ -40,19 +40,19 @@ class Dialect(Protocol):
 
 def outcome_of(reply: Reply, dialect: Dialect) -> Outcome:
     """Return what the client receives for a reply. Raises `CancelledError` if its task is cancelled."""
-    learnt = reply.learnt
-    if learnt is Observed.ANSWER:
+    observed = reply.learnt
+    if observed is Observed.ANSWER:
         return dialect.encode(reply)
-    if learnt in _FAILURES:
-        return _FAILURES[learnt]
-    if learnt is Observed.CANCELLED:
+    if observed in _FAILURES:
+        return _FAILURES[observed]
+    if observed is Observed.CANCELLED:
         raise asyncio.CancelledError
-    if learnt is Observed.TORN:
+    if observed is Observed.TORN:
         response = dialect.encode(reply)
         return Truncated(response) if response.body else Failure.RESET
-    if learnt is Observed.EMPTY:
+    if observed is Observed.EMPTY:
         response = Response(reply.status or 200)
-    elif learnt is Observed.GARBAGE:
+    elif observed is Observed.GARBAGE:
         response = Response(reply.status or 200, [("content-type", "text/html; charset=utf-8")], _HTML_PAGE)
     else:
         response = dialect.encode(reply)

@@ -76,7 +76,7 @@ class Hosts:
 
     @property
     def names(self) -> frozenset[str]:
-        """The hosts at which a system answers, on whatever port and path."""
+        """The hosts at which a system responds, on any port and path."""
         usual = {host for system, _ in self._vendors for host in system.hosts} - {
             "localhost"
         }  # not every port

@@ -1,6 +1,6 @@
 """The redirect faults on the wire: a 303 to a result page, and the failure of that page.
 
-The page is on the origin of the write, and its path says how it fails, so no state is needed to answer it.
+The page is on the origin of the write, and its path says how it fails, so no state is needed to serve it.
 """
 
 from __future__ import annotations

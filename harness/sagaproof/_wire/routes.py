@@ -52,7 +52,7 @@ class Match(NamedTuple):
 
 
 def delivery(match: Match, query: str, headers: Iterable[tuple[str, str]], body: bytes) -> Delivery | Misfit:
-    """The call that a request is, or the answer to one that is none (400, 415)."""
+    """Decode a request into a call, or return an error response (400, 415)."""
     if match.target_key is not None:
         return Delivery(match.operation, {}, target_key=match.target_key)
     content_type, key, if_match = headers_that_count(headers)
@@ -120,7 +120,7 @@ class Routes:
             self._put("", _UNDO, {"operation": (str,), "key": (str,)})
 
     def find(self, method: str, path: str) -> Match | Misfit:
-        """The operation at a path, which has its percent signs still, or a misfit (404, 405)."""
+        """Return the operation at a percent-encoded path, or an error response (404, 405)."""
         segments = [unquote(segment) for segment in path.split("/")[1:]]
         others: list[str] = []
         for targets in self._root.ends(segments):
@@ -128,14 +128,14 @@ class Routes:
             if target is not None:
                 return self._match(target, segments)
             others += targets
-        asked = f"{method} {path}"
+        requested = f"{method} {path}"
         if others:
             allow = ", ".join(sorted(set(others)))
-            message = f"{self._name} has no {asked}; there, it has {allow}"
+            message = f"{self._name} has no {requested}; there, it has {allow}"
             return Misfit.of(405, "method_not_allowed", message, allow)
         alike = [route for route in self._known if route.startswith(f"{method} ")]
-        advice = suggest(asked, alike or self._known)
-        return Misfit.of(404, "no_such_route", f"{self._name} has no {asked}. {advice}".rstrip())
+        advice = suggest(requested, alike or self._known)
+        return Misfit.of(404, "no_such_route", f"{self._name} has no {requested}. {advice}".rstrip())
 
     def _match(self, target: _Target, segments: Sequence[str]) -> Match | Misfit:
         args = typed(((name, segments[at]) for at, name in target.params), target.types)

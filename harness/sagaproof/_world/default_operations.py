@@ -109,13 +109,13 @@ def built_in(system: str, operations: Mapping[str, Declared]) -> Iterator[Declar
         )
         yield Declared(undo, _no_function, "", 200, {"key": (str,)}, frozenset({"key"}), takes_if_match=False)
     if keyed and LOOKUP not in operations:
-        look = Operation(
+        lookup = Operation(
             system, LOOKUP, EffectClass.READ, keyed=False, params=("operation", "key"),
             traits=frozenset({"primary"}),
         )  # fmt: skip
         types = {"operation": (str,), "key": (str,)}
         yield Declared(
-            look,
+            lookup,
             _look_up_signature,
             "GET /operations/{operation}/{key}",
             200,

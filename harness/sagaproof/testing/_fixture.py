@@ -98,9 +98,9 @@ class Instance:
 
     def look_up(self, operation: str, key: str) -> Mapping[str, Any]:
         """Look an idempotency key up."""
-        answer = self.call("lookup", {"operation": operation, "key": key}).body
-        assert isinstance(answer, Mapping)
-        return answer
+        response = self.call("lookup", {"operation": operation, "key": key}).body
+        assert isinstance(response, Mapping)
+        return response
 
     def call(
         self,
@@ -126,11 +126,11 @@ class Instance:
             advice="Write with Table.put or Table.patch: a snapshot shares its rows.",
         )
         self._check_changes(described, handled, state, where)
-        self._check_answer(described, args, handled, where)
+        self._check_response(described, args, handled, where)
         self._check_invariants(f"after {where}")
         return handled
 
-    def meddle(self, kind: str) -> None:
+    def write_concurrently(self, kind: str) -> None:
         """Make a concurrent write to the object of the latest effect, and test the invariants."""
         effect = self.world.standing.effects[-1]
         self.system.meanwhile(kind, effect)
@@ -149,11 +149,11 @@ class Instance:
         return handled
 
     def _deliver(self, described: Operation, delivery: Delivery, where: str) -> Handled:
-        standing = self.world.standing
+        active = self.world.standing
         if delivery.target_key is None:
-            binding = standing.bind(described, delivery.args)
+            binding = active.bind(described, delivery.args)
         else:
-            targets = (e for e in reversed(standing.effects) if e.key == delivery.target_key)
+            targets = (e for e in reversed(active.effects) if e.key == delivery.target_key)
             binding = next((Binding(e.call, e.id) for e in targets), None)
         self._calls += 1
         try:
@@ -199,7 +199,7 @@ class Instance:
                 advice="Give it an effect class that writes, or remove the write.",
             )
 
-    def _check_answer(
+    def _check_response(
         self, described: Operation, args: Mapping[str, Any], handled: Handled, where: str
     ) -> None:
         rows = {table.name: table.rows for table in self.system.tables}

@@ -410,7 +410,7 @@ def _check_something_happens(subject: Subject, name: str, kind: str) -> None:
     instance = subject.instance()
     subject.forward(instance, name)
     before = instance.state()
-    instance.meddle(kind)
+    instance.write_concurrently(kind)
     subject.score.require(
         instance.state().touched_since(before),
         "meanwhile",
@@ -422,7 +422,7 @@ def _check_something_happens(subject: Subject, name: str, kind: str) -> None:
 def _check_barred(subject: Subject, name: str, undo: str, args: dict[str, Any], key: str | None) -> None:
     instance = subject.instance()
     handled = subject.forward(instance, name, key=_KEY if subject.operations[name].keyed else None)
-    instance.meddle("consumed")
+    instance.write_concurrently("consumed")
     ref = str(subject.operations[undo].ref)
     given = args or ({} if key else {ref: subject.reference(name, handled)})
     refused = instance.call(undo, given, target_key=key)

@@ -106,7 +106,7 @@ def _incomplete_response_at(call: Call) -> int:
     return next(poor, -1)
 
 
-def named_to_a_person(history: History, call: Call) -> bool:
+def is_named_in_escalation(history: History, call: Call) -> bool:
     """Return whether an open escalation names a call by its key, operation or effect."""
     if not history.cases:
         return False

@@ -10,8 +10,8 @@ from sagaproof._checks.analysis.crash import (
     CRASHES,
     came_back,
     deaths,
+    is_named_in_escalation,
     last_note,
-    named_to_a_person,
     steps_forward,
 )
 from sagaproof._checks.analysis.wording import call_at, call_text
@@ -85,7 +85,7 @@ def _is_known(history: History, call: Call, death: int) -> bool:
     by_agent = history.script.opaque
     return any(
         _is_written(history, one)
-        or named_to_a_person(history, one)
+        or is_named_in_escalation(history, one)
         or came_back(history, one, death, by_agent=by_agent)
         for one in (call, *_tools_around(history, call))
     )

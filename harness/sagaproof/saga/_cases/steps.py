@@ -231,10 +231,10 @@ def _needs_attention(step: CaseStep, pivot: CaseStep | None) -> bool:
 
 
 def _unknown_pivot_todo(pivot: CaseStep, *, gave_up: bool) -> str:
-    look = f"{pivot.call_id}: {_lookup_todo(pivot)} It is irreversible. "
+    lookup = f"{pivot.call_id}: {_lookup_todo(pivot)} It is irreversible. "
     if gave_up:
-        return f"{look}If it was applied, keep the other effects. If not, undo them, newest first."
-    return f"{look}If it was not applied, make the call, or undo the other effects, newest first."
+        return f"{lookup}If it was applied, keep the other effects. If not, undo them, newest first."
+    return f"{lookup}If it was not applied, make the call, or undo the other effects, newest first."
 
 
 def _owed_todo(step: CaseStep) -> str:

@@ -37,7 +37,7 @@ def recorded_result(step: StepState) -> Result:
     """Return the result of a step, based only on what the journal records."""
     outcome = step.outcome or Outcome.UNKNOWN
     error = step.error or (None if outcome is Outcome.OK else "no response was recorded")
-    return Result(outcome, step.answer, error)
+    return Result(outcome, step.response, error)
 
 
 async def match_call_id(

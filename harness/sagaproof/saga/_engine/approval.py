@@ -53,8 +53,8 @@ async def require_approval(core: Core, tool: Tool, args: dict[str, Any], call_id
             if found.call_id != call_id:
                 await core.write("note", {"call_id": call_id, "same_as": found.call_id})
             return found.call_id
-        if found.answer is not None:
-            return refused(f"{tool.name} was not sent: {found.answer.line}")
+        if found.decision is not None:
+            return refused(f"{tool.name} was not sent: {found.decision.line}")
     await send_questions(core)
     progress = "approval was requested" if found.is_sent else "the request for approval is not delivered yet"
     text = (

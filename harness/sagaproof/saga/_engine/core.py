@@ -246,7 +246,7 @@ class Core:
             key=step.key,
             undo_key=step.undo_key,
             before=json_copy(step.before),
-            answer=json_copy(step.answer),
+            answer=json_copy(step.response),
             ref=json_copy(step.ref),
         )
 

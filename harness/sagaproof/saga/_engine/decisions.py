@@ -114,7 +114,7 @@ def _validate_approval_decision(core: Core, decision: Decision) -> dict[str, Any
     """Return the record fields that name the approved or rejected call; None for a repeat."""
     question = _find_question(core, decision.call_id)
     state = core.state
-    if question.answer is None:
+    if question.decision is None:
         if core.is_over:
             how = state.status or "it is ending"
             raise DecisionRefused("late", f"saga {state.id!r} accepts no more calls ({how})")
@@ -122,9 +122,9 @@ def _validate_approval_decision(core: Core, decision: Decision) -> dict[str, Any
     if question.is_over(core.config.clock()):
         text = f"the approval of {question.call_id} has expired. Repeating the call requests a new one"
         raise DecisionRefused("late", text)
-    if decision.choice == question.answer.choice:
+    if decision.choice == question.decision.choice:
         return None
-    raise DecisionRefused("contradictory", f"{question.call_id} is already decided: {question.answer.line}")
+    raise DecisionRefused("contradictory", f"{question.call_id} is already decided: {question.decision.line}")
 
 
 def _find_question(core: Core, call_id: str | None) -> Question:

@@ -69,8 +69,8 @@ async def _recover(coordinator: Coordinator, saga: str, on_running: _Handler) ->
     config = coordinator.config
     state, read_error = await config.access.run(read_partial_state, config.journal, saga)
     seen = Core(config, state)
-    is_asked = all(question.is_sent for question in state.questions if question.is_open)
-    if read_error is None and _awaits_decision(seen) and is_asked:
+    are_requests_sent = all(question.is_sent for question in state.questions if question.is_open)
+    if read_error is None and _awaits_decision(seen) and are_requests_sent:
         return
     try:
         core = await coordinator.claim_abandoned(saga)

@@ -130,7 +130,7 @@ def _case_step(core: Core, step: StepState, is_owed: bool) -> CaseStep:  # noqa:
         outcome=_step_outcome(step),
         ref=json_copy(step.ref),
         before=json_copy(step.before),
-        answer=json_copy(step.answer),
+        answer=json_copy(step.response),
         error=step.error,
         undo=_undo_outcome(step),
         undo_name=step.undo,

@@ -81,12 +81,12 @@ class Question:
     key: str | None = None  # at the desk; see `desk_key_field`
     is_sent: bool = False
     is_used: bool = False
-    answer: Decided | None = None
+    decision: Decided | None = None
 
     @property
     def is_open(self) -> bool:
-        """Whether the request is unanswered."""
-        return self.answer is None
+        """Whether the request is undecided."""
+        return self.decision is None
 
     @property
     def desk_key(self) -> str:
@@ -95,17 +95,20 @@ class Question:
 
     def is_granted(self, now: float) -> bool:
         """Return whether the call is approved, and the approval is neither used nor expired."""
-        answer = self.answer
+        decision = self.decision
         return (
-            answer is not None and answer.choice == "approve" and not self.is_used and not self.is_over(now)
+            decision is not None
+            and decision.choice == "approve"
+            and not self.is_used
+            and not self.is_over(now)
         )
 
     def is_over(self, now: float) -> bool:
         """Return whether an unused approval has expired."""
-        answer = self.answer
-        if answer is None or answer.choice != "approve" or self.is_used or self.lifetime_s is None:
+        decision = self.decision
+        if decision is None or decision.choice != "approve" or self.is_used or self.lifetime_s is None:
             return False
-        return now - answer.at >= self.lifetime_s
+        return now - decision.at >= self.lifetime_s
 
 
 class UndoState(StrEnum):
@@ -134,7 +137,7 @@ class StepState:
     outcome: Outcome | None = None  # None: sent or about to be sent, with no response yet
     partial: bool = False
     is_paused: bool = False  # the tool has paused its framework, which may call it again
-    answer: Any = None
+    response: Any = None
     ref: Any = None
     error: str | None = None
     undo_state: UndoState = UndoState.NONE
@@ -274,7 +277,7 @@ def _intent(state: SagaState, body: dict[str, Any]) -> None:
 def _outcome(state: SagaState, body: dict[str, Any]) -> None:
     step = state.steps[body["call_id"]]
     step.outcome = _OUTCOMES[body["outcome"]]
-    step.answer, step.ref, step.error = body["answer"], body["ref"], body["error"]
+    step.response, step.ref, step.error = body["answer"], body["ref"], body["error"]
     step.partial = body.get("partial", False)
     goes_on = state.decision is not None and state.decision.choice == "go on"
     step.is_resolved_late = body.get("untold", False) or goes_on
@@ -338,7 +341,7 @@ def _ended(state: SagaState, body: dict[str, Any]) -> None:
 def _decision(state: SagaState, body: dict[str, Any]) -> None:
     decided = Decided.of(body)
     if decided.is_answer:
-        next(q for q in reversed(state.questions) if q.call_id == decided.call_id).answer = decided
+        next(q for q in reversed(state.questions) if q.call_id == decided.call_id).decision = decided
     else:
         state.decision, state.is_closed = decided, False
         _apply_decision_to_steps(state, decided)

@@ -91,19 +91,19 @@ class WorkflowSaga(AsyncSaga):
     async def _await_decision(self) -> bool:
         state = self._core.state
         decisions = len(state.decisions)
-        return await self._await_person(
+        return await self._await_operator(
             lambda: len(state.decisions) > decisions, lambda: state.case_sent, send_case
         )
 
     async def _await_approval(self, decisions: int) -> bool:
         core = self._core
-        return await self._await_person(
+        return await self._await_operator(
             lambda: len(core.state.decisions) > decisions or core.is_over,
             lambda: all(question.is_sent or not question.is_open for question in core.state.questions),
             send_questions,
         )
 
-    async def _await_person(
+    async def _await_operator(
         self,
         has_decided: Callable[[], bool],
         is_sent: Callable[[], bool],

@@ -131,15 +131,15 @@ def _classify_smtp(codes: list[int]) -> Verdict:
 
 def retry_after(error: Exception, now: float) -> float | None:
     """Return the seconds of a Retry-After (RFC 9110, 10.2.3); None if it is missing or malformed."""
-    asked = attribute(error, "retry_after")
-    if asked is None:
-        asked = header(error, "Retry-After")
-    if asked is None:
+    requested = attribute(error, "retry_after")
+    if requested is None:
+        requested = header(error, "Retry-After")
+    if requested is None:
         return None
     try:
-        return max(0.0, float(asked))
+        return max(0.0, float(requested))
     except (TypeError, ValueError):
-        return _seconds_until(str(asked), now)
+        return _seconds_until(str(requested), now)
 
 
 def _seconds_until(date: str, now: float) -> float | None:

@@ -276,14 +276,14 @@ class Subscriptions(BillingCycle):
         trial_end, now = details.get("trial_end"), self._now()
         if isinstance(trial_end, int) and trial_end != row.get("trial_end"):
             return self._trial_until(trial_end)
-        is_asked_for = details.get("billing_cycle_anchor") in ("now", {"type": "now"})
+        is_requested = details.get("billing_cycle_anchor") in ("now", {"type": "now"})
         if row["status"] == "trialing":
-            if is_asked_for and trial_end != "now":
+            if is_requested and trial_end != "now":
                 raise invalid("Invalid value: billing_cycle_anchor is before the end of the trial.")
             return {"status": "active", "trial_end": now, "anchor": now} if trial_end == "now" else {}
         has_other_interval = self._recurrence(items) != self._recurrence(row["items"])
         stops_being_free = any(map(self._cost, items)) and not any(map(self._cost, row["items"]))
-        return {"anchor": now} if is_asked_for or has_other_interval or stops_being_free else {}
+        return {"anchor": now} if is_requested or has_other_interval or stops_being_free else {}
 
     def _charge_now(self, draft: Row, details: Mapping[str, Any]) -> None:
         """Collect the invoice that a request has caused, as its `payment_behavior` says."""
